@@ -86,7 +86,9 @@ export type {
   SnapshotPolicy,
 } from './node/api/options.ts'
 export type { Applied } from './node/state/applier.ts'
-export type { Health, NodeStatus } from './node/operations/status.ts'
+export type { Health } from './node/api/health.ts'
+export type { ClusterStatus, MemberStatus } from './node/operations/cluster-status.ts'
+export type { NodeStatus } from './node/operations/status.ts'
 export type { LogFields, Logger } from './node/api/logger.ts'
 export type { FollowerMetrics, Latency, Metrics } from './node/api/metrics.ts'
 export type { Leadership, LeaderTask } from './node/requests/leader-tasks.ts'

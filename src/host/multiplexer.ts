@@ -91,7 +91,7 @@ export class Multiplexer {
             detached(() => this.#serve(handler, peer, request, peerName)).catch(encodeErrorResponse),
         }),
       send: (messages) => transport.send(messages),
-      request: (to, request, signal) => transport.request?.(to, request, signal) as Promise<Uint8Array>,
+      request: (...args) => transport.request?.(...args) as Promise<Uint8Array>,
       stop: () => transport.stop(),
     }
   }

@@ -5,6 +5,7 @@
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
+import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import type { Latency } from '../node/api/metrics.ts'
 import type { CallOptions } from '../node/api/options.ts'
@@ -15,7 +16,6 @@ import {
   type StopOptions,
 } from '../node/operations/call-options.ts'
 import { type StartedNode, startMember } from '../node/operations/start.ts'
-import { type Health, healthOf } from '../node/operations/status.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import {
   type Cancellation,
@@ -487,7 +487,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   health(): Health {
     if (this.#stopping !== null) return 'stopped'
-    const health = healthOf(this.#member)
+    const health = this.#member.health.value
     if (health !== 'ready') return health
     this.#isReady ||= this.#replicas.haveSettled()
     return this.#isReady ? 'ready' : 'starting'

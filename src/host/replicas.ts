@@ -8,7 +8,6 @@ import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { Identity, isEmpty, markDeleted, readMetadata } from '../node/cluster/identity.ts'
 import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
 import { type StartedNode, startNode } from '../node/operations/start.ts'
-import { healthOf } from '../node/operations/status.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { detached } from '../node/util/async-context.ts'
 import { promiseTry, settlesWithin } from '../node/util/async.ts'
@@ -151,7 +150,7 @@ export class Replicas {
     if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
     for (const { running } of this.#replicas.values()) {
       if (running === null || running.identity.cluster === null) continue
-      const health = healthOf(running)
+      const health = running.health.value
       if (running.peers.activeLeader === null && (health === 'starting' || health === 'electing'))
         return false
     }

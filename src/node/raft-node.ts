@@ -6,6 +6,7 @@ import { assertValid, OptionsError, unexpectedArgumentError } from '../core/erro
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
 import type { EventStream, Listener, NodeEvents } from './api/events.ts'
+import type { Health } from './api/health.ts'
 import type { Member } from './api/members.ts'
 import type { Metrics } from './api/metrics.ts'
 import {
@@ -21,10 +22,11 @@ import {
   resolveStopOptions,
   type StopOptions,
 } from './operations/call-options.ts'
+import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
 import { encodeCommand } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type StartedNode, startMember } from './operations/start.ts'
-import { type Health, healthOf, metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
+import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
 import { standalone } from './runtime/config.ts'
@@ -353,7 +355,15 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
   /** Returns whether the node can serve requests, and if not, why. It is cheap enough for a readiness probe. */
   health(): Health {
-    return healthOf(this.#node)
+    return this.#node.health.value
+  }
+
+  /**
+   * Returns the role, health and lag of every member, and how many more failures the cluster tolerates. It sends no request,
+   * so it also works without a quorum. For the replica of a group, call {@link RaftHost.clusterStatus} instead.
+   */
+  clusterStatus(): ClusterStatus {
+    return clusterStatusOf(this.#node.config, this.#node)
   }
 
   /** Returns the current counters, queue depths and latencies. */

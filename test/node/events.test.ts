@@ -28,7 +28,10 @@ clusterTest('a stream delivers every event in order, and ends when the node stop
     ]),
   )
   expect(events.map(({ sequence }) => sequence - events[0]!.sequence)).toEqual(range(events.length))
-  expect(events.at(-1)).toMatchObject({ type: 'roleChanged', to: 'follower', node: 1 })
+  expect(events.slice(-2)).toMatchObject([
+    { type: 'roleChanged', to: 'follower', node: 1 },
+    { type: 'healthChanged', to: 'stopped' },
+  ])
 })
 
 clusterTest('a stream ends with the fatal event', async (cluster) => {

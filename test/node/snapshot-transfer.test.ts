@@ -50,8 +50,9 @@ clusterTest('a new member catches up from a snapshot that predates it', async (c
 for (const fault of ['request', 'response'])
   clusterTest(`a transfer starts again after a lost ${fault}`, async (cluster) => {
     await startTransfer(cluster)
-    cluster.intercept = async (_, send) => {
-      cluster.intercept = (__, next) => next()
+    cluster.intercept = async ({ type }, send) => {
+      if (type !== 'snapshot') return send()
+      cluster.intercept = (_, next) => next()
       if (fault === 'response') await send()
       throw new Error('connection reset')
     }

@@ -162,6 +162,7 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   snapshotTaken: true,
   snapshotInstalled: true,
   membershipChanged: true,
+  healthChanged: true,
   removed: true,
   clusterMismatch: true,
   stateMismatch: true,

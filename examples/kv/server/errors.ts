@@ -1,7 +1,7 @@
 /** Maps errors to HTTP responses. */
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
-import { type Health, OutcomeUnknownError, type RaftError, type RefusalReason, RefusedError } from 'quorate'
+import { OutcomeUnknownError, type RaftError, type RefusalReason, RefusedError } from 'quorate'
 import type { KvNode } from '../store/store.ts'
 
 export class HttpError extends Error {
@@ -30,19 +30,10 @@ const refusalStatus: Partial<Record<RefusalReason, number>> = {
   'undecodable-command': 422,
 }
 
-const healthMessages: Record<Health, string> = {
-  ready: 'is ready',
-  starting: 'is waiting for its cluster or catching up',
-  electing: 'has no leader',
-  'no-quorum': 'cannot reach a majority of the voters',
-  removed: 'has been removed from the cluster',
-  stopped: 'has stopped',
-}
-
 /** Returns a 503 error, so that clients try another node. */
 export function notReadyError(node: KvNode): HttpError {
   const health = node.health()
-  return new HttpError(503, 'ERR_NOT_READY', `Node ${node.name} ${healthMessages[health]}`, {
+  return new HttpError(503, 'ERR_NOT_READY', `Node ${node.name} is not ready: ${health}`, {
     health,
     applied: 'no',
   })

@@ -190,7 +190,7 @@ test('serves only local reads without a quorum', async () => {
   expect([read.status, read.json['reason']]).toEqual([503, 'timeout'])
   for (const { json } of [later, read])
     expect(json).toMatchObject({
-      error: 'Node n1 cannot reach a majority of the voters',
+      error: 'Node n1 is not ready: no-quorum',
       health: 'no-quorum',
       applied: 'no',
       fix: expect.stringContaining('Restart or reconnect') as string,

@@ -7,6 +7,7 @@ import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
 import { deferred, promiseTry } from '../util/async.ts'
 import type { Clock } from '../util/clock.ts'
+import type { Health } from './health.ts'
 
 /** Maps each event name to its payload. */
 export interface NodeEvents {
@@ -41,6 +42,8 @@ export interface NodeEvents {
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
   /** The node applied the configuration change at `index`. */
   membershipChanged: { readonly confState: ConfState; readonly index: LogIndex }
+  /** The result of `health()` changed. */
+  healthChanged: { readonly from: Health; readonly to: Health }
   /** The node learned that it was removed from the cluster. It refuses all further requests. */
   removed: { readonly term: Term }
   /**
@@ -237,6 +240,7 @@ const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
   snapshotTaken: true,
   snapshotInstalled: true,
   membershipChanged: true,
+  healthChanged: true,
   removed: true,
   clusterMismatch: true,
   stateMismatch: true,

@@ -211,7 +211,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxPendingBytes?: number | undefined
   /**
-   * Write latency, in milliseconds, at which a leader transfers leadership. `Infinity` disables the check.
+   * The time after which a leader whose log write or state machine has stalled transfers leadership, in milliseconds.
+   * `Infinity` disables the check.
    * @defaultValue ten times `electionTimeoutMs`
    */
   readonly diskStallTimeoutMs?: number | undefined

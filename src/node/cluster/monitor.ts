@@ -1,4 +1,4 @@
-/** Reports elections, membership changes and lost peers, and counts leader changes. */
+/** Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes. */
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
@@ -10,7 +10,9 @@ import type { Applier } from '../state/applier.ts'
 import { type Membership, membersOf } from '../state/membership.ts'
 import { noQuorumTimeouts, type Peers } from './peers.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'watchesPeers'>
+type Options = Config<
+  'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs' | 'watchesPeers'
+>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -30,6 +32,8 @@ export class Monitor {
   /** The time at which the node learned of the current leader. */
   #electedAt = -Infinity
   #hasReportedNoQuorum = false
+  /** The time at which the timer last fired. */
+  #timerAt = Infinity
   /** On a leader, the members that have been reported as lost. */
   readonly #lost = new Set<NodeId>()
 
@@ -84,6 +88,7 @@ export class Monitor {
     const { id, clock, log, electionTimeoutMs, watchesPeers } = this.#options
     const { lifecycle, applier, peers } = this.#parts
     if (!lifecycle.isActive || lifecycle.isRemoved) return
+    if (watchesPeers) this.#reportBlockedLoop()
     const { activeLeader: leader, hasNoQuorum } = peers
     const { membership } = applier
     if (hasNoQuorum !== this.#hasReportedNoQuorum) {
@@ -103,5 +108,18 @@ export class Monitor {
       if (isLost) log('warn', `lost contact with node ${fields.peer}`, fields)
       else log('info', `regained contact with node ${fields.peer}`, fields)
     }
+  }
+
+  /** Warns from half of an election timeout on, so that the cause can be found before it costs an election. */
+  #reportBlockedLoop(): void {
+    const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const durationMs = Math.round(clock.now() - this.#timerAt)
+    const limitMs = Math.ceil(electionTimeoutMs / 2)
+    this.#timerAt = clock.now()
+    if (durationMs < limitMs + heartbeatIntervalMs) return
+    const problem = `the event loop was blocked or the process was paused for more than ${limitMs} ms`
+    log('warn', `${problem}; after ${electionTimeoutMs} ms the other members may elect a new leader`, {
+      durationMs,
+    })
   }
 }

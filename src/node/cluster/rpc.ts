@@ -11,6 +11,7 @@ import { hasName, type MembershipChange, validateChange } from '../state/members
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Hello, type Identity, isHello } from './identity.ts'
+import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'
 import type { Peers } from './peers.ts'
 import {
   decodeResponse,
@@ -53,6 +54,7 @@ export type RpcRequest =
   | SnapshotRequest
   /** Responds once the recipient has applied `index`. */
   | { readonly type: 'applied'; readonly index: LogIndex }
+  | { readonly type: 'report'; readonly report: MemberReport }
   /** Responds once the recipient has applied `index` and could take over as leader. */
   | { readonly type: 'readyToLead'; readonly index: LogIndex }
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
@@ -73,6 +75,7 @@ export interface RpcResponses {
     | { readonly undecodable: readonly (readonly [position: number, problem: string])[] }
   snapshot: null
   applied: null
+  report: ReportResponse
   readyToLead: null
   /** The new leader. */
   transferLeadership: NodeId
@@ -107,6 +110,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
     response: isNull,
   },
   applied: { request: ({ index }) => isUint(index), response: isNull },
+  report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
   readyToLead: { request: ({ index }) => isUint(index), response: isNull },
   transferLeadership: {
     request: ({ target, timeoutMs }) => (target === null || isNodeId(target)) && isTimeout(timeoutMs),
@@ -153,9 +157,11 @@ export class RpcClient {
     const { tasks, identity, peers } = this.#parts
     const bytes = encodeRequest({ request, fingerprint: identity.fingerprint, payloads })
     const controller = new AbortController()
+    // A report that waited behind a backlog of entries would make a busy member appear dead.
+    const isUrgent = request.type === 'report'
     // A connection that this request opens outlives the caller.
     const send = () =>
-      this.#options.transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>
+      this.#options.transport.request?.(peer, bytes, controller.signal, isUrgent) as Promise<Uint8Array>
     const delivery = promiseTry(() => detached(send)).catch((error: unknown) => {
       const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }

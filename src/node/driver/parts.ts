@@ -3,9 +3,11 @@
 import { describeCause } from '../../core/errors.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import { EventQueue } from '../api/events.ts'
+import { HealthCheck } from '../cluster/health-check.ts'
 import type { Identity } from '../cluster/identity.ts'
 import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
+import { Reports } from '../cluster/reports.ts'
 import { RpcClient } from '../cluster/rpc.ts'
 import { Formation } from '../formation/formation.ts'
 import { Checksums } from '../requests/checksums.ts'
@@ -36,6 +38,8 @@ export interface Parts {
   readonly peers: Peers
   readonly ticker: Ticker
   readonly rpc: RpcClient
+  readonly reports: Reports
+  readonly health: HealthCheck
   readonly monitor: Monitor
   readonly proposals: Proposals
   readonly reads: Reads
@@ -76,6 +80,8 @@ export function createParts(
   const peers = new Peers(config, { lifecycle, core })
   const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
   const rpc = new RpcClient(config, { tasks, identity, peers })
+  const reports = new Reports(config, { lifecycle, core, applier, rpc })
+  const health = new HealthCheck(config, { lifecycle, events, core, writes, applier, peers, reports })
   const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
 
   const proposals = new Proposals(config, incarnation, {
@@ -140,6 +146,8 @@ export function createParts(
     loop,
     writes,
     ticker,
+    reports,
+    health,
     monitor,
     proposals,
     reads,
@@ -148,6 +156,6 @@ export function createParts(
     succession,
     snapshots,
     formation,
-    periodic: [peers, monitor, checksums, succession, proposals, formation],
+    periodic: [peers, reports, health, monitor, checksums, succession, proposals, formation],
   }
 }

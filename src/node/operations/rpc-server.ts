@@ -18,7 +18,7 @@ import type { Admin } from './admin.ts'
 type Options = Config<'id' | 'kind'>
 type Parts = Pick<
   AllParts,
-  'lifecycle' | 'tasks' | 'applier' | 'peers' | 'formation' | 'snapshots' | 'succession'
+  'lifecycle' | 'tasks' | 'applier' | 'peers' | 'formation' | 'snapshots' | 'succession' | 'reports'
 >
 
 export class RpcServer {
@@ -48,7 +48,7 @@ export class RpcServer {
     { request, fingerprint, payloads }: RequestEnvelope<RpcRequest>,
     peerName: string | undefined,
   ): Promise<RpcResponses[RpcRequest['type']]> {
-    const { lifecycle, tasks, applier, peers, formation, snapshots, succession } = this.#parts
+    const { lifecycle, tasks, applier, peers, formation, snapshots, succession, reports } = this.#parts
     const { kind } = this.#options
     // These requests come from nodes that are not part of the cluster yet.
     if ((request.type === 'hello' || request.type === 'join') && request.kind !== kind)
@@ -70,6 +70,7 @@ export class RpcServer {
       return snapshots.discardIfRejected(message.snapshot).then(() => null)
     }
     if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)
+    if (request.type === 'report') return reports.respond(peer, request.report)
     if (request.type === 'readyToLead') return succession.confirmReady(request.index).then(() => null)
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(

@@ -1,4 +1,4 @@
-/** Derives the status, the health and the metrics of a node from its parts. It keeps no state. */
+/** Derives the status and the metrics of a node from its parts. It keeps no state. */
 
 import type { Status } from '../../core/status.ts'
 import type { Metrics } from '../api/metrics.ts'
@@ -20,21 +20,6 @@ export interface NodeStatus extends Status {
   readonly isQuiesced: boolean
 }
 
-/** The result of {@link RaftNode.health}. */
-export type Health =
-  /** The node is bootstrapping or joining its cluster, or is catching up after a start or from a snapshot. */
-  | 'starting'
-  /** The node is in contact with a leader and has caught up. */
-  | 'ready'
-  /** The node has lost its leader. Requests wait for the next one. */
-  | 'electing'
-  /** The node has had no leader for five election timeouts: a majority of the voters is down, or the node is cut off. */
-  | 'no-quorum'
-  /** The node was removed from the cluster. */
-  | 'removed'
-  /** The node was stopped or has failed. */
-  | 'stopped'
-
 export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
   if (lifecycle.hasStopped()) return 'stopped'
   if (lifecycle.isRemoved) return 'removed'
@@ -50,14 +35,6 @@ export function statusOf(parts: Parts): NodeStatus {
     ...core.status(),
     confIndex: applier.membership.confIndex,
   }
-}
-
-export function healthOf({ lifecycle, peers, writes }: Parts): Health {
-  if (!lifecycle.isRunning) return 'stopped'
-  if (lifecycle.isRemoved) return 'removed'
-  if (peers.activeLeader === null && peers.hasNoQuorum) return 'no-quorum'
-  if (!lifecycle.hasCaughtUp || writes.snapshots.length > 0) return 'starting'
-  return peers.activeLeader === null ? 'electing' : 'ready'
 }
 
 export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Metrics {

@@ -1,4 +1,4 @@
-/** Finds a voter that can take over as leader, and hands over to one when the leader's disk stalls (thesis §3.10). */
+/** Finds a voter that can take over as leader, and hands over to one when the leader's disk or state machine stalls (thesis §3.10). */
 
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
@@ -21,7 +21,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
   readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
-  readonly applier: Pick<Applier, 'index'>
+  readonly applier: Pick<Applier, 'index' | 'stalledMs'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
   readonly reads: Pick<Reads, 'barrier'>
@@ -44,7 +44,9 @@ export class Succession {
    * election, although it cannot apply entries. Without them, the followers time out and elect another leader.
    */
   get mustBeSilent(): boolean {
-    return this.#isLeaderStalledFor(2 * this.#options.diskStallTimeoutMs)
+    const { id, diskStallTimeoutMs } = this.#options
+    const { core, writes } = this.#parts
+    return core.leader === id && (writes.age ?? 0) >= 2 * diskStallTimeoutMs
   }
 
   /**
@@ -83,25 +85,30 @@ export class Succession {
    */
   async confirmReady(index: LogIndex): Promise<void> {
     const { id, electionTimeoutMs, assertCanLead } = this.#options
-    const { lifecycle, writes, peers } = this.#parts
+    const { lifecycle, writes, applier, peers } = this.#parts
     await this.confirmApplied(index)
     assertCanLead()
     lifecycle.assertServing()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('invalid-transferee', `Node ${peers.nameOf(id)} is waiting for its storage`)
+    // If the same command stalls every member, they would otherwise pass leadership around.
+    if (applier.stalledMs >= electionTimeoutMs)
+      throw new RefusedError(
+        'invalid-transferee',
+        `Node ${peers.nameOf(id)} is waiting for its state machine`,
+      )
   }
 
+  /** A leader that applies nothing still replicates, but refuses all proposals once `maxPendingEntries` are waiting. */
   onTimer(): void {
-    if (!this.#isHandingOver && this.#isLeaderStalledFor(this.#options.diskStallTimeoutMs))
-      void this.#parts.tasks.spawn(this.#handOver())
+    const { id, diskStallTimeoutMs } = this.#options
+    const { tasks, core, writes, applier } = this.#parts
+    if (this.#isHandingOver || core.leader !== id) return
+    if ((writes.age ?? 0) >= diskStallTimeoutMs) void tasks.spawn(this.#handOver('a write'))
+    else if (applier.stalledMs >= diskStallTimeoutMs) void tasks.spawn(this.#handOver('the state machine'))
   }
 
-  #isLeaderStalledFor(ms: number): boolean {
-    const { core, writes } = this.#parts
-    return core.leader === this.#options.id && (writes.age ?? 0) >= ms
-  }
-
-  async #handOver(): Promise<void> {
+  async #handOver(stalled: string): Promise<void> {
     const { id, log, diskStallTimeoutMs, electionTimeoutMs } = this.#options
     const { tasks, core, peers } = this.#parts
     this.#isHandingOver = true
@@ -109,7 +116,7 @@ export class Succession {
     if (target !== null && core.leader === id) {
       log(
         'warn',
-        `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${peers.nameOf(target)}`,
+        `${stalled} has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${peers.nameOf(target)}`,
       )
       core.request((raw) => raw.transferLeadership(target))
     }

@@ -89,6 +89,8 @@ export class Applier {
   /** An asynchronous batch that has completed, but has not been returned. */
   #completed: AppliedBatch | null = null
   #runningQueries = 0
+  /** The time of the latest batch, or of the start of the backlog if that is later. */
+  #progressAt = 0
 
   constructor(
     config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe'>,
@@ -125,6 +127,11 @@ export class Applier {
     return this.#queue.length > 0 || this.#mode === 'applying'
   }
 
+  /** The time for which committed entries have been waiting without any being applied, in milliseconds. */
+  get stalledMs(): number {
+    return this.hasBacklog ? this.#clock.now() - this.#progressAt : 0
+  }
+
   /** Whether a batch is in progress or the state is being captured or restored, so that none of these may start. */
   get isBusy(): boolean {
     return this.#mode !== 'idle'
@@ -145,6 +152,7 @@ export class Applier {
   }
 
   enqueue(entries: readonly Entry[]): void {
+    if (!this.hasBacklog) this.#progressAt = this.#clock.now()
     this.#queue.push(entries)
   }
 
@@ -165,6 +173,7 @@ export class Applier {
       batch = result
     }
     this.#completed = null
+    this.#progressAt = this.#clock.now()
     this.#publish(this.#state)
     return batch
   }

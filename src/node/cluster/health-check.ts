@@ -1,0 +1,116 @@
+/** Decides whether this node can serve requests, and reports each change. */
+
+import { memberIds } from '../../core/conf-state.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { Health } from '../api/health.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Peers } from './peers.ts'
+import type { Reports } from './reports.ts'
+
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly events: EventQueue
+  readonly core: Pick<CoreHandle, 'status'>
+  readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
+  readonly applier: Pick<Applier, 'index' | 'membership' | 'stalledMs'>
+  readonly peers: Pick<Peers, 'activeLeader' | 'hasNoQuorum'>
+  readonly reports: Reports
+}
+
+/** The number of election timeouts without progress that make a stall. By default that is half of a request's timeout. */
+export const stallTimeouts = 5
+
+/** The problems that are logged here, with a duration. The other values of `Health` are logged by their own parts. */
+const problems: Readonly<Partial<Record<Health, string>>> = {
+  'disk-stalled': 'a write to the log has not completed',
+  'apply-stalled': 'the state machine has applied none of the waiting entries',
+  'network-stalled': 'the leader has sent heartbeats but no response',
+  lagging: 'it has been behind the other members',
+}
+
+export class HealthCheck {
+  readonly #options: Options
+  readonly #parts: Parts
+  #reported: Health = 'starting'
+  /** The leader, and the time since which it has not responded. */
+  #contact: { readonly leader: NodeId | null; at: number } = { leader: null, at: 0 }
+  /** The indexes that other members have applied and this node has not, with the time at which it learned of each. */
+  #ahead: { readonly index: LogIndex; readonly at: number }[] = []
+
+  constructor(options: Options, parts: Parts) {
+    const { lifecycle, reports } = parts
+    this.#options = options
+    this.#parts = parts
+    reports.provide('health', () => this.value)
+    reports.provide('lag', () => this.#lag())
+    reports.onReceived((peer, { applied }, sentAt) => this.#received(peer, applied, sentAt !== null))
+    lifecycle.onStopped(() => this.#report())
+  }
+
+  get value(): Health {
+    const { lifecycle, peers, writes, applier } = this.#parts
+    if (!lifecycle.isRunning) return 'stopped'
+    if (lifecycle.isRemoved) return 'removed'
+    const limitMs = stallTimeouts * this.#options.electionTimeoutMs
+    if ((writes.age ?? 0) >= limitMs) return 'disk-stalled'
+    if (applier.stalledMs >= limitMs) return 'apply-stalled'
+    const leader = peers.activeLeader
+    if (leader === null && peers.hasNoQuorum) return 'no-quorum'
+    if (!lifecycle.hasCaughtUp || writes.snapshots.length > 0) return 'starting'
+    if (leader === null) return 'electing'
+    const now = this.#options.clock.now()
+    if (leader === this.#contact.leader && now - this.#contact.at >= limitMs) return 'network-stalled'
+    // Lag is measured against the other members and not against the commit index. Under overload all members have a
+    // backlog, and a readiness probe would otherwise take all of them out of service at once.
+    const behindSince = this.#ahead.find(({ index }) => index > applier.index)?.at ?? now
+    return now - behindSince >= limitMs ? 'lagging' : 'ready'
+  }
+
+  onTimer(): void {
+    const { id, clock, watchesPeers } = this.#options
+    const { activeLeader } = this.#parts.peers
+    const leader = watchesPeers && activeLeader !== id ? activeLeader : null
+    if (leader !== this.#contact.leader) this.#contact = { leader, at: clock.now() }
+    this.#report()
+  }
+
+  #received(peer: NodeId, applied: LogIndex, isResponse: boolean): void {
+    const { clock, electionTimeoutMs } = this.#options
+    const now = clock.now()
+    if (isResponse && peer === this.#contact.leader) this.#contact.at = now
+    const ahead = this.#ahead.filter(({ index }) => index > this.#parts.applier.index)
+    // Of the entries that are older than the limit, the latest decides.
+    while (now - (ahead[1]?.at ?? now) >= stallTimeouts * electionTimeoutMs) ahead.shift()
+    if (applied > (ahead.at(-1)?.index ?? this.#parts.applier.index)) ahead.push({ index: applied, at: now })
+    this.#ahead = ahead
+  }
+
+  #lag(): number {
+    const { core, applier, reports } = this.#parts
+    const peers = memberIds(applier.membership.confState).filter((id) => id !== this.#options.id)
+    const commit = Math.max(core.status().commit, ...peers.map((id) => reports.latest(id)?.commit ?? 0))
+    return Math.max(0, commit - applier.index)
+  }
+
+  #report(): void {
+    const { log, electionTimeoutMs } = this.#options
+    const [from, to] = [this.#reported, this.value]
+    if (from === to) return
+    this.#reported = to
+    this.#parts.events.enqueue('healthChanged', { from, to })
+    const problem = problems[to]
+    if (problem !== undefined)
+      log('warn', `this node is not ready: ${problem} for ${stallTimeouts * electionTimeoutMs} ms`, {
+        health: to,
+      })
+    else if (to === 'ready' && problems[from] !== undefined)
+      log('info', 'this node is ready again', { health: to })
+  }
+}

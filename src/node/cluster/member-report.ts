@@ -1,0 +1,46 @@
+/** What each member periodically tells the others about itself (docs/reference/wire-format.md). */
+
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import { isNodeId, isObject, isUint } from '../../core/validate.ts'
+import type { Health } from '../api/health.ts'
+import type { Fields } from './request-envelope.ts'
+
+export interface MemberReport {
+  readonly health: Health
+  readonly applied: LogIndex
+  readonly commit: LogIndex
+  /** The number of entries that the member knows to be committed, and has not applied. */
+  readonly lag: number
+}
+
+const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
+  // A later release may have more values.
+  health: (value) => typeof value === 'string',
+  applied: isUint,
+  commit: isUint,
+  lag: isUint,
+}
+
+/** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */
+export type RelayedReport = readonly [id: NodeId, ageMs: number, report: MemberReport | null]
+
+export interface ReportResponse {
+  readonly report: MemberReport
+  readonly others: readonly RelayedReport[]
+}
+
+export function isMemberReport(value: unknown): boolean {
+  return (
+    isObject(value) && Object.entries(validators).every(([name, isValid]) => isValid((value as Fields)[name]))
+  )
+}
+
+export function isReportResponse(value: unknown): boolean {
+  const { report, others } = (value ?? {}) as Fields
+  const isRelayed = (item: unknown): boolean =>
+    Array.isArray(item) &&
+    isNodeId(item[0]) &&
+    isUint(item[1]) &&
+    (item[2] === null || isMemberReport(item[2]))
+  return isMemberReport(report) && Array.isArray(others) && others.every(isRelayed)
+}

@@ -1,0 +1,156 @@
+/**
+ * Exchanges reports with the other members, so that each member knows the state of all, even without a leader.
+ *
+ * Once per election timeout, each member sends its report to each voter, and the leader also sends its own to the learners.
+ * A response carries the recipient's report and the latest that it has of everyone else. The traffic therefore grows
+ * with the number of members times the number of voters. Nothing is written to the log.
+ */
+
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Applier } from '../state/applier.ts'
+import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
+import type { RpcClient } from './rpc.ts'
+
+type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'watchesPeers'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly core: Pick<CoreHandle, 'leader' | 'status'>
+  readonly applier: Pick<Applier, 'index' | 'membership'>
+  readonly rpc: RpcClient
+}
+
+/** @param sentAt - if the report came in a response, the time at which the request was sent; otherwise `null` */
+type Listener = (peer: NodeId, report: MemberReport, sentAt: number | null) => void
+
+/** A report and the time at which it was made, or else `null` and the time since which one has been awaited. */
+interface Known {
+  readonly report: MemberReport | null
+  readonly at: number
+}
+
+export class Reports {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #providers: { [Name in keyof MemberReport]?: () => MemberReport[Name] } = {}
+  readonly #listeners: Listener[] = []
+  readonly #known = new Map<NodeId, Known>()
+  /** The peers to which a request is in flight. */
+  readonly #pending = new Set<NodeId>()
+  #dueAt = -Infinity
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Sets the source of a field of this node's report, in place of any earlier one. */
+  provide<Name extends keyof MemberReport>(name: Name, provider: () => MemberReport[Name]): void {
+    if (this.#options.watchesPeers) Object.assign(this.#providers, { [name]: provider })
+  }
+
+  /** Calls `listener` for each report that comes directly from a member. */
+  onReceived(listener: Listener): void {
+    if (this.#options.watchesPeers) this.#listeners.push(listener)
+  }
+
+  /** Returns the latest report of a member, which may be this node. */
+  latest(id: NodeId): MemberReport | null {
+    if (!this.#options.watchesPeers) return null
+    return id === this.#options.id ? this.#own() : (this.#known.get(id)?.report ?? null)
+  }
+
+  /**
+   * Returns the time for which no member has had a report from `id`, as far as this node knows. A node that starts takes
+   * it over from its peers, so a member that stays dead is noticed even if the others are restarted every few hours.
+   */
+  silenceMs(id: NodeId): number {
+    const now = this.#options.clock.now()
+    return now - (this.#known.get(id)?.at ?? now)
+  }
+
+  /** Starts an exchange with each peer that has none in flight. */
+  refresh(): void {
+    const { id: self, clock, electionTimeoutMs, watchesPeers } = this.#options
+    const { lifecycle, core, applier } = this.#parts
+    if (!watchesPeers || !lifecycle.isActive || !lifecycle.isServing) return
+    const { confState } = applier.membership
+    const now = clock.now()
+    this.#dueAt = now + electionTimeoutMs
+    for (const id of this.#known.keys()) if (!isMember(confState, id)) this.#known.delete(id)
+    for (const id of memberIds(confState)) {
+      if (id === self) continue
+      if (!this.#known.has(id)) this.#known.set(id, { report: null, at: now })
+      const isRecipient = core.leader === self || !confState.learners.includes(id)
+      if (isRecipient && !this.#pending.has(id)) void this.#exchange(id)
+    }
+  }
+
+  onTimer(): void {
+    if (this.#options.clock.now() >= this.#dueAt) this.refresh()
+  }
+
+  /** Records the report in a peer's request, and returns the response. */
+  respond(peer: NodeId, report: MemberReport): ReportResponse {
+    this.#receive(peer, report, null)
+    const now = this.#options.clock.now()
+    const others = Array.from(this.#known, ([id, known]): RelayedReport => [
+      id,
+      Math.ceil(now - known.at),
+      known.report,
+    ])
+    return { report: this.#own(), others: others.filter(([id]) => id !== peer) }
+  }
+
+  #own(): MemberReport {
+    const { core, applier } = this.#parts
+    const provided = Object.entries(this.#providers).map(([name, provide]) => [name, provide()] as const)
+    return {
+      applied: applier.index,
+      commit: core.status().commit,
+      ...Object.fromEntries(provided),
+    } as MemberReport
+  }
+
+  async #exchange(peer: NodeId): Promise<void> {
+    const { clock, electionTimeoutMs } = this.#options
+    const { lifecycle, rpc } = this.#parts
+    const sentAt = clock.now()
+    this.#pending.add(peer)
+    try {
+      const request = { type: 'report', report: this.#own() } as const
+      const response = await rpc.request(peer, request, 2 * electionTimeoutMs).catch(() => null)
+      if (response === null || lifecycle.hasStopped()) return
+      // The time in transit is unknown. If it were ever counted as a sign of life, members that relay a report back and
+      // forth would keep a dead member alive. If it were counted as silence, they would inflate that of a new member.
+      for (const [id, ageMs, report] of response.others)
+        this.#merge(id, { report, at: (report === null ? clock.now() : sentAt) - ageMs })
+      this.#receive(peer, response.report, sentAt)
+    } catch (error) {
+      lifecycle.fail(error)
+    } finally {
+      this.#pending.delete(peer)
+    }
+  }
+
+  #receive(peer: NodeId, report: MemberReport, sentAt: number | null): void {
+    if (!isMember(this.#parts.applier.membership.confState, peer)) return
+    this.#known.set(peer, { report, at: this.#options.clock.now() })
+    for (const listener of this.#listeners) listener(peer, report, sentAt)
+  }
+
+  /** Keeps the newer of two reports. If neither side has one, keeps the longer wait. */
+  #merge(id: NodeId, theirs: Known): void {
+    const ours = this.#known.get(id)
+    if (ours === undefined) return
+    const isBetter =
+      theirs.report === null
+        ? ours.report === null && theirs.at < ours.at
+        : ours.report === null || theirs.at > ours.at
+    if (isBetter) this.#known.set(id, theirs)
+  }
+}
