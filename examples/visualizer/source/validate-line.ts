@@ -52,6 +52,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   snapshotTaken: { index: 0 },
   snapshotInstalled: { index: 0 },
   membershipChanged: { index: 0, confState },
+  healthChanged: {},
   removed: {},
   clusterMismatch: { message: '' },
   stateMismatch: { peer: 0, index: 0 },
