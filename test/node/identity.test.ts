@@ -164,17 +164,25 @@ describe('bootstrapping', () => {
     expect(cluster.node(2).status().state).toBe('starting')
   })
 
-  clusterTest(
-    'a misconfigured initial member no longer blocks the others once it is stopped',
-    async (cluster) => {
-      cluster.initialMembers = [1, 2, 3]
-      await cluster.start(3, { bootstrap: { voters: [1, 2, 3, 4] } })
-      await startAll(cluster, [1, 2])
-      expect(await outcomeOf(cluster.node(1).waitForLeader({ timeoutMs: 1000 }))).toBe('timeout')
-      cluster.crash(3)
-      await cluster.node(1).propose('a')
-    },
-  )
+  for (const corrected of ['its', 'their'])
+    clusterTest(
+      `an unreachable initial member that disagreed blocks the others until ${corrected} options are corrected`,
+      async (cluster) => {
+        cluster.initialMembers = [1, 2, 3]
+        await cluster.start(3, { bootstrap: { voters: [3, 4, 5] } })
+        await startAll(cluster, [1, 2])
+        await cluster.sleep(500)
+        cluster.crash(3)
+        const waiting = /waiting for an unreachable initial member.*\[3, 4, 5\]/
+        await expect(cluster.node(1).propose('a')).rejects.toThrow(waiting)
+        for (const id of [1, 2]) await cluster.restart(id)
+        await expect(cluster.node(1).propose('a')).rejects.toThrow(waiting)
+        if (corrected === 'its') await cluster.start(3)
+        else for (const id of [1, 2]) await cluster.restart(id, { bootstrap: { voters: [1, 2, 6] } })
+        await cluster.node(1).propose('b')
+        expect(await cluster.converged()).toEqual(['b'])
+      },
+    )
 })
 
 describe('wiped storage', () => {

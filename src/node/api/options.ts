@@ -147,7 +147,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /** Connects the node to its peers. It must implement `request`. */
   readonly transport: Transport
   /**
-   * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none of the reachable ones disagrees. Ignored if
+   * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none is known to disagree. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
   readonly bootstrap?: BootstrapOptions | undefined

@@ -55,6 +55,15 @@ interface Metadata {
   readonly isDeleted?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
+  /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
+  readonly mismatches?: readonly Mismatch[] | undefined
+}
+
+interface Mismatch {
+  readonly peer: NodeId
+  /** This node's initial members and initial state at the time. The record applies only while they are the same. */
+  readonly origin: string
+  readonly message: string
 }
 
 /** The message by which two nodes compare their identities. The request and the response have the same form. */
@@ -206,6 +215,7 @@ export class Identity {
       // The report is stored. Suppose that two of three initial members are wiped, and that a supervisor keeps restarting
       // them. As soon as the third is down, nobody would contradict them, and they would bootstrap an empty cluster.
       if (verdict.type === 'wiped') await this.#write(() => ({ wipeReportedBy: peer }))
+      else if (this.contacts().includes(peer)) await this.#recordAgreement(peer, verdict)
       return verdict
     }
     if (hello.cluster === null) {
@@ -236,9 +246,15 @@ export class Identity {
     return hello.recipient.isRemoved ? { type: 'removed' } : compatible
   }
 
-  /** Forgets the hello of a peer that no longer responds, so that its configuration does not block bootstrapping. */
-  unreachable(peer: NodeId): void {
-    this.#hellos.delete(peer)
+  /**
+   * Stops counting a peer that no longer responds toward the majority that bootstraps the cluster.
+   * @returns the mismatch with that peer, if one still prevents bootstrapping
+   */
+  unreachable(peer: NodeId): string | null {
+    const hello = this.#hellos.get(peer)
+    // The record of a mismatch may not have been written yet.
+    if (hello !== undefined && this.#compareOrigin(peer, hello).type !== 'mismatch') this.#hellos.delete(peer)
+    return this.#mismatches().find((known) => known.peer === peer)?.message ?? null
   }
 
   /** Returns the peers that a node without a cluster should contact. */
@@ -291,6 +307,32 @@ export class Identity {
     return this.#compareOrigin(peer, hello)
   }
 
+  /**
+   * Stores a mismatch with an initial member until that member agrees. Suppose that nodes 1 and 2 have the initial members
+   * [1, 2, 3], and node 3 has [3, 4, 5]. If they forgot that after a partition or a restart, each side would bootstrap a
+   * cluster with its own majority, and both would acknowledge writes.
+   */
+  #recordAgreement(peer: NodeId, verdict: Verdict): Promise<void> {
+    return this.#write(() => {
+      const known = this.#mismatches()
+      const others = known.filter((other) => other.peer !== peer)
+      const isKnown = others.length < known.length
+      if (verdict.type !== 'mismatch') return isKnown ? { mismatches: others } : null
+      return isKnown
+        ? null
+        : { mismatches: [...others, { peer, origin: this.#origin(), message: verdict.message }] }
+    })
+  }
+
+  #mismatches(): readonly Mismatch[] {
+    const { cluster, mismatches = [] } = this.#metadata
+    return cluster === null ? mismatches.filter(({ origin }) => origin === this.#origin()) : []
+  }
+
+  #origin(): string {
+    return `${formatInitialMembers(this.#options.initialMembers ?? [])} ${this.#initialState}`
+  }
+
   #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState }: Hello): Verdict {
     const { id, initialMembers } = this.#options
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
@@ -313,10 +355,10 @@ export class Identity {
     return null
   }
 
-  /** Returns a new cluster if a majority of the initial members is new and agrees, and no reachable initial member disagrees. */
+  /** Returns a new cluster if a majority of the initial members is new and agrees, and none is known to disagree. */
   #newCluster(): Cluster | null {
     const { id: self, initialMembers: configured } = this.#options
-    if (configured === null) return null
+    if (configured === null || this.#mismatches().length > 0) return null
     const initialMembers: InitialMemberRecord[] = []
     for (const initial of configured) {
       const hello = this.#hellos.get(initial.id)

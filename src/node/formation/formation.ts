@@ -175,8 +175,10 @@ export class Formation {
       return null
     })
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
-    if (hello === null) identity.unreachable(peer)
-    else if (!lifecycle.hasStopped()) await this.#receiveHello(peer, hello)
+    if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello)
+    const mismatch = identity.unreachable(peer)
+    if (mismatch !== null && !lifecycle.hasStopped())
+      this.reportMismatch(peer, `waiting for an unreachable initial member to return and agree: ${mismatch}`)
   }
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
