@@ -111,6 +111,7 @@ export {
   StateMismatchError,
   WipedNodeError,
   ShutdownTimeoutError,
+  ShutOutError,
 } from './node/api/errors.ts'
 export {
   type CreateGroupOptions,

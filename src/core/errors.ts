@@ -21,6 +21,7 @@ export type RaftErrorCode =
   | 'ERR_UNAVAILABLE'
   | 'ERR_SNAPSHOT_OUT_OF_DATE'
   | 'ERR_LOG_LOST'
+  | 'ERR_SHUT_OUT'
   | 'ERR_STORAGE'
   | 'ERR_CODEC'
   | 'ERR_INVARIANT'

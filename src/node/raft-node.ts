@@ -17,6 +17,7 @@ import {
 } from './api/options.ts'
 import {
   beginRequest,
+  requestContext,
   callOptionNames,
   checkSignal,
   resolveStopOptions,
@@ -307,7 +308,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Streams a backup of the state, which `restoreBackup` turns into a new cluster. It works on any member. The state is
    * captured when the first chunk is read, and staged in the snapshot store, so a slow reader does not delay the node. By
-   * default there is no timeout for that; without a quorum, pass `consistency: 'local'`.
+   * default there is no timeout for that; without a quorum, pass `consistency: 'local'`. A local backup has everything that
+   * this node knows to be committed, and also works on a node that has been removed or shut out.
    * @throws RefusedError, from the stream, if no leader confirms the read within the node's `timeoutMs`
    * @example
    * ```ts
@@ -318,9 +320,11 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * ```
    */
   async *backup(options: ReadOptions = noOptions): AsyncIterableIterator<Uint8Array> {
-    const { reads, snapshots, identity, config } = this.#node
-    const context = this.#begin(options, readOptions, Infinity)
-    await reads.barrier(readTarget(options), this.#begin(options, readOptions))
+    const { lifecycle, tasks, reads, snapshots, identity, config } = this.#node
+    const context = requestContext(tasks, options, readOptions, Infinity)
+    const target = readTarget(options)
+    if (options.consistency !== 'local') await reads.barrier(target, this.#begin(options, readOptions))
+    else if (!lifecycle.isRunning || !lifecycle.isActive) lifecycle.assertServing()
     yield* snapshots.export(context, ({ index, term }, data) => {
       const { clusterId } = identity
       return encodeBackup(

@@ -136,3 +136,19 @@ clusterTest(
     for (const refusal of refusals) expect(refusal).toMatchObject({ reason: 'other-cluster' })
   },
 )
+
+clusterTest('a removed node gives a complete local backup, also after a restart', async (cluster) => {
+  const leader = await cluster.bootstrap(3)
+  await fill(leader, 2000, 1)
+  await leader.changeMembership({ remove: 3 })
+  await cluster.until(() => cluster.node(3).health() === 'removed')
+  await cluster.sleep(100)
+  const { commit } = cluster.node(3).status()
+  await expect(concatChunks(cluster.node(3).backup())).rejects.toMatchObject({ reason: 'removed' })
+  for (const host of [4, 5]) {
+    const backup = await concatChunks(cluster.node(3).backup({ consistency: 'local' }))
+    expect(await restore(cluster, host, backup)).toMatchObject({ index: commit })
+    await cluster.stop(3)
+    await cluster.start(3)
+  }
+})

@@ -45,6 +45,8 @@ export type RefusalReason =
   | 'stopped'
   /** The node has been removed from the cluster. */
   | 'removed'
+  /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
+  | 'shut-out'
 
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'no-leader': 'Check that a quorum of voters is running, then retry',
@@ -60,6 +62,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',
+  'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
 }
 
@@ -230,6 +233,26 @@ export class WipedNodeError extends RaftError {
         ? 'Start it again; it will rejoin under a new id'
         : 'Start it on its old storage, or remove it and add it under a new id',
       id,
+    )
+  }
+}
+
+/**
+ * The node runs on a copy of a member's data, or on data that is older than what the cluster has seen of that member
+ * (`ERR_SHUT_OUT`). It keeps running and gives local backups, but takes no part in the cluster, even after a restart.
+ */
+export class ShutOutError extends RaftError {
+  static override readonly name = 'ShutOutError'
+
+  constructor(node: NodeId | string, evidence: string) {
+    super(
+      'ERR_SHUT_OUT',
+      `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
+      "Its data is kept, and `backup({ consistency: 'local' })` reads it. Start this machine with an empty storage, " +
+        (typeof node === 'string'
+          ? 'and under another name if the member is running elsewhere'
+          : 'and add it under a new id'),
+      node,
     )
   }
 }

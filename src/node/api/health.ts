@@ -20,5 +20,7 @@ export type Health =
   | 'lagging'
   /** The member was removed from the cluster. */
   | 'removed'
+  /** The member's data was cloned or rolled back. See {@link ShutOutError}. */
+  | 'shut-out'
   /** The member was stopped or has failed. */
   | 'stopped'

@@ -51,12 +51,14 @@ export class HealthCheck {
     reports.provide('health', () => this.value)
     reports.provide('lag', () => this.#lag())
     reports.onReceived((peer, { applied }, sentAt) => this.#received(peer, applied, sentAt !== null))
+    lifecycle.onShutOut(() => this.#report())
     lifecycle.onStopped(() => this.#report())
   }
 
   get value(): Health {
     const { lifecycle, peers, writes, applier } = this.#parts
     if (!lifecycle.isRunning) return 'stopped'
+    if (lifecycle.shutOut !== null) return 'shut-out'
     if (lifecycle.isRemoved) return 'removed'
     const limitMs = stallTimeouts * this.#options.electionTimeoutMs
     if ((writes.age ?? 0) >= limitMs) return 'disk-stalled'

@@ -93,7 +93,7 @@ export class Driver {
   /** Handles input, and schedules a pass. An exception is fatal. */
   #handle(action: () => void): void {
     const { lifecycle, loop } = this.#parts
-    if (!lifecycle.isStarted) return
+    if (!lifecycle.isStarted || lifecycle.shutOut !== null) return
     try {
       action()
     } catch (error) {
@@ -142,19 +142,22 @@ export class Driver {
   }
 
   readonly #onTimer = (): void => {
-    const { lifecycle, tasks, ticker, formation, snapshots, periodic } = this.#parts
+    const { lifecycle, loop, tasks, ticker, formation, snapshots, periodic } = this.#parts
     try {
       tasks.expire(formation.explainDelay)
       snapshots.expire()
-      this.#transmit(ticker.beforeTimer())
-      if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
+      if (lifecycle.shutOut === null) {
+        this.#transmit(ticker.beforeTimer())
+        if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
+      }
       this.#pass()
       // This follows the pass, whose heartbeats make most of these messages redundant.
       if (lifecycle.isStarted) this.#transmit(this.#outbox.takeDelayed())
     } catch (error) {
       lifecycle.fail(error)
     }
-    ticker.afterTimer()
+    if (lifecycle.shutOut === null) ticker.afterTimer()
+    else loop.setRate(tasks.hasDeadlines ? 'every-tick' : 'off')
   }
 
   // The pass.
@@ -191,11 +194,11 @@ export class Driver {
   }
 
   #handleReadys(): void {
-    const { applier, reads } = this.#parts
+    const { lifecycle, applier, reads } = this.#parts
     const raw = this.#raw
     while (raw.hasReady()) {
       const { softState, storageAppend, messages, storageApply, readStates } = raw.ready()
-      if (softState !== null) this.#setLeader(softState.leader)
+      if (softState !== null && lifecycle.shutOut === null) this.#setLeader(softState.leader)
       // The write starts first, so that it overlaps with the time spent sending.
       if (storageAppend !== null) this.#lastWrite = this.#write(storageAppend)
       this.#send(messages)
@@ -290,7 +293,7 @@ export class Driver {
   }
 
   #transmit(messages: readonly PeerMessage[]): void {
-    if (messages.length === 0) return
+    if (messages.length === 0 || this.#parts.lifecycle.shutOut !== null) return
     const { identity, succession, snapshots, ticker, events } = this.#parts
     const { fingerprint } = identity
     invariant(fingerprint !== null, 'a node sends Raft messages only as a member of a cluster')

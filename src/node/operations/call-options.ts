@@ -38,12 +38,23 @@ export function beginRequest(
   names: readonly string[] = callOptionNames,
   defaultTimeoutMs: number = config.timeoutMs,
 ): RequestContext {
+  const context = requestContext(tasks, options, names, defaultTimeoutMs)
+  lifecycle.assertServing()
+  return context
+}
+
+/** Like {@link beginRequest}, for a request that a removed or shut-out node also accepts. */
+export function requestContext(
+  tasks: StartedNode['tasks'],
+  options: CallOptions,
+  names: readonly string[],
+  defaultTimeoutMs: number,
+): RequestContext {
   assertKnownOptions('options', options, names)
   const { timeoutMs = defaultTimeoutMs } = options
   assertPositive('timeoutMs', timeoutMs)
   const signal = checkSignal(options.signal)
   if (signal?.aborted === true) throw refusalError('The request was not submitted', abortCancellation(signal))
-  lifecycle.assertServing()
   return tasks.context(timeoutMs, signal)
 }
 

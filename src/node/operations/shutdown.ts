@@ -17,13 +17,15 @@ export class Shutdown {
   readonly #parts: Parts
   readonly #driver: Driver
   readonly #stopped = deferred()
-  #disconnected: Promise<void> = Promise.resolve()
+  #disconnected: Promise<void> | null = null
   #released: Promise<void> | null = null
 
   constructor(options: Options, parts: Parts, driver: Driver) {
     this.#options = options
     this.#parts = parts
     this.#driver = driver
+    // An open connection could keep the peers from accepting those of the member's other process.
+    parts.lifecycle.onShutOut(() => void this.#disconnect())
     parts.lifecycle.onStopped(() => this.#onStopped())
   }
 
@@ -47,13 +49,19 @@ export class Shutdown {
     await this.#release(writeTimeoutMs).finally(this.#settle)
   }
 
+  /** Stops the transport, once. */
+  #disconnect(): Promise<void> {
+    const { clock, transport } = this.#options
+    // The delay lets the responses to the cancelled requests of peers reach the transport.
+    this.#disconnected ??= new Promise<void>((resolve) => clock.defer(resolve)).then(() => transport.stop())
+    this.#disconnected.catch(() => {})
+    return this.#disconnected
+  }
+
   /** Runs after all parts have cancelled their work. */
   #onStopped(): void {
-    const { clock, transport } = this.#options
     const { lifecycle, events } = this.#parts
-    // The delay lets the responses to the cancelled requests of peers reach the transport.
-    this.#disconnected = new Promise<void>((resolve) => clock.defer(resolve)).then(() => transport.stop())
-    this.#disconnected.catch(() => {})
+    void this.#disconnect()
     const error = lifecycle.failure
     if (error !== null) events.enqueue('fatal', { error })
     events.flush()
@@ -72,7 +80,7 @@ export class Shutdown {
     const { id, clock, onStopped } = this.#options
     const { tasks, peers } = this.#parts
     const idle = Promise.allSettled([this.#driver.lastWrite, ...tasks.spawned])
-    this.#released ??= idle.then(() => this.#disconnected.catch(() => {})).then(() => detached(onStopped))
+    this.#released ??= idle.then(() => this.#disconnected?.catch(() => {})).then(() => detached(onStopped))
     this.#released.catch(() => {})
     const isIdle = await settlesWithin(clock, timeoutMs, idle)
     await this.#disconnected

@@ -11,9 +11,10 @@ export interface NodeStatus extends Status {
    * - `starting`: the storage is new, and the node is waiting to bootstrap or join a cluster.
    * - `running`: the node takes part in its cluster.
    * - `removed`: the node was removed, and refuses requests.
+   * - `shut-out`: the node's data was cloned or rolled back. It refuses requests, and takes no part in the cluster.
    * - `stopped`: the node was stopped or has failed. It reports itself as a follower without a leader.
    */
-  readonly state: 'starting' | 'running' | 'removed' | 'stopped'
+  readonly state: 'starting' | 'running' | 'removed' | 'shut-out' | 'stopped'
   /** The unique id of the cluster. It is final once an entry has been committed. `null` while starting. */
   readonly clusterId: string | null
   /** Whether the node has stopped its timers and heartbeats until it has work. Only the replicas of a host do that. */
@@ -22,6 +23,7 @@ export interface NodeStatus extends Status {
 
 export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
   if (lifecycle.hasStopped()) return 'stopped'
+  if (lifecycle.shutOut !== null) return 'shut-out'
   if (lifecycle.isRemoved) return 'removed'
   return lifecycle.isActive ? 'running' : 'starting'
 }

@@ -105,6 +105,9 @@ export class Proposals {
     this.#options = options
     this.#incarnation = incarnation
     this.#parts = parts
+    parts.lifecycle.onShutOut((cancellation) => {
+      for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
+    })
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
   }
 

@@ -55,6 +55,7 @@ export class Reads {
     this.#options = options
     this.#parts = parts
     parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
+    parts.lifecycle.onShutOut((cancellation) => this.#cancelAll(cancellation))
   }
 
   /** The number of reads that have not been executed. */

@@ -20,7 +20,7 @@ type CoreTiming = Pick<RawNode, 'tick' | 'releaseLease' | 'campaign'>
 export class CoreHandle {
   readonly #loop: Loop
   #raw: RawNode | null = null
-  /** Reported before the core exists, and after the node has stopped. */
+  /** Reported before the core exists, and after the node has stopped or has been shut out. */
   #fixedStatus: Status | null
   /** The status as of the latest change of role or leader. */
   #view: Status
@@ -30,10 +30,12 @@ export class CoreHandle {
     this.#fixedStatus = initial
     this.#view = initial
     this.#loop = loop
-    lifecycle.onStopped(() => {
+    const freeze = (): void => {
       const { role, term } = this.#freeze()
       if (role !== 'follower') events.enqueue('roleChanged', { from: role, to: 'follower', term })
-    })
+    }
+    lifecycle.onShutOut(freeze)
+    lifecycle.onStopped(freeze)
   }
 
   /** The leader as of the latest Ready. */

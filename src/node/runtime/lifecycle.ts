@@ -1,7 +1,7 @@
 /** The phase of a node: whether it is running, whether it takes part in a cluster, and why it has stopped. */
 
 import { describeCause, invariant, isRaftError } from '../../core/errors.ts'
-import { RefusedError, withoutFix } from '../api/errors.ts'
+import { RefusedError, type ShutOutError, withoutFix } from '../api/errors.ts'
 import { detached } from '../util/async-context.ts'
 import type { Config } from './config.ts'
 import type { Cancellation } from './waiters.ts'
@@ -21,10 +21,12 @@ export class Lifecycle {
   #isActive = false
   #hasCaughtUp = false
   #isRemoved = false
+  #shutOut: ShutOutError | null = null
   #failure: Error | null = null
   readonly #stopping = new AbortController()
   readonly #onActive: (() => void)[] = []
   readonly #onRemoved: (() => void)[] = []
+  readonly #onShutOut: ((cancellation: Cancellation) => void)[] = []
   readonly #onStopped: ((cancellation: Cancellation) => void)[] = []
 
   constructor(options: Options) {
@@ -43,7 +45,7 @@ export class Lifecycle {
 
   /** Whether the node accepts new requests. */
   get isServing(): boolean {
-    return this.#phase === 'running' && !this.#isRemoved
+    return this.#phase === 'running' && !this.#isRemoved && this.#shutOut === null
   }
 
   /** Whether the node has bootstrapped or joined a cluster and has loaded its state, so that it has a core. */
@@ -58,6 +60,11 @@ export class Lifecycle {
 
   get isRemoved(): boolean {
     return this.#isRemoved
+  }
+
+  /** The reason for which the node is shut out, if it is. */
+  get shutOut(): ShutOutError | null {
+    return this.#shutOut
   }
 
   /** The error that has stopped the node, if any. */
@@ -80,6 +87,8 @@ export class Lifecycle {
     if (this.isServing) return
     const name = this.#options.name ?? this.#options.id
     if (!this.isRunning) throw new RefusedError('stopped', `Node ${name} has stopped`)
+    if (this.#shutOut !== null)
+      throw new RefusedError('shut-out', withoutFix(this.#shutOut), null, this.#shutOut)
     throw new RefusedError('removed', `Node ${name} has been removed from the cluster`)
   }
 
@@ -89,6 +98,10 @@ export class Lifecycle {
 
   onRemoved(listener: () => void): void {
     this.#onRemoved.push(listener)
+  }
+
+  onShutOut(listener: (cancellation: Cancellation) => void): void {
+    this.#onShutOut.push(listener)
   }
 
   onStopped(listener: (cancellation: Cancellation) => void): void {
@@ -119,6 +132,14 @@ export class Lifecycle {
     this.#isRemoved = true
     this.#options.log(...this.#options.phrases.removed)
     for (const listener of this.#onRemoved) listener()
+  }
+
+  /** Makes the node refuse requests, and neither send nor receive anything. It still applies what it knows to be committed. */
+  markShutOut(error: ShutOutError): void {
+    if (this.#shutOut !== null || this.hasStopped()) return
+    this.#shutOut = error
+    const cancellation = { reason: 'shut-out', message: 'the node has been shut out', cause: error } as const
+    for (const listener of this.#onShutOut.splice(0)) detached(() => listener(cancellation))
   }
 
   /** Makes the node refuse new requests, and aborts those that it has made itself. */

@@ -18,6 +18,7 @@ export class Loop {
     this.#options = options
     this.#lifecycle = lifecycle
     lifecycle.onRemoved(() => this.wake())
+    lifecycle.onShutOut(() => this.wake())
     lifecycle.onStopped(() => options.scheduler.remove(this.#onTimer))
   }
 

@@ -69,7 +69,7 @@ export class Ticker {
     const overdue = Math.floor((clock.now() - this.lastTickAt) / tickMs)
     if (overdue <= 0) return
     this.lastTickAt += overdue * tickMs
-    if (!lifecycle.isActive) return
+    if (!lifecycle.isActive || lifecycle.shutOut !== null) return
     const limit = this.maxOverdueTicks()
     for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()
     if (overdue > limit) core.timing.releaseLease()

@@ -151,13 +151,15 @@ export class Snapshots {
     return this.#snapshotter.latest
   }
 
-  /** Yields `encode(snapshot, data)` for a snapshot of the current state. A slow reader does not delay the node. */
+  /** Yields `encode(snapshot, data)` once the known commit index is applied. A slow reader does not delay the node. */
   async *export(
     context: RequestContext,
     encode: (snapshot: Snapshot, data: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
-    const { tasks, applier } = this.#parts
-    const isPossible = (): boolean => this.#canTake() && applier.index > 0
+    const { tasks, core, applier } = this.#parts
+    // After a restart, the state is that of the last snapshot until the node has replayed its log.
+    const index = Math.max(1, core.status().commit)
+    const isPossible = (): boolean => this.#canTake() && applier.index >= index
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
     const copy = this.#exclusively(() => this.#snapshotter.takeCopy())
     try {
