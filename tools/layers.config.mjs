@@ -36,7 +36,7 @@ const rules = [
   layer('host/', core, interfaces, 'codec/', 'node/', 'storage/mem-storage'),
   layer('server/', interfaces, 'node/', 'host/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),
-  layer('sim/', 'core/', 'codec/', 'node/', 'host/', 'storage/', interfaces),
+  layer('sim/', 'core/', 'codec/', 'node/', 'host/', 'storage/', 'server/(repair|member-record)', interfaces),
   {
     name: 'core-sim-runs-only-the-core',
     from: { path: '^tools/core-sim/', pathNot: '/test/' },

@@ -15,7 +15,7 @@ import {
   resolveStopOptions,
   type StopOptions,
 } from '../node/operations/call-options.ts'
-import { type StartedNode, startMember } from '../node/operations/start.ts'
+import { type Embedding, notEmbedded, type StartedNode, startMember } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import {
   type Cancellation,
@@ -26,6 +26,7 @@ import {
 import { findMember, membersOf } from '../node/state/membership.ts'
 import { detached } from '../node/util/async-context.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
+import type { SharedStorage } from '../storage/storage.ts'
 import { Balancer } from './balancer.ts'
 import {
   activeHosts,
@@ -207,8 +208,16 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * that cannot start is logged, and listed as `failed`
    * by {@link RaftHost.replicas}.
    */
-  static async start<Command, Result, Query = void, QueryResult = never>(
+  static start<Command, Result, Query = void, QueryResult = never>(
     options: RaftHostOptions<Command, Result, Query, QueryResult>,
+  ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
+    return RaftHost.embed(options, notEmbedded)
+  }
+
+  /** @internal */
+  static async embed<Command, Result, Query, QueryResult>(
+    options: RaftHostOptions<Command, Result, Query, QueryResult>,
+    embedding: Embedding,
   ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
     const input = options as AnyHostOptions
     const resolved = resolveHostOptions(input)
@@ -225,10 +234,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       ...resolved.catalog,
       maxMessageBytes,
       stateMachine: catalog,
-      storage: input.storage.log(catalogLog),
+      storage: embedding.rejoin?.storage ?? input.storage.log(catalogLogName(input.storage)),
       transport: multiplexer.catalogTransport(),
     }
-    const member = await startMember(config, input, (assigned, parts) => {
+    const member = await startMember(config, input, embedding, (assigned, parts) => {
       // The followers act on each entry, so they should learn soon that it is committed.
       parts.events.listen('on', 'applied', () => parts.loop.setRate('every-tick'))
       return new HostTicker(assigned, parts)
@@ -784,6 +793,15 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       isMoving: this.#catalog.moving.has(name),
     }
   }
+}
+
+/**
+ * Returns the name of the catalog's log, or of the one that is `ahead` repairs later. A repair of the catalog keeps the
+ * corrupt log, and the logs of the replicas with it.
+ */
+export function catalogLogName(storage: SharedStorage, ahead = 0): string {
+  const repairs = storage.logs().filter((name) => name.startsWith(`${catalogLog}.`)).length + ahead
+  return repairs === 0 ? catalogLog : `${catalogLog}.${repairs}`
 }
 
 function checkHostNames(hosts: readonly string[]): void {

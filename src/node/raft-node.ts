@@ -26,7 +26,7 @@ import {
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
 import { encodeCommand } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
-import { type StartedNode, startMember } from './operations/start.ts'
+import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
@@ -121,10 +121,18 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws StateMachineError if the state machine cannot be restored
    * @throws WipedNodeError if the node has already stopped with this error on this storage
    */
-  static async start<Command, Result, Query = void, QueryResult = never>(
+  static start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-    return new RaftNode(await startMember(standalone(resolveNodeOptions(options)), options))
+    return RaftNode.embed(options, notEmbedded)
+  }
+
+  /** @internal */
+  static async embed<Command, Result, Query, QueryResult>(
+    options: RaftNodeOptions<Command, Result, Query, QueryResult>,
+    embedding: Embedding,
+  ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
+    return new RaftNode(await startMember(standalone(resolveNodeOptions(options)), options, embedding))
   }
 
   /** @internal */

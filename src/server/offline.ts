@@ -1,6 +1,8 @@
 /** Disaster recovery on the directory or the storage of a stopped member. */
 
 import { existsSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { OptionsError } from '../core/errors.ts'
 import type { ConfState } from '../core/types.ts'
@@ -12,6 +14,7 @@ import * as restore from '../node/operations/restore.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
+import { recordFile } from './member-record.ts'
 
 /** Takes the place of {@link DirectoryOptions} for a member that is started with `RaftNode.start`. */
 export interface StorageOptions {
@@ -81,7 +84,12 @@ export async function recoverCluster(
   }
   assertKnownOptions('options', options, [...directoryOptionNames, 'acceptDataLoss'])
   const { acceptDataLoss } = options
-  return withStorage(options, 'existing', (storage) => recovery.recoverCluster(storage, { acceptDataLoss }))
+  return withStorage(options, 'existing', async (storage) => {
+    const previous = await recovery.recoverCluster(storage, { acceptDataLoss })
+    // The record names the old cluster. The next start writes a new one.
+    await rm(join(toWalOptions(options).directory, recordFile), { force: true })
+    return previous
+  })
 }
 
 /**

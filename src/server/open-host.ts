@@ -1,10 +1,11 @@
 import { MemSharedStorage } from '../host/mem-shared-storage.ts'
 import { hostOptionNames, type RaftHostOptions, resolveHostOptions } from '../host/options.ts'
-import { catalogLog, RaftHost } from '../host/raft-host.ts'
+import type { RaftHost } from '../host/raft-host.ts'
 import { SharedWal } from '../storage/wal/index.ts'
 import type { DirectoryOptions } from './directory.ts'
 import type { NetworkOptions } from './network.ts'
 import { openMember } from './open-member.ts'
+import { hostKind, type MemberKind } from './repair.ts'
 
 /** Options of {@link openHost}. Besides the directory and the network, they are those of `RaftHost.start`. */
 export interface OpenHostOptions<Command, Result, Query = void, QueryResult = never>
@@ -45,7 +46,7 @@ export function openHost<Command, Result, Query = void, QueryResult = never>(
     optionNames: hostOptionNames(),
     validate: (resolved) => resolveHostOptions({ ...resolved, storage: new MemSharedStorage() } as never),
     openStorage: (walOptions) => SharedWal.open(walOptions),
-    membershipLog: (storage) => storage.log(catalogLog),
-    start: (resolved, storage) => RaftHost.start({ ...resolved, storage }),
+    kind: (resolved): MemberKind<SharedWal, RaftHost<Command, Result, Query, QueryResult>> =>
+      hostKind(resolved),
   })
 }

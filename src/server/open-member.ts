@@ -10,6 +10,7 @@ import { isEmpty } from '../node/cluster/identity.ts'
 import { finalConfState } from '../node/operations/join.ts'
 import { createLog, type Log } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
+import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
@@ -22,6 +23,7 @@ import {
   withAdvanced,
 } from './directory.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
+import { MemberDirectory, type MemberKind } from './repair.ts'
 import { TlsLoader } from './tls-files.ts'
 
 type MemberOptions = DirectoryOptions &
@@ -37,13 +39,11 @@ type StartOptions<Options> = Omit<
 }
 
 /** What differs between a node and a host. */
-interface MemberKind<Options, Storage, Member> {
+interface Opener<Options, Storage, Member> {
   readonly optionNames: readonly string[]
   validate(options: StartOptions<Options>): void
   readonly openStorage: (options: WalOptions) => Promise<Storage>
-  /** Returns the log that records the members of the cluster. */
-  membershipLog(storage: Storage): AsyncStorage
-  start(options: StartOptions<Options>, storage: Storage): Promise<Member>
+  kind(options: StartOptions<Options>): MemberKind<Storage, Member>
 }
 
 const excluded = new Set(['id', 'bootstrap', 'storage', 'name'])
@@ -52,11 +52,11 @@ export async function openMember<
   Options extends MemberOptions,
   Storage extends Pick<WalStorage, 'torn' | 'close'>,
   Member,
->(options: Options, kind: MemberKind<Options, Storage, Member>): Promise<Member> {
+>(options: Options, opener: Opener<Options, Storage, Member>): Promise<Member> {
   const optionNames = [
     ...directoryOptionNames,
     ...tcpOptionNames,
-    ...kind.optionNames.filter((name) => !excluded.has(name)),
+    ...opener.optionNames.filter((name) => !excluded.has(name)),
   ]
   if (!isObject(options))
     throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
@@ -69,27 +69,43 @@ export async function openMember<
   const network = await createNetwork(options, walOptions.cluster, log)
   const { transport } = network
   // Invalid options must not leave a directory behind.
-  const shared = Object.entries(options).filter(([option]) => kind.optionNames.includes(option))
+  const shared = Object.entries(options).filter(([option]) => opener.optionNames.includes(option))
   const startOptions = { ...Object.fromEntries(shared), transport } as StartOptions<Options>
-  kind.validate(startOptions)
+  opener.validate(startOptions)
 
   const isNew = !existsSync(walOptions.directory)
-  const storage = await openStorage(kind.openStorage, {
-    ...walOptions,
-    onWarning: (err) => void log('warn', err.message, { err }),
-  })
-  if (storage.torn !== null)
-    log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
-  const membershipLog = kind.membershipLog(storage)
-  const wasEmpty = isEmpty(membershipLog) && membershipLog.metadata() === null
   const closing = new AbortController()
-  network.watchTls?.(closing.signal)
   const close = async (): Promise<void> => {
     closing.abort()
     await transport.stop()
-    await storage.close()
+    await data.close()
   }
-  try {
+  const closeAndNotify = async (): Promise<void> => {
+    try {
+      await close()
+    } finally {
+      await onStopped?.()
+    }
+  }
+  const kind = opener.kind({ ...startOptions, onStopped: closeAndNotify })
+  const data = new MemberDirectory({
+    path: walOptions.directory,
+    name,
+    fileSystem: walOptions.fileSystem ?? nodeFileSystem,
+    log,
+    async open() {
+      const onWarning = (err: Error): void => void log('warn', err.message, { err })
+      const storage = await openStorage(opener.openStorage, { ...walOptions, onWarning })
+      if (storage.torn !== null)
+        log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
+      return storage
+    },
+  })
+  let opened = null as { readonly membershipLog: AsyncStorage; readonly wasEmpty: boolean } | null
+  const start: typeof kind.start = (storage, embedding) => {
+    if (embedding.rejoin !== null) return kind.start(storage, embedding)
+    const membershipLog = kind.membershipLog(storage())
+    opened = { membershipLog, wasEmpty: isEmpty(membershipLog) && membershipLog.metadata() === null }
     // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
     if (network.usesDefaultAddress && memberIds(finalConfState(membershipLog)).length > 1)
       throw new OptionsError(
@@ -98,23 +114,23 @@ export async function openMember<
         undefined,
         'Pass `listen` or `members`, as at the previous start',
       )
-    const closeAndNotify = async (): Promise<void> => {
-      try {
-        await close()
-      } finally {
-        await onStopped?.()
-      }
-    }
-    return await kind.start({ ...startOptions, onStopped: closeAndNotify }, storage)
+    return kind.start(storage, embedding)
+  }
+  network.watchTls?.(closing.signal)
+  try {
+    return await data.start({ ...kind, start })
   } catch (error) {
     // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
     // member keeps its metadata, which its peers may have seen.
     const isInitialMember = members !== undefined && Object.hasOwn(members, name)
-    const hasNoState = isEmpty(membershipLog) && (!isInitialMember || membershipLog.metadata() === null)
+    const hasNoState =
+      opened !== null &&
+      isEmpty(opened.membershipLog) &&
+      (!isInitialMember || opened.membershipLog.metadata() === null)
     // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log. Keeping it would
     // leave a cluster of one in the directory, which a retry with `members` or `join` could not turn into a member.
     const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
-    const isUnused = hasNoState || (wasEmpty && hasNeverListened)
+    const isUnused = hasNoState || (opened?.wasEmpty === true && hasNeverListened)
     try {
       await close()
       if (isNew && isUnused) await rm(walOptions.directory, { recursive: true })

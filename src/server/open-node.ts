@@ -1,10 +1,11 @@
 import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
-import { RaftNode } from '../node/raft-node.ts'
+import type { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import { WalStorage } from '../storage/wal/wal-storage.ts'
 import type { DirectoryOptions } from './directory.ts'
 import type { NetworkOptions } from './network.ts'
 import { openMember } from './open-member.ts'
+import { type MemberKind, nodeKind } from './repair.ts'
 
 /** Options of {@link openNode}. Besides the directory and the network, they are those of `RaftNode.start`. */
 export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = never>
@@ -23,6 +24,9 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * With an empty directory, the node bootstraps a cluster with `members`, joins one through `join`, or without either becomes
  * a single-node cluster that others can join. Later starts resume from the directory, so the same options work every time.
  * An initial member resolves without waiting for the others, and a joining node resolves once it is admitted.
+ *
+ * If the log or the snapshot is corrupt, the node rejoins its cluster under a new id, and renames the old data once the
+ * other members have removed the old id.
  *
  * @example
  * ```ts
@@ -47,7 +51,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * @throws TransportError if the port is in use (`ERR_TRANSPORT_LISTEN`), or a non-loopback address is used without
  * `secret` or `tls` (`ERR_TRANSPORT_INSECURE`)
  * @throws WalError if the directory is in use (`ERR_WAL_LOCKED`), belongs to another member or cluster
- * (`ERR_WAL_ID_MISMATCH`), or is damaged
+ * (`ERR_WAL_ID_MISMATCH`), or is corrupt and the others have no quorum to replace this member (`ERR_WAL_CORRUPT`)
  * @throws JoinError if the node cannot join its cluster
  * @throws StateMismatchError if the database of an on-disk state machine does not match the log
  */
@@ -58,7 +62,7 @@ export function openNode<Command, Result, Query = void, QueryResult = never>(
     optionNames: nodeOptionNames(),
     validate: (resolved) => resolveNodeOptions({ ...resolved, storage: new MemStorage() }),
     openStorage: (walOptions) => WalStorage.open(walOptions),
-    membershipLog: (storage) => storage,
-    start: (resolved, storage) => RaftNode.start({ ...resolved, storage }),
+    kind: (resolved): MemberKind<WalStorage, RaftNode<Command, Result, Query, QueryResult>> =>
+      nodeKind(resolved),
   })
 }

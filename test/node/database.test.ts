@@ -1,75 +1,9 @@
-import { deserialize, serialize } from 'node:v8'
-import type { DurableStateMachine } from 'quorate'
 import { describe, expect } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
-import { clusterTest, type Host, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
+import { type Contents, DiskMachine } from '../support/disk-machine.ts'
+import { clusterTest, type Host, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, range, rejectionOf } from './helpers.ts'
-
-interface Contents {
-  items: unknown[]
-  records: Map<string, Uint8Array>
-}
-
-/** A database of which only the synced contents survive a restart. Its snapshots include the records. */
-class DiskMachine extends ListMachine implements DurableStateMachine<unknown, unknown, unknown, unknown> {
-  readonly calls: string[] = []
-  readonly #disk: { synced: Contents }
-  #records: Contents['records']
-  #beforeTransaction: unknown[] = []
-
-  constructor(disk: { synced: Contents }) {
-    super()
-    this.#disk = disk
-    this.items = [...disk.synced.items]
-    this.#records = new Map(disk.synced.records)
-  }
-
-  load() {
-    return this.#records
-  }
-
-  begin(): void {
-    this.#beforeTransaction = [...this.items]
-  }
-
-  override apply(command: unknown): unknown {
-    this.calls.push('apply')
-    return super.apply(command)
-  }
-
-  commit(records: ReadonlyMap<string, Uint8Array | null>): void | Promise<void> {
-    this.calls.push('commit')
-    for (const [key, value] of records) {
-      if (value === null) this.#records.delete(key)
-      else this.#records.set(key, value)
-    }
-  }
-
-  rollback(): void {
-    this.items = this.#beforeTransaction
-  }
-
-  sync(): void {
-    this.#disk.synced = { items: [...this.items], records: new Map(this.#records) }
-  }
-
-  override snapshot(): Uint8Array {
-    this.calls.push('snapshot')
-    return serialize({ items: this.items, records: this.#records })
-  }
-
-  override restore(bytes: Uint8Array): void | Promise<void> {
-    this.calls.push('restore')
-    const { items, records } = deserialize(bytes) as Contents
-    this.items = items
-    this.#records = records
-  }
-
-  checksum(): string {
-    return String(this.items.length)
-  }
-}
 
 /** Bootstraps a cluster of on-disk state machines, and returns their disks. */
 async function bootstrapOnDisk(cluster: TestCluster, size: number, everyEntries = 1000) {

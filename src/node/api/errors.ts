@@ -345,3 +345,14 @@ export async function callStateMachine<T>(method: string, call: () => T | Promis
     throw new StateMachineError(method, cause)
   }
 }
+
+/**
+ * Returns whether an error means that this node's stored data is damaged. A read that fails with EIO does not count,
+ * because a volume that was detached for a moment fails in the same way.
+ */
+export function isCorruption(error: unknown): boolean {
+  // An error of a state machine may wrap that of a log of its own.
+  if (!isRaftError(error) || error.code === 'ERR_STATE_MACHINE') return false
+  if (error.code !== 'ERR_WAL_CORRUPT') return isCorruption(error.cause)
+  return (error.cause as { readonly code?: unknown } | null | undefined)?.code !== 'EIO'
+}

@@ -59,12 +59,15 @@ export function describeCluster({ id, transport }: Config<'id' | 'transport'>, p
 }
 
 /** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
-export async function discover({
-  transport,
-  seeds,
-  clock,
-  electionTimeoutMs,
-}: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>): Promise<Discovery> {
+export async function discover(
+  {
+    transport,
+    seeds,
+    clock,
+    electionTimeoutMs,
+  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>,
+  accepts: (description: Description) => boolean = () => true,
+): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
   const problems: string[] = []
   const rejections: { readonly problem: string; readonly error: unknown }[] = []
@@ -80,7 +83,9 @@ export async function discover({
       )
       const description = decodeResponse(bytes, address, isDescription) as Description | null
       const isSelf = description === null && address === transport.advertisedAddress
-      if (description !== null) responses.push({ ...description, address })
+      if (description !== null && !accepts(description))
+        problems.push(`${address} belongs to another cluster`)
+      else if (description !== null) responses.push({ ...description, address })
       else if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
       isReachable ||= !isSelf
     } catch (error) {

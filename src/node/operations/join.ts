@@ -89,15 +89,20 @@ export function finalConfState(storage: LogReader): ConfState {
  * Asks the leader to add this node as a learner, and waits until the node is admitted.
  * @throws JoinError if that fails
  */
-export async function joinCluster(options: NodeConfig, parts: Parts): Promise<void> {
+export async function joinCluster(
+  options: NodeConfig,
+  parts: Parts,
+  accepts: (description: Description) => boolean = () => true,
+): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity } = parts
   const { kind, name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
   const address = transport.advertisedAddress ?? null
   if (name === null || address === null)
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
+  if (options.seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
   const context = tasks.context(joinTimeoutMs)
   for (;;) {
-    const { responses, problems, isReachable } = await discover(options)
+    const { responses, problems, isReachable } = await discover(options, accepts)
     const [response] = responses
     const other = responses.find(({ cluster }) => !isSameCluster(cluster, response?.cluster ?? cluster))
     if (other !== undefined)

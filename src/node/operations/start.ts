@@ -1,10 +1,11 @@
 /** Assembles a node and starts it. */
 
+import type { AsyncStorage } from '../../storage/storage.ts'
 import type { RaftNodeOptions } from '../api/options.ts'
 import { Identity } from '../cluster/identity.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts, type CreateTicker, type Parts } from '../driver/parts.ts'
-import { describeCluster } from '../formation/discovery.ts'
+import { describeCluster, type Description } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
@@ -25,6 +26,24 @@ export interface StartedNode extends Parts {
   readonly admin: Admin
   readonly shutdown: Shutdown
 }
+
+/** Makes a named node join under a new id, in place of a member whose data is unusable. It never bootstraps. */
+export interface Rejoin {
+  /** An empty log, which is used instead of the one in the options. */
+  readonly storage: AsyncStorage
+  /** Addresses to ask besides those in the options. */
+  readonly seeds: readonly string[]
+  readonly isOwnCluster: (description: Description) => boolean
+}
+
+/** The hooks of the code that owns a member's directory. */
+export interface Embedding {
+  readonly rejoin: Rejoin | null
+  /** Called once the transport has started, before the node has joined. */
+  readonly onStarted: (node: StartedNode) => void
+}
+
+export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 
 /** Starts a node that has its id. Unless it is an initial member, another node must add it to the membership. */
 export async function startNode(config: NodeConfig, createTicker?: CreateTicker): Promise<StartedNode> {
@@ -49,23 +68,32 @@ export async function startNode(config: NodeConfig, createTicker?: CreateTicker)
 
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
-  unassigned: NodeConfig,
+  given: NodeConfig,
   { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
+  { rejoin, onStarted }: Embedding,
   createTicker?: CreateTicker,
 ): Promise<StartedNode> {
+  const unassigned = rejoin === null ? given : { ...given, storage: rejoin.storage, initialMembers: null }
   const config = { ...unassigned, ...(await assignId(unassigned)) }
-  const isNew = config.storage.lastIndex() === 0
+  // The database of an on-disk state machine belongs to the old log. It is ignored until the leader's snapshot replaces it.
+  if (rejoin !== null) await (await Identity.open(config)).setRestoring(true)
+  const isNew = rejoin === null && config.storage.lastIndex() === 0
   const clusterOfOne = soleMemberCluster(config)
   if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
   let hasStarted = false
   const onStopped = (): void | Promise<void> => (hasStarted ? config.onStopped() : undefined)
   const node = await startNode({ ...config, onStopped }, createTicker)
+  onStarted(node)
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
     if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
     else if (config.name !== null && config.initialMembers === null && node.identity.cluster === null)
-      await joinCluster(config, node)
+      await joinCluster(
+        { ...config, seeds: [...new Set([...config.seeds, ...(rejoin?.seeds ?? [])])] },
+        node,
+        rejoin?.isOwnCluster,
+      )
   } catch (error) {
     await node.shutdown.stop(0, defaultWriteTimeoutMs)
     // A fatal error is the cause of any other.

@@ -444,6 +444,7 @@ export class SimulatedFileSystem implements FileSystem {
   }
 
   #rename(from: string, to: string): void {
+    if (this.#lookUp(from) === 'directory') return this.#renameDirectory(from, to)
     const file = this.#fileAt(from)
     this.#changeNames(parentOf(to), [
       [from, null],
@@ -451,6 +452,20 @@ export class SimulatedFileSystem implements FileSystem {
     ])
     for (const [handle, descriptor] of this.#descriptors)
       if (descriptor.target === file) this.#descriptors.set(handle, { ...descriptor, path: to })
+  }
+
+  /** Names are stored as paths, so the entries of the directory become durable first, and then move with it. */
+  #renameDirectory(from: string, to: string): void {
+    if (this.#names.has(to)) throw systemError('EEXIST', to)
+    const moved = [...this.#names].filter(([path]) => `${path}/`.startsWith(`${from}/`))
+    for (const [path, target] of moved) if (target === 'directory') this.#syncDirectory(path)
+    this.#changeNames(
+      parentOf(to),
+      moved.flatMap(([path, target]) => [
+        [path, null] as const,
+        [to + path.slice(from.length), target] as const,
+      ]),
+    )
   }
 
   #changeNames(directory: string, entries: (Change & { kind: 'names' })['entries']): void {

@@ -221,7 +221,9 @@ function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): Fi
   const { directory, identity, kind } = options
   const file = `${directory}/${manifestFile}`
   if (!names.has(manifestFile)) {
-    const stray = [...names].find((name) => name.endsWith('.wal'))
+    // A new log would delete the snapshots as leftovers, although they may be the only copy of the data.
+    const snapshots = names.has('snapshots') ? yield* listDirectory(`${directory}/snapshots`) : []
+    const stray = [...names, ...snapshots].find((name) => /\.(wal|snapshot)$/.test(name))
     if (stray === undefined) return { identity, kind, segments: [], tombstones: [] }
     throw new WalError('ERR_WAL_CORRUPT', `Found ${stray}, but ${manifestFile} is missing`, {
       file,

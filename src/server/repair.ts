@@ -1,0 +1,211 @@
+/**
+ * Starts a node or a host on its directory, and replaces it with a new member if the data is corrupt
+ * (docs/guide/operations.md#corrupt-data).
+ *
+ * A member that has lost part of its log may have forgotten a vote or an entry that it has acknowledged, so it must not
+ * continue under its id (thesis §3.8). It joins under a new one, with a log that exists only in memory. The leader commits
+ * the removal of the member with the same name before it admits the new one, and only the admission changes the directory.
+ * Without a quorum, the data therefore stays where it is.
+ */
+
+import { basename, dirname } from 'node:path'
+import { catalogLogName, RaftHost } from '../host/raft-host.ts'
+import type { RaftHostOptions } from '../host/options.ts'
+import { isCorruption, JoinError, withoutFix } from '../node/api/errors.ts'
+import type { Log } from '../node/api/logger.ts'
+import type { RaftNodeOptions } from '../node/api/options.ts'
+import { type Cluster, isSameCluster, readMetadata } from '../node/cluster/identity.ts'
+import type { Embedding, Rejoin } from '../node/operations/start.ts'
+import { RaftNode } from '../node/raft-node.ts'
+import type { FileSystem } from '../storage/fs/file-system.ts'
+import { type FileSteps, ignoreFailure, listDirectory, runAsync, syncDirectory } from '../storage/fs/steps.ts'
+import { toWalError, WalError } from '../storage/fs/wal-error.ts'
+import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
+import { keepRecordCurrent, type MemberRecord, readRecord, recordFile, writeRecord } from './member-record.ts'
+import { pendingLog } from './pending-log.ts'
+
+type Closable = { close(): Promise<void> }
+
+export interface DirectorySettings<Storage> {
+  /** The directory of the WAL. A repair also creates entries in its parent. */
+  readonly path: string
+  readonly name: string
+  readonly fileSystem: FileSystem
+  readonly log: Log
+  /** Opens the WAL at `path`, creating it if necessary. */
+  readonly open: () => Promise<Storage>
+}
+
+/** What differs between a node and a host. */
+export interface MemberKind<Storage, Member> {
+  /** Returns the log that records the members of the cluster. */
+  membershipLog(storage: Storage): AsyncStorage
+  /** Returns an empty log that supersedes that one once it is written, if the storage has other logs to keep. */
+  nextMembershipLog?(storage: Storage): AsyncStorage
+  /** During a repair, `storage` may be called only after the member has joined. */
+  start(storage: () => Storage, embedding: Embedding): Promise<Member>
+}
+
+export function nodeKind<Command, Result, Query, QueryResult>(
+  options: Omit<RaftNodeOptions<Command, Result, Query, QueryResult>, 'storage'>,
+): MemberKind<AsyncStorage, RaftNode<Command, Result, Query, QueryResult>> {
+  return {
+    membershipLog: (storage) => storage,
+    start: (storage, embedding) =>
+      RaftNode.embed({ ...options, storage: embedding.rejoin?.storage ?? storage() }, embedding),
+  }
+}
+
+export function hostKind<Command, Result, Query, QueryResult>(
+  options: Omit<RaftHostOptions<Command, Result, Query, QueryResult>, 'storage'>,
+): MemberKind<SharedStorage, RaftHost<Command, Result, Query, QueryResult>> {
+  return {
+    membershipLog: (storage) => storage.log(catalogLogName(storage)),
+    nextMembershipLog: (storage) => storage.log(catalogLogName(storage, 1)),
+    start(current, embedding) {
+      const storage: SharedStorage = {
+        logs: () => current().logs(),
+        log: (name) => current().log(name),
+        deleteLog: (name) => current().deleteLog(name),
+      }
+      return RaftHost.embed({ ...options, storage }, embedding)
+    },
+  }
+}
+
+/** The data directory of a member, for one start. The caller closes it, whether or not the start succeeds. */
+export class MemberDirectory<Storage extends Closable> {
+  readonly #settings: DirectorySettings<Storage>
+  /** Holds the record while the directory of the WAL is being replaced. */
+  readonly #marker: string
+  #storage: Storage | null = null
+  #record: MemberRecord | null = null
+  #replacing: Promise<unknown> = Promise.resolve()
+  #hasMarker = false
+
+  constructor(settings: DirectorySettings<Storage>) {
+    this.#settings = settings
+    this.#marker = `${settings.path}.repair`
+  }
+
+  /** @throws WalError `ERR_WAL_CORRUPT` if the data is corrupt, and the cluster does not replace this member */
+  async start<Member>(kind: MemberKind<Storage, Member>): Promise<Member> {
+    const { path, name, log, open } = this.#settings
+    let hasListened = false
+    const start = (rejoin: Rejoin | null): Promise<Member> =>
+      kind.start(() => this.#storage as Storage, {
+        rejoin,
+        onStarted: (node) => {
+          hasListened = true
+          keepRecordCurrent(
+            node,
+            () => this.#record,
+            (record) => this.#run(this.#save(record)),
+          )
+        },
+      })
+    let damage: unknown = null
+    try {
+      const storage = (this.#storage = await open())
+      const hasCluster = (readMetadata(kind.membershipLog(storage), { name })?.cluster ?? null) !== null
+      // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty log.
+      if (!(await this.#run(this.#load())) || hasCluster) return await start(null)
+    } catch (error) {
+      // A transport starts only once. The next start finds the same damage before it listens.
+      if (!isCorruption(error) || (hasListened as boolean)) throw error
+      damage = error
+      await this.#run(this.#load())
+    }
+    const record = this.#record
+    if (record !== null && record.name !== name)
+      throw new WalError('ERR_WAL_ID_MISMATCH', `Expected the data of ${name}, found ${record.name}`, {
+        file: path,
+      })
+    const problem = damage === null ? 'the log is empty after a repair or a loss' : withoutFix(damage)
+    log('warn', `rejoining the cluster under a new id: ${problem}`, { err: damage })
+    try {
+      return await start({
+        storage: pendingLog((cluster) => (this.#replacing = this.#replace(kind, cluster, damage !== null))),
+        seeds: record?.peers ?? [],
+        isOwnCluster: ({ cluster, members }) =>
+          record === null
+            ? members.some((member) => member.name === name)
+            : isSameCluster(record.cluster, cluster),
+      })
+    } catch (error) {
+      if (damage === null || !(error instanceof JoinError)) throw error
+      const message = `${problem}. This member cannot be replaced with a new one. ${withoutFix(error)}`
+      const fix =
+        'Its data is kept. Start it again while a majority of the voters is running without it. If no such majority is left, call `recoverCluster` on an intact member, or restore a backup'
+      throw new WalError('ERR_WAL_CORRUPT', message, { file: path }, error, fix)
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#replacing.catch(() => {})
+    await this.#storage?.close()
+  }
+
+  /** Returns the log of the new member, once the cluster has removed the old one. */
+  async #replace(
+    kind: MemberKind<Storage, unknown>,
+    cluster: Cluster,
+    isDamaged: boolean,
+  ): Promise<AsyncStorage> {
+    const { name, log, open } = this.#settings
+    const record = { name, cluster, peers: this.#record?.peers ?? [], index: 0 }
+    let storage = this.#storage
+    if (isDamaged && storage !== null && kind.nextMembershipLog !== undefined)
+      return kind.nextMembershipLog(storage)
+    if (isDamaged || storage === null) {
+      await storage?.close()
+      const path = await this.#run(this.#setAside(record))
+      log('warn', `moved the corrupt data to ${path}; it is no longer used, and can be deleted`, { path })
+      storage = this.#storage = await open()
+    }
+    await this.#run(this.#save(record))
+    return kind.membershipLog(storage)
+  }
+
+  /** Reads the record, and returns whether there is one, even if it is damaged. */
+  *#load(): FileSteps<boolean> {
+    const records = [
+      yield* readRecord(`${this.#settings.path}/${recordFile}`),
+      yield* readRecord(this.#marker),
+    ]
+    this.#record = records.find((record) => typeof record === 'object') ?? null
+    this.#hasMarker = records[1] !== 'missing'
+    return records.some((record) => record !== 'missing')
+  }
+
+  *#save(record: MemberRecord): FileSteps {
+    yield* writeRecord(`${this.#settings.path}/${recordFile}`, record)
+    this.#record = record
+    if (this.#hasMarker) yield* ignoreFailure({ op: 'remove', path: this.#marker })
+  }
+
+  /** Renames the directory of the WAL, and returns its new path. */
+  *#setAside(record: MemberRecord): FileSteps<string> {
+    const { path, fileSystem } = this.#settings
+    const names = yield* listDirectory(dirname(path))
+    let number = 1
+    while (names.includes(`${basename(path)}.corrupt-${number}`)) number++
+    const to = `${path}.corrupt-${number}`
+    // The marker comes first. After a crash that follows the rename, the next start would otherwise find an empty
+    // directory, and could bootstrap a second cluster.
+    yield* writeRecord(this.#marker, record)
+    this.#hasMarker = true
+    // Throws if another process has opened the directory in the meantime.
+    fileSystem.lock(path).release()
+    yield { op: 'rename', from: path, to }
+    yield* syncDirectory(dirname(path))
+    return to
+  }
+
+  #run<Result>(steps: FileSteps<Result>): Promise<Result> {
+    const { path, fileSystem } = this.#settings
+    return runAsync(fileSystem, steps).catch((error: unknown) => {
+      throw toWalError('Cannot use the data directory', error, path)
+    })
+  }
+}

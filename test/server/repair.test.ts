@@ -1,0 +1,239 @@
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { type RaftNodeOptions, seededRandom } from 'quorate'
+import { MemNetwork, MemTransport } from 'quorate/testing'
+import { SharedWal, WalStorage } from 'quorate/wal'
+import { describe, expect, test } from 'vitest'
+import { hostKind, MemberDirectory, nodeKind } from '../../src/server/repair.ts'
+import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
+import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
+import { type Contents, DiskMachine } from '../support/disk-machine.ts'
+import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
+import type { TestHost } from '../support/host-cluster.ts'
+import { bootstrapCluster, type Member, type Node } from './nodes.ts'
+
+type Options = Partial<
+  Pick<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'members' | 'join' | 'stateMachine'>
+>
+
+const members = { a: 'a', b: 'b', c: 'c' }
+
+/** Members on simulated disks and virtual time, which start in the same way as `openNode` and `openHost`. */
+class Rig {
+  readonly time = new VirtualTime()
+  readonly #network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
+  readonly #disks = new Map<string, SimulatedFileSystem>()
+  readonly #processes = new Map<string, () => void>()
+  readonly #clock = this.time.createClock()
+  readonly #random = seededRandom(1)
+
+  disk(name: string): SimulatedFileSystem {
+    const schedule = (_: unknown, run: () => void): void => this.time.scheduler.after(100, run)
+    const disk = this.#disks.get(name) ?? new SimulatedFileSystem({ schedule, random: this.#random })
+    this.#disks.set(name, disk)
+    return disk
+  }
+
+  node(name: string, options: Options = { members }): Promise<TestNode> {
+    const kind = nodeKind({ stateMachine: new ListMachine(), ...this.#process(name), ...options })
+    return this.#directory(name, (wal) => WalStorage.open(wal)).start(kind)
+  }
+
+  host(name: string, onReplicaDeleted?: (group: string) => void): Promise<TestHost> {
+    const stateMachine = (): ListMachine => new ListMachine()
+    const kind = hostKind({ ...this.#process(name), members, stateMachine, onReplicaDeleted })
+    return this.#directory(name, (wal) => SharedWal.open(wal)).start(kind)
+  }
+
+  /** Starts a, then b and c with `join`, so that a has no peers in its options. */
+  async grow(): Promise<[TestNode, TestNode, TestNode]> {
+    const a = await this.node('a', {})
+    const nodes = [a, await this.node('b', { join: ['a'] }), await this.node('c', { join: ['a'] })] as const
+    await a.propose('kept')
+    await this.until(() => nodes.every((node) => node.status().confState.voters.length === 3))
+    await this.sleep(100)
+    return [...nodes]
+  }
+
+  kill(name: string): void {
+    this.#processes.get(name)?.()
+    this.disk(name).powerLoss()
+  }
+
+  /** Kills a member, and flips a bit near the start of each file whose path matches. */
+  corrupt(name: string, pattern: RegExp): void {
+    this.kill(name)
+    const paths = Object.keys(this.files(name, pattern)).filter((path) => path.startsWith('/data/raft/'))
+    expect(paths).not.toEqual([])
+    for (const path of paths) this.disk(name).flipBit(path, 8 * 20)
+  }
+
+  files(name: string, pattern = /./): Record<string, string> {
+    const disk = this.disk(name)
+    const read = (path: string) => Buffer.from(disk.callSync({ op: 'readFile', path }) as Uint8Array)
+    const paths = disk.paths().filter((path) => pattern.test(path))
+    return Object.fromEntries(paths.map((path) => [path, read(path).toString('base64')]))
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#clock.setTimer(ms, resolve))
+  }
+
+  async until(condition: () => boolean): Promise<void> {
+    for (let i = 0; !condition(); i++) {
+      if (i === 1200) throw new Error(`Timed out: ${String(condition)}`)
+      await this.sleep(50)
+    }
+  }
+
+  #process(name: string) {
+    this.kill(name)
+    const clock = this.time.createClock()
+    const transport = new MemTransport(this.#network, { address: name })
+    this.#processes.set(name, () => void (clock.crash(), transport.stop()))
+    return { name, clock, transport, random: this.#random, logger: false as const, joinTimeoutMs: 15_000 }
+  }
+
+  #directory<Storage extends { close(): Promise<void> }>(
+    name: string,
+    open: (options: Parameters<typeof WalStorage.open>[0]) => Promise<Storage>,
+  ): MemberDirectory<Storage> {
+    const [path, fileSystem] = ['/data/raft', this.disk(name)]
+    const wal = { directory: path, cluster: 'test', node: name, fileSystem, segmentSize: 65_536 }
+    return new MemberDirectory({ path, name, fileSystem, log: () => true, open: () => open(wal) })
+  }
+}
+
+function rigTest(title: string, body: (rig: Rig) => Promise<void>): void {
+  test(title, async () => {
+    const rig = new Rig()
+    await rig.time.settle(body(rig), 3_600_000)
+  })
+}
+
+const ids = (node: TestNode): number[] => node.members().map(({ id }) => id)
+
+describe('a node with corrupt data', () => {
+  for (const [what, pattern] of Object.entries({
+    log: /\.wal$/,
+    manifest: /MANIFEST$/,
+    snapshot: /\.snapshot$/,
+  }))
+    rigTest(`rejoins without peers in its options, and keeps its corrupt ${what}`, async (rig) => {
+      const [old, b] = await rig.grow()
+      for (const round of [1, 2]) {
+        rig.corrupt('a', pattern)
+        const corrupt = Object.values(rig.files('a', new RegExp(`/raft/.*${pattern.source}`)))
+        const a = await rig.node('a', {})
+        expect(await a.read(null)).toEqual(['kept'])
+        expect(ids(b)).not.toContain(old.id)
+        expect(Object.values(rig.files('a', new RegExp(`corrupt-${round}/.*${pattern.source}`)))).toEqual(
+          corrupt,
+        )
+        await rig.until(() => b.status().confState.voters.includes(a.id))
+      }
+    })
+
+  rigTest('rejoins a cluster that lists its name if the record of its peers is corrupt too', async (rig) => {
+    await rig.grow()
+    rig.corrupt('b', /./)
+    expect(await (await rig.node('b', { join: ['a'] })).read(null)).toEqual(['kept'])
+  })
+
+  for (const [situation, prepare] of Object.entries<(rig: Rig) => Promise<unknown>>({
+    'it is the only member': (rig) => rig.node('a', {}).then(() => rig.sleep(100)),
+    'the others have no quorum': (rig) => rig.grow().then(() => rig.kill('b')),
+    'a majority is corrupt': async (rig) => {
+      await rig.grow()
+      rig.corrupt('b', /\.wal$/)
+      rig.node('b', { join: ['a', 'c'] }).catch(() => {})
+    },
+    'another cluster with the same names runs at the addresses of its peers': async (rig) => {
+      await rig.grow()
+      for (const name of ['b', 'c']) rig.kill(name)
+      for (const name of ['b', 'c']) rig.disk(name).wipe()
+      rig.kill('a')
+      await Promise.all([rig.node('b'), rig.node('c')])
+    },
+  }))
+    rigTest(`stops and changes nothing if ${situation}`, async (rig) => {
+      await prepare(rig)
+      rig.corrupt('a', /\.wal$/)
+      const before = rig.files('a')
+      const refusal = { code: 'ERR_WAL_CORRUPT', cause: { code: 'ERR_JOIN' } }
+      await expect(rig.node('a', {})).rejects.toMatchObject(refusal)
+      expect(rig.files('a')).toEqual(before)
+    })
+
+  rigTest('never bootstraps, whichever call of the repair a power loss interrupts', async (rig) => {
+    const [, b] = await rig.grow()
+    const { clusterId } = b.status()
+    for (let limit = 0, isInterrupted = true; isInterrupted; limit++) {
+      rig.corrupt('a', /MANIFEST$/)
+      const lost = new Promise<true>((resolve) => {
+        let calls = -Infinity
+        rig.disk('a').fault = (call, path) => {
+          if (call.op === 'open' && path.endsWith('.repair.tmp')) calls = 0
+          // Only these calls decide what survives.
+          if (!/^(rename|remove|sync|makeDirectory)/.test(call.op) || calls++ !== limit) return undefined
+          rig.kill('a')
+          resolve(true)
+          return undefined
+        }
+      })
+      isInterrupted = await Promise.race([lost, rig.node('a', {}).then(() => false)])
+      rig.disk('a').fault = null
+      const a = await rig.node('a', {})
+      expect([await a.read(null), a.status().clusterId]).toEqual([['kept'], clusterId])
+      await rig.until(() => b.status().confState.voters.includes(a.id))
+      expect(Object.keys(rig.files('a', /corrupt-\d+\/MANIFEST$/))).toHaveLength(limit + 1)
+      expect(isInterrupted || limit > 10).toBe(true)
+    }
+  })
+
+  rigTest('replaces its database only after the others have removed it', async (rig) => {
+    const disk: { synced: Contents } = { synced: { items: [], records: new Map() } }
+    const start = () => rig.node('c', { members, stateMachine: new DiskMachine(disk) })
+    const other = (name: string) =>
+      rig.node(name, {
+        members,
+        stateMachine: new DiskMachine({ synced: { items: [], records: new Map() } }),
+      })
+    const [a, , c] = await Promise.all([other('a'), other('b'), start()])
+    await c.propose('first')
+    await c.snapshot()
+    rig.corrupt('c', /\.wal$/)
+    await a.propose('second')
+    const { synced } = disk
+    const starting = start()
+    await rig.until(() => !ids(a).includes(c.id) || disk.synced !== synced)
+    expect(disk.synced).toBe(synced)
+    expect(await (await starting).read(null)).toEqual(['first', 'second'])
+    expect(await (await start()).read(null)).toEqual(['first', 'second'])
+  })
+
+  for (const cause of ['EIO', 'EMFILE', 'restore'])
+    rigTest(`is not replaced because of a failure of another kind: ${cause}`, async (rig) => {
+      const [, , c] = await rig.grow()
+      const stateMachine = new ListMachine()
+      if (cause === 'restore') stateMachine.restore = () => Promise.reject(new Error('a bug'))
+      else
+        rig.disk('c').fault = (call, path) =>
+          call.op === 'open' && path.endsWith('.wal') ? cause : undefined
+      await expect(rig.node('c', { join: ['a'], stateMachine })).rejects.toThrow(/EIO|EMFILE|a bug/)
+      rig.disk('c').fault = null
+      const restarted = await rig.node('c', { join: ['a'] })
+      expect([restarted.id, await restarted.read(null)]).toEqual([c.id, ['kept']])
+    })
+
+  test('is repaired by openNode', async () => {
+    const cluster = await bootstrapCluster()
+    const [member, old] = [cluster.members[0] as Member, cluster.nodes[0] as Node]
+    await old.propose(5)
+    await old.stop()
+    const path = `${member.directory}/raft/MANIFEST`
+    writeFileSync(path, readFileSync(path).fill(7, 20, 24))
+    const node = await member.open()
+    expect([await node.read(null), node.id === old.id]).toEqual([5, false])
+    expect(readdirSync(member.directory).sort()).toEqual(['raft', 'raft.corrupt-1'])
+  })
+})
