@@ -25,6 +25,7 @@ import {
 } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
 import { encodeCommand } from './operations/encode-command.ts'
+import { leaveCluster } from './operations/leave.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
@@ -247,9 +248,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Changes the membership and waits for all steps, such as a new voter catching up as a learner. Keep a removed node
-   * running until it is absent from `status().confState` on all remaining members: until then they may need its vote.
-   * The timeout covers all steps. A change that is already in effect, such as removing an id that is not a member,
+   * Changes the membership and waits for all steps, such as a new voter catching up as a learner. Once it resolves, a
+   * removed node may be switched off. The timeout covers all steps, and the wait for any change in progress. A change that is already in effect, such as removing an id that is not a member,
    * succeeds. A name that no member has is refused.
    * @returns the new configuration
    * @throws RefusedError if nothing changed
@@ -274,6 +274,26 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     for (const [id, address] of addressesOf(resolved))
       this.#node.config.transport.validateAddress?.(id, address)
     return this.#node.admin.changeMembership(resolved, expectedConfIndex, context)
+  }
+
+  /**
+   * Leaves the cluster and stops. The node hands over its leadership, and a learner takes over its vote if there is one.
+   * Otherwise five voters become three and a learner. Once it resolves, the machine may be switched off.
+   *
+   * A named node rejoins if it is started again, unless another node has taken its name. A node with an `id` is removed for
+   * good. After a failure the node keeps running.
+   * @throws RefusedError if nothing changed, for example because no other member could vote
+   * @throws IncompleteChangeError or OutcomeUnknownError if the cluster may still need this node
+   * @example
+   * ```ts
+   * await node.leave({ timeoutMs: 30_000 })
+   * ```
+   */
+  async leave(options: CallOptions = noOptions): Promise<void> {
+    const context = this.#begin(options)
+    this.#node.config.assertCanChangeMembership({ remove: this.id })
+    await leaveCluster(this.#node, context)
+    await this.stop({ transfer: false })
   }
 
   /**

@@ -81,16 +81,16 @@ describe('changeMembership', () => {
       await (await cluster.leader()).propose('a')
     })
 
-  clusterTest('refuses invalid and concurrent changes', async (cluster) => {
+  clusterTest('refuses invalid changes, and runs concurrent ones in turn', async (cluster) => {
     const leader = await cluster.bootstrap(3)
     const change = (...args: Parameters<typeof leader.changeMembership>) =>
       outcomeOf(cluster.node(2).changeMembership(...args))
     expect(await change({ promote: 9 })).toBe('invalid-conf-change')
     expect(await change({ add: 3, as: 'learner' })).toBe('invalid-conf-change')
     const concurrent = [4, 5].map((add) => change({ add, as: 'learner' }))
-    expect(await Promise.all(concurrent)).toEqual(['ok', 'conf-change-in-progress'])
+    expect(await Promise.all(concurrent)).toEqual(['ok', 'ok'])
     expect(await change({ remove: 4 }, { expectedConfIndex: 1 })).toBe('membership-changed')
-    expect(history(cluster)).toEqual(['1,2,3||4'])
+    expect(history(cluster)).toEqual(['1,2,3||4', '1,2,3||4,5'])
   })
 
   clusterTest('refuses a configuration without an active quorum', async (cluster) => {

@@ -51,7 +51,7 @@ clusterTest(
   'a node that is not among the initial members joins through them, even without forwarding',
   async (cluster) => {
     await bootstrapNamed(cluster)
-    await start(cluster, 4, { members, forward: false })
+    await start(cluster, 4, { members, forward: false, autopilot: false })
     await ready(cluster)
     expect(await roles(cluster)).toContain('n4 voter host-4')
   },

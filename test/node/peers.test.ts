@@ -145,7 +145,7 @@ describe('forged input', () => {
   clusterTest('a removed node cannot convince a member that the member was removed', async (cluster) => {
     const hellos = recordRequests(cluster, 'hello')
     await (await cluster.bootstrap(4)).changeMembership({ remove: 4 })
-    await cluster.until(() => hellos.at(-1)?.from === 4 && cluster.node(4).status().state === 'removed')
+    await cluster.until(() => cluster.node(4).status().state === 'removed')
     const { hello } = hellos.at(-1)!
     const forged = {
       ...hello,

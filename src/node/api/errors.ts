@@ -19,7 +19,7 @@ export type RefusalReason =
   | 'transferring'
   /** Leadership changed, and the request will never commit. */
   | 'leadership-lost'
-  /** Another membership change is in progress. */
+  /** Another membership change did not end in time. */
   | 'conf-change-in-progress'
   /** The configuration index differs from `expectedConfIndex`. */
   | 'membership-changed'

@@ -40,8 +40,12 @@ export interface NodeEvents {
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
   /** The node restored its state from the leader's snapshot. */
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
-  /** The node applied the configuration change at `index`. */
-  membershipChanged: { readonly confState: ConfState; readonly index: LogIndex }
+  /** The node applied the configuration change at `index`. `evicted` lists the former members that may rejoin. */
+  membershipChanged: {
+    readonly confState: ConfState
+    readonly index: LogIndex
+    readonly evicted: readonly NodeId[]
+  }
   /** The result of `health()` changed. */
   healthChanged: { readonly from: Health; readonly to: Health }
   /** The node learned that it was removed from the cluster. It refuses all further requests. */

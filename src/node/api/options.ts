@@ -118,7 +118,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /** With `name`: the addresses of one or more running members, through which a new node joins. */
   readonly join?: readonly string[] | undefined
   /**
-   * With `name`: whether the node promotes itself to a voter once it has caught up, if it is a learner at startup.
+   * With `name`: whether the node may become a voter. A `'learner'` is never promoted automatically.
    * @defaultValue 'voter'
    */
   readonly role?: 'voter' | 'learner' | undefined

@@ -11,6 +11,10 @@ export interface MemberReport {
   readonly commit: LogIndex
   /** The number of entries that the member knows to be committed, and has not applied. */
   readonly lag: number
+  /** The member's `role` option. */
+  readonly role: 'voter' | 'learner'
+  /** Whether the member has caught up, and is `starting` only until the leader has decided whether it votes. */
+  readonly isAwaitingVote: boolean
 }
 
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
@@ -19,6 +23,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   applied: isUint,
   commit: isUint,
   lag: isUint,
+  role: (value) => value === 'voter' || value === 'learner',
+  isAwaitingVote: (value) => typeof value === 'boolean',
 }
 
 /** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */

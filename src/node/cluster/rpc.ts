@@ -7,7 +7,13 @@ import { isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import { unknownOutcomeError } from '../runtime/waiters.ts'
-import { hasName, type MembershipChange, validateChange } from '../state/membership.ts'
+import {
+  hasName,
+  isEviction,
+  type MembershipChange,
+  type RequestedChange,
+  validateChange,
+} from '../state/membership.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Hello, type Identity, isHello } from './identity.ts'
@@ -60,7 +66,7 @@ export type RpcRequest =
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
   | {
       readonly type: 'changeMembership'
-      readonly change: MembershipChange<NodeId>
+      readonly change: RequestedChange
       readonly expectedConfIndex: LogIndex | null
       readonly timeoutMs: number
     }
@@ -118,8 +124,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
   },
   changeMembership: {
     request: ({ change, expectedConfIndex, timeoutMs }) =>
-      validateChange(change) === null &&
-      !hasName(change as MembershipChange) &&
+      (isEviction(change) || (validateChange(change) === null && !hasName(change as MembershipChange))) &&
       (expectedConfIndex === null || isUint(expectedConfIndex)) &&
       isTimeout(timeoutMs),
     response: isConfAtIndex,

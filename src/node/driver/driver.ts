@@ -261,7 +261,8 @@ export class Driver {
     const { index, membership } = applier
     const before = peers.update(membership)
     monitor.membershipChanged(before, membership, index)
-    events.enqueue('membershipChanged', { confState: membership.confState, index })
+    const { confState, evicted } = membership
+    events.enqueue('membershipChanged', { confState, index, evicted: [...evicted.keys()] })
     if (membership.removed.has(this.#options.id)) lifecycle.markRemoved()
   }
 

@@ -1,7 +1,7 @@
 /** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
-import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
+import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
 import {
   IncompleteChangeError,
   isRetryable,
@@ -13,12 +13,17 @@ import {
 import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
-import { refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../runtime/waiters.ts'
 import {
   findMember,
   type Membership,
-  type MembershipChange,
   planChange,
+  type RequestedChange,
   type ResolvedChange,
   type Step,
 } from '../state/membership.ts'
@@ -37,6 +42,7 @@ export class Admin {
   readonly #options: Options
   readonly #parts: Parts
   #isChanging = false
+  #lastAppended: EntryId = { term: 0, index: 0 }
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -59,7 +65,7 @@ export class Admin {
    * @param forward - overrides the `forward` option, for the node's own requests
    */
   async changeMembership(
-    change: MembershipChange<NodeId>,
+    change: RequestedChange,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
     forward: boolean = this.#options.forward,
@@ -82,7 +88,8 @@ export class Admin {
               context.timeoutMs,
             ),
         })
-        await this.#awaitLocally(result, context)
+        // A member that has left stops by itself, and has not been removed for good.
+        if (!('evict' in change)) await this.#awaitLocally(result, context)
         return result.confState
       } catch (error) {
         if (error instanceof IncompleteChangeError && isRetryable(error)) partial = error
@@ -102,7 +109,7 @@ export class Admin {
   }
 
   /**
-   * Adds a named node as a learner. A member with the same name is removed first, unless it is running.
+   * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed first, unless it is running.
    * @throws RefusedError if the node was not added
    */
   async joinAsLeader(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
@@ -114,6 +121,7 @@ export class Admin {
     } catch (error) {
       throw this.#refusal('invalid-conf-change', withoutFix(error))
     }
+    this.#assertNotRemoved(id)
     const namesake = findMember(applier.membership, name)
     if (namesake !== undefined && namesake.id !== id) {
       // Messages from a process that has just died may arrive during the first election timeout.
@@ -141,7 +149,8 @@ export class Admin {
   }
 
   /**
-   * Carries out all steps of a change.
+   * Carries out all steps of a change, after any that is in progress. Once it resolves, the nodes that it has removed may be
+   * switched off.
    * @throws RefusedError if nothing changed, for example because this node is not the leader
    * @throws IncompleteChangeError if only some steps took effect
    */
@@ -153,11 +162,7 @@ export class Admin {
   ): Promise<ChangeResult> {
     const { reads, applier } = this.#parts
     this.#assertLeader()
-    if (this.#isChanging)
-      throw this.#refusal(
-        'conf-change-in-progress',
-        'Another membership change is in progress, such as a node joining or recording its address',
-      )
+    while (this.#isChanging) await this.#awaitOtherChange(() => !this.#isChanging, context)
     this.#isChanging = true
     try {
       // The plan is based on the applied membership. A new leader may not have applied the changes of its predecessor, and
@@ -168,14 +173,21 @@ export class Admin {
         this.#assertLeader()
         throw error
       })
+      // An earlier call may have timed out after it appended its change.
+      const { term, index } = this.#lastAppended
+      if (term === applier.term && applier.index < index)
+        await this.#awaitOtherChange(() => applier.index >= index, context)
       await this.#leaveJoint(context)
       this.#assertLeader()
       // The requester's removal may be among the changes that were applied just now.
-      if (applier.membership.removed.has(requester))
-        throw new RefusedError('removed', `Node ${this.#nameOf(requester)} has been removed from the cluster`)
+      this.#assertNotRemoved(requester)
       this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
       await this.#runSteps(planChange(change, applier.membership), context)
-      return { confState: applier.membership.confState, index: applier.index }
+      const result = { confState: applier.membership.confState, index: applier.index }
+      // This includes a change without steps, which may be the retry of one whose outcome was unknown.
+      if ('remove' in change || 'replace' in change || 'evict' in change)
+        await this.#awaitVoters(result, context)
+      return result
     } finally {
       this.#isChanging = false
     }
@@ -292,6 +304,56 @@ export class Admin {
     )
   }
 
+  #awaitOtherChange(hasEnded: () => boolean, context: RequestContext): Promise<void> {
+    const condition = (): boolean => {
+      this.#assertLeader()
+      return hasEnded()
+    }
+    const what = 'Another membership change is in progress'
+    return this.#parts.tasks.until(condition, context, (cancellation) =>
+      cancellation.reason === 'timeout'
+        ? this.#refusal('conf-change-in-progress', `${what}: ${cancellation.message}`)
+        : refusalError(what, cancellation),
+    )
+  }
+
+  /**
+   * Waits until a quorum of the new voters has applied a change, which each does only after it has synced the commit index
+   * (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). It does not need this node to remain the leader.
+   *
+   * Suppose that the leader of {1,2} removes itself, and is switched off as soon as the change is committed. Node 2 has the
+   * entry but does not know that it is committed, so it waits for the vote of node 1 forever.
+   */
+  async #awaitVoters({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
+    const { lifecycle, tasks, rpc } = this.#parts
+    const { id: self, electionTimeoutMs } = this.#options
+    const { voters } = confState
+    const pending = new Set(voters.filter((id) => id !== self))
+    const ask = async (voter: NodeId): Promise<void> => {
+      while (pending.has(voter) && !lifecycle.hasStopped()) {
+        const hasApplied = await rpc.request(voter, { type: 'applied', index }, 3 * electionTimeoutMs).then(
+          () => true,
+          // If the change removes this node, a voter that has applied it refuses the request.
+          (error: unknown) =>
+            !isMember(confState, self) && error instanceof RefusedError && error.reason === 'removed',
+        )
+        if (hasApplied) pending.delete(voter)
+        else if (pending.has(voter)) await tasks.sleep(electionTimeoutMs / 4)
+      }
+      tasks.wake()
+    }
+    if (2 * pending.size < voters.length) return
+    for (const voter of pending) void ask(voter)
+    const toError = ({ message, cause }: Cancellation): Error =>
+      new OutcomeUnknownError(
+        `The change is committed, but voters ${[...pending].map((id) => this.#nameOf(id)).join(', ')} have not confirmed it: ${message}`,
+        cause,
+        null,
+        'Keep the removed nodes running until the other members no longer list them',
+      )
+    await tasks.until(() => 2 * pending.size < voters.length, context, toError).finally(() => pending.clear())
+  }
+
   async #runSteps(steps: readonly Step[], context: RequestContext): Promise<void> {
     const { applier } = this.#parts
     const initial = applier.membership
@@ -323,6 +385,7 @@ export class Admin {
         `The change was refused: ${refused}`,
       )
     if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
+    this.#lastAppended = { term, index }
     const appended = `The change was appended at index ${index}`
     await tasks.until(
       () => applier.index >= index || applier.term > term,
@@ -434,6 +497,11 @@ export class Admin {
         `Node ${this.#nameOf(id)} is not the leader`,
         leader === id ? null : leader,
       )
+  }
+
+  #assertNotRemoved(id: NodeId): void {
+    if (this.#parts.applier.membership.removed.has(id))
+      throw new RefusedError('removed', `Node ${this.#nameOf(id)} has been removed from the cluster`)
   }
 
   #assertConfIndex(expected: LogIndex): void {

@@ -25,6 +25,8 @@ import { type Description, discover, type Discovery } from '../formation/discove
 import type { NodeConfig } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import type { Admin } from './admin.ts'
+import type { Autopilot } from './autopilot.ts'
+import { type MemberParts, rejoinIfEvicted } from './leave.ts'
 
 // The ids of initial members are lower. The range is small enough for ids to be readable; the leader refuses a duplicate.
 const minRandomId = 1e6
@@ -156,13 +158,14 @@ export async function joinCluster(
 }
 
 /**
- * Waits until this node has caught up with the cluster, then updates a named node's address and promotes it if necessary.
+ * Waits until this node has caught up with the cluster, then updates a named node's address and has it promoted if necessary.
  * Retries until that is done or the node stops.
  */
 export async function completeStartup(
   options: ResolvedNodeOptions,
   parts: Parts,
   admin: Admin,
+  autopilot: Autopilot,
 ): Promise<void> {
   const { tasks, lifecycle, reads, applier, peers } = parts
   const { id, name, role, transport, electionTimeoutMs } = options
@@ -176,7 +179,9 @@ export async function completeStartup(
       if (address !== null && address !== self.address)
         await admin.changeMembership({ update: id, address }, null, context(), true)
       if (role === 'voter' && self.role === 'learner')
-        await admin.changeMembership({ promote: id }, null, context(), true)
+        await (options.autopilot === null
+          ? admin.changeMembership({ promote: id }, null, context(), true)
+          : autopilot.awaitVote())
       return lifecycle.markCaughtUp()
     } catch (error) {
       if (!(lifecycle.isServing as boolean)) break
@@ -194,19 +199,26 @@ export async function completeStartup(
  * Asks the configured peers to describe their cluster: at startup, and again while something is wrong. This finds what the
  * exchange of identities cannot, because that needs the right id at the right address.
  */
-export async function watchPeers(options: ResolvedNodeOptions, parts: Parts): Promise<void> {
+export async function watchPeers(options: ResolvedNodeOptions, parts: MemberParts): Promise<void> {
   const { lifecycle, core, applier, peers, tasks } = parts
   const { id: self, seeds, electionTimeoutMs } = options
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
-    const led = core.leader === self ? membersOf(applier.membership) : []
-    const isAlone = led.length === 1
+    const isLeaderless = peers.activeLeader === null
+    // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
+    const watched = core.leader === self || isLeaderless ? membersOf(applier.membership) : []
+    const isAlone = watched.length === 1
     const addresses = new Set([
-      ...(isFirst || isAlone || peers.activeLeader === null ? seeds : []),
-      ...led.flatMap(({ id, address }) => (id === self || peers.isActive(id) ? [] : (address ?? []))),
+      ...(isFirst || isAlone || isLeaderless ? seeds : []),
+      ...watched.flatMap(({ id, address }) =>
+        id === self || (!isLeaderless && peers.isActive(id)) ? [] : (address ?? []),
+      ),
     ])
     const discovery = await discover({ ...options, seeds: [...addresses] }).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
-    if (discovery !== null) handleDiscovery(options, parts, discovery, isFirst)
+    if (discovery !== null) {
+      handleDiscovery(options, parts, discovery, isFirst)
+      await rejoinIfEvicted(parts, discovery)
+    }
     await tasks.sleep(4 * electionTimeoutMs)
   }
 }

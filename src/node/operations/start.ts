@@ -9,6 +9,7 @@ import { describeCluster, type Description } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
+import { Autopilot } from './autopilot.ts'
 import {
   assertNoOtherCluster,
   assignId,
@@ -84,6 +85,7 @@ export async function startMember(
   const onStopped = (): void | Promise<void> => (hasStarted ? config.onStopped() : undefined)
   const node = await startNode({ ...config, onStopped }, createTicker)
   onStarted(node)
+  const autopilot = new Autopilot(config, node, node.admin)
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
@@ -101,7 +103,8 @@ export async function startMember(
     throw error
   }
   hasStarted = true
-  void completeStartup(config, node, node.admin)
+  void completeStartup(config, node, node.admin, autopilot)
+  void autopilot.run()
   if (config.name !== null) void watchPeers(config, node)
   // An empty list of peers may come from a missing environment variable or DNS record.
   if (

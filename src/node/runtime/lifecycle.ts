@@ -16,6 +16,8 @@ export const removal: Cancellation = {
 
 /** Each transition happens at most once. Listeners are called in the order in which they were added. */
 export class Lifecycle {
+  /** Whether the node has asked to be evicted, so that it must not rejoin. */
+  isLeaving = false
   readonly #options: Options
   #phase: 'opening' | 'running' | 'stopping' | 'stopped' = 'opening'
   #isActive = false

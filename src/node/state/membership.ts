@@ -2,7 +2,7 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
-import { changeConfig } from '../../core/confchange/changer.ts'
+import { changeConfig, changesOf as stepsOf } from '../../core/confchange/changer.ts'
 import type {
   ConfChangeEntry,
   ConfChangeSingle,
@@ -42,8 +42,17 @@ export type MembershipChange<Reference = NodeId | string> =
       readonly addresses?: Readonly<Record<number, string>> | undefined
     }
 
+/** Takes a named member out of the configuration without barring its id, and sets the voters in the same change. */
+export interface Eviction {
+  readonly evict: NodeId
+  readonly voters: readonly NodeId[]
+}
+
+/** A change that a member can request from the leader. */
+export type RequestedChange = MembershipChange<NodeId> | Eviction
+
 /** A change that the leader can plan: members are given by id, and a joining node has a name. */
-export type ResolvedChange = MembershipChange<NodeId> | (Addition & { readonly name: string })
+export type ResolvedChange = RequestedChange | (Addition & { readonly name: string })
 
 type Addition = Extract<MembershipChange, { add: NodeId }>
 
@@ -51,7 +60,12 @@ type Addition = Extract<MembershipChange, { add: NodeId }>
 interface ChangeContext {
   readonly addresses?: Addresses
   readonly names?: Addresses
+  /** The member that the change evicts. */
+  readonly evicted?: NodeId
 }
+
+/** Beyond this number, the oldest evicted member is removed for good. Every node must use the same value. */
+const maxEvicted = 1000
 
 /** The membership as of an applied index. It is immutable. */
 export interface Membership {
@@ -60,9 +74,11 @@ export interface Membership {
   readonly confIndex: LogIndex
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
-  /** The storage ids of the members that were admitted after the cluster was bootstrapped. */
+  /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. */
   readonly storageIds: ReadonlyMap<NodeId, number>
-  /** All former members. Absence from `confState` is not enough, since a node may have been added after this index. */
+  /** The names of the former members that may rejoin under their id, oldest first. */
+  readonly evicted: ReadonlyMap<NodeId, string>
+  /** All other former members. Absence from `confState` is not enough, since a node may have been added after this index. */
   readonly removed: ReadonlySet<NodeId>
 }
 
@@ -72,6 +88,7 @@ export const emptyMembership: Membership = {
   addresses: new Map(),
   names: new Map(),
   storageIds: new Map(),
+  evicted: new Map(),
   removed: new Set(),
 }
 
@@ -109,12 +126,13 @@ export function encodeMembership(membership: Membership): string {
 
 export function decodeMembership(json: string): Membership {
   const parsed = JSON.parse(json) as Membership
-  const { addresses, names, storageIds, removed } = parsed
+  const { addresses, names, storageIds, evicted, removed } = parsed
   return {
     ...parsed,
     addresses: new Map(addresses),
     names: new Map(names),
     storageIds: new Map(storageIds),
+    evicted: new Map(evicted),
     removed: new Set(removed),
   }
 }
@@ -126,16 +144,35 @@ export function decodeMembership(json: string): Membership {
 export function applyConfChange(before: Membership, { index, change }: ConfChangeEntry): Membership {
   const confState = changeConfig(before.confState, change).config
   const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
-  const { addresses = {}, names = {} } = decodeContext(change?.context ?? null)
-  const former = [...before.removed, ...memberIds(before.confState)]
+  const context = decodeContext(change?.context ?? null)
+  const { addresses = {}, names = {} } = context
+  const evicted = evictedAfter(before, stepsOf(change), context)
+  const isKept = (id: NodeId): boolean => isMember(confState, id) || evicted.has(id)
+  const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
   return {
     confState,
     confIndex: change === null ? before.confIndex : index,
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(ofMember)),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
-    storageIds: new Map([...before.storageIds].filter(ofMember)),
-    removed: new Set(former.filter((id) => !isMember(confState, id))),
+    storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
+    evicted,
+    removed: new Set(former.filter((id) => !isKept(id))),
   }
+}
+
+/** An eviction ends when the id is added or removed, or when another node takes the name. */
+function evictedAfter(
+  before: Membership,
+  changes: readonly ConfChangeSingle[],
+  { names = {}, evicted: id = 0 }: ChangeContext,
+): Membership['evicted'] {
+  const taken = Object.values(names)
+  const evicted = [...before.evicted].filter(
+    ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.includes(name),
+  )
+  const name = before.names.get(id)
+  if (name !== undefined) evicted.push([id, name])
+  return new Map(evicted.slice(-maxEvicted))
 }
 
 /** Returns the membership after a committed admission. Only the first admission of a member counts. */
@@ -148,8 +185,8 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
 function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
-    const { addresses = {}, names = {} } = JSON.parse(decodeText(context)) as ChangeContext
-    return isAddresses(addresses) && isAddresses(names) ? { addresses, names } : {}
+    const { addresses = {}, names = {}, evicted = 0 } = JSON.parse(decodeText(context)) as ChangeContext
+    return isAddresses(addresses) && isAddresses(names) ? { addresses, names, evicted } : {}
   } catch {
     return {}
   }
@@ -192,6 +229,12 @@ export function validateChange(value: unknown): string | null {
   return validateConfState({ ...emptyConfState, voters, learners })
 }
 
+/** Validates an {@link Eviction} from the network. */
+export function isEviction(value: unknown): boolean {
+  const { evict, voters, ...others } = (value ?? {}) as Record<string, unknown>
+  return isNodeId(evict) && validateChange({ ...others, replace: { voters } }) === null
+}
+
 /** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */
 export function resolveMember(
   membership: Membership,
@@ -215,7 +258,10 @@ export function resolveChange(change: MembershipChange, membership: Membership):
     resolveMember(membership, reference, 'invalid-conf-change')
   if ('promote' in change) return { promote: resolve(change.promote) }
   if ('update' in change) return { ...change, update: resolve(change.update) }
-  return 'remove' in change ? { remove: resolve(change.remove) } : change
+  if (!('remove' in change)) return change
+  // Removing an evicted member keeps it from rejoining.
+  const evicted = [...membership.evicted].find(([, name]) => name === change.remove)
+  return { remove: evicted?.[0] ?? resolve(change.remove) }
 }
 
 /** Returns the addresses that a change sets. */
@@ -242,10 +288,13 @@ export interface Step {
  */
 export function planChange(change: ResolvedChange, membership: Membership): readonly Step[] {
   const steps = stepsFor(change, membership)
-  for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes))
+  const name = 'name' in change ? change.name : null
+  for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
+    const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
     // The old node may still be running with its old log and votes.
-    if (type !== 'RemoveNode' && membership.removed.has(nodeId))
+    if (type !== 'RemoveNode' && isBarred)
       throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
+  }
   return steps
 }
 
@@ -255,7 +304,20 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
   if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
   if ('replace' in change) return stepsToReplace(change, membership)
-  return isMember(confState, change.remove) ? [step(changesOf('RemoveNode', [change.remove]))] : []
+  if ('evict' in change) return stepsToEvict(change, membership)
+  const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
+  return isKnown ? [step(changesOf('RemoveNode', [change.remove]))] : []
+}
+
+function stepsToEvict({ evict, voters }: Eviction, { confState }: Membership): readonly Step[] {
+  if (!isMember(confState, evict)) return []
+  const promoted = without(voters, confState.voters)
+  const changes = [
+    ...changesOf('AddNode', promoted),
+    ...changesOf('AddLearnerNode', without(confState.voters, [...voters, evict])),
+    ...changesOf('RemoveNode', [evict]),
+  ]
+  return [step(changes, { evicted: evict }, promoted)]
 }
 
 function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {

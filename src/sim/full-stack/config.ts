@@ -220,6 +220,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       heartbeatIntervalMs,
       electionTimeoutMs,
       leases,
+      autopilot: false,
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),

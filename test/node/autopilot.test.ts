@@ -1,0 +1,235 @@
+import { describe, expect, test } from 'vitest'
+import { planVoters } from '../../src/node/operations/autopilot.ts'
+import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { outcomeOf, stallDisk } from './helpers.ts'
+
+// The election timeout is 150 ms, so `voterTimeoutMs` is 1,500.
+const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
+const autopilot = { removalTimeoutMs: 5000 }
+
+/** Starts a node that can join through any host, and waits until it is ready. */
+async function add(cluster: TestCluster, host: number, options: NodeOptions = {}): Promise<void> {
+  const join = [1, 2, 3, 4, 5, 6, 7, 8, 9].map((other) => `host-${other}`)
+  const node = await cluster.start(host, { name: `n${host}`, join, ...options })
+  await cluster.until(() => node.health() === 'ready')
+}
+
+/** Returns the leader, n1, of three voters and `size - 3` other members. */
+async function bootstrap(cluster: TestCluster, size: number, options: NodeOptions = { autopilot }) {
+  cluster.options = options
+  await Promise.all([1, 2, 3].map((host) => add(cluster, host, { members })))
+  const leader = await cluster.elect(1)
+  await leader.propose('a')
+  for (let host = 4; host <= size; host++) await add(cluster, host)
+  return leader
+}
+
+/** Returns the voters and the learners that a host knows, as in `123|4`. */
+function roles(cluster: TestCluster, host = 1): string {
+  const all = cluster.node(host).members()
+  const list = (role: string) => all.flatMap((member) => (member.role === role ? member.name.slice(1) : []))
+  return `${list('voter').sort().join('')}|${list('learner').sort().join('')}`
+}
+
+async function expectAfter(cluster: TestCluster, ms: number, expected: string, host = 1): Promise<void> {
+  await cluster.sleep(ms)
+  expect(roles(cluster, host)).toBe(expected)
+}
+
+test.each([
+  // Voters, candidates, dead members, stable members, and the next voters.
+  ['1', '2', '', '', '12'],
+  ['1', '2345', '', '12345', '123'],
+  ['123', '4', '', '1234', null],
+  ['123', '45', '', '12345', '12345'],
+  ['123', '45', '', '1234', null],
+  ['123', '45', '', '1245', null],
+  ['123', '45', '3', '1245', '124'],
+  ['123', '', '3', '12', null],
+  ['1234', '5', '', '', '12345'],
+  ['1234', '5', '4', '', '1235'],
+  ['12345', '67', '', '1234567', null],
+  ['1234567', '8', '2', '', '1345678'],
+])('voters %s with candidates [%s], dead [%s] and stable [%s] become %s', (...lists) => {
+  const [voters = [], candidates = [], dead = [], stable = []] = lists.map((list) =>
+    Array.from(list ?? '', Number),
+  )
+  expect(planVoters({ voters, candidates, dead, stable })?.join('') ?? null).toBe(lists[4])
+})
+
+describe('voters', () => {
+  clusterTest('each machine is replaced as soon as the previous replacement is ready', async (cluster) => {
+    await bootstrap(cluster, 3)
+    for (let host = 4; host <= 9; host++) {
+      cluster.crash(host - 3)
+      await add(cluster, host)
+    }
+    await expectAfter(cluster, 7000, '789|', 9)
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest('three become five in one change, without dead or permanent learners', async (cluster) => {
+    await bootstrap(cluster, 4, {})
+    cluster.crash(4)
+    await add(cluster, 5, { role: 'learner' })
+    await add(cluster, 6)
+    await expectAfter(cluster, 3000, '123|456')
+    await add(cluster, 7)
+    await expectAfter(cluster, 3000, '12367|45')
+    const sizes = cluster
+      .host(1)
+      .eventsOf('membershipChanged')
+      .map(({ confState }) => confState.voters.length)
+    expect(new Set(sizes)).toEqual(new Set([3, 5]))
+  })
+
+  const failures: Record<string, (cluster: TestCluster) => unknown> = {
+    unreachable: (cluster) => cluster.crash(3),
+    'disk-stalled': (cluster) => stallDisk(cluster.host(3)),
+  }
+  for (const [problem, fail] of Object.entries(failures))
+    clusterTest(`a voter that is ${problem} is exchanged after the timeout`, async (cluster) => {
+      const leader = await bootstrap(cluster, 4)
+      fail(cluster)
+      await leader.propose('b')
+      await expectAfter(cluster, 1300, '123|4')
+      await expectAfter(cluster, 1700, '124|3')
+      expect(cluster.host(1).warnings).toEqual([
+        `node n3 has been ${problem} for 1500 ms; node n4 votes in its place`,
+      ])
+    })
+
+  clusterTest('a leader that was paused takes no member for dead', async (cluster) => {
+    const leader = await cluster.start(1, { name: 'n1', autopilot })
+    await add(cluster, 2, { role: 'learner' })
+    cluster.partition([1], [cluster.node(2).id])
+    await cluster.sleep(500)
+    cluster.host(1).clock.advance(10_000)
+    const { confIndex } = leader.status()
+    await cluster.sleep(10_010)
+    cluster.network.heal()
+    await cluster.sleep(2000)
+    expect(leader.status().confIndex).toBe(confIndex)
+  })
+
+  clusterTest('a change of the application waits for that of the policy', async (cluster) => {
+    const leader = await bootstrap(cluster, 4)
+    cluster.crash(3)
+    await cluster.until(() => leader.status().confState.votersOutgoing.length > 0)
+    await leader.changeMembership({ remove: 3 })
+    expect(roles(cluster)).toBe('124|')
+  })
+
+  clusterTest('without the policy, every member votes and a dead one stays', async (cluster) => {
+    await bootstrap(cluster, 4, { autopilot: false })
+    cluster.crash(3)
+    await add(cluster, 5)
+    await expectAfter(cluster, 5000, '12345|')
+  })
+})
+
+describe('an evicted learner', () => {
+  async function evict(cluster: TestCluster) {
+    const leader = await bootstrap(cluster, 4)
+    const { id } = cluster.node(4)
+    cluster.partition([1, 2, 3], [id])
+    await expectAfter(cluster, 4500, '123|4')
+    await expectAfter(cluster, 1500, '123|')
+    await leader.propose('b')
+    return { leader, id }
+  }
+
+  for (const restarts of [false, true])
+    clusterTest(`rejoins under its id after ${restarts ? 'a restart' : 'a partition'}`, async (cluster) => {
+      const { id } = await evict(cluster)
+      if (restarts) cluster.crash(4)
+      // No member that it knows is left.
+      for (const host of [5, 6, 7]) {
+        cluster.crash(host - 4)
+        await add(cluster, host)
+        cluster.partition([cluster.node(host).id], [id])
+      }
+      await Promise.all([5, 6, 7].map((host) => cluster.node(host).snapshot()))
+      await cluster.sleep(7000)
+      cluster.network.heal()
+      if (restarts) await add(cluster, 4)
+      await expectAfter(cluster, 3000, '567|4', 4)
+      expect(cluster.node(4).id).toBe(id)
+      expect(await cluster.converged()).toEqual(['a', 'b'])
+    })
+
+  const bars: Record<string, (cluster: TestCluster) => Promise<unknown>> = {
+    'the application removes it': (cluster) => cluster.node(2).changeMembership({ remove: 'n4' }),
+    'its name is taken': (cluster) => add(cluster, 5, { name: 'n4' }).then(() => cluster.crash(5)),
+  }
+  for (const [cause, bar] of Object.entries(bars))
+    clusterTest(`is removed for good when ${cause}`, async (cluster) => {
+      const { leader, id } = await evict(cluster)
+      expect(await outcomeOf(leader.changeMembership({ add: id }))).toBe('invalid-conf-change')
+      await bar(cluster)
+      cluster.network.heal()
+      await cluster.until(() => cluster.node(4).health() === 'removed')
+      expect(leader.members().map((member) => member.id)).not.toContain(id)
+    })
+})
+
+describe('leave', () => {
+  for (const [size, host, expected] of [
+    [3, 1, /^23\|$/],
+    [4, 1, /^234\|$/],
+    [4, 3, /^124\|$/],
+    [4, 4, /^123\|$/],
+    [5, 3, /^\d{3}\|\d$/],
+  ] as const)
+    clusterTest(`n${host} leaves ${size} members, and rejoins at its next start`, async (cluster) => {
+      await bootstrap(cluster, size)
+      await cluster.sleep(2000)
+      const { id } = cluster.node(host)
+      await cluster.node(host).leave()
+      await cluster.node(host).stopped
+      cluster.crash(host)
+      expect(cluster.node(2).leader).not.toBeNull()
+      await cluster.sleep(3000)
+      expect(roles(cluster, 2)).toMatch(expected)
+      await add(cluster, host)
+      await cluster.sleep(3000)
+      expect(cluster.node(host).id).toBe(id)
+      expect(roles(cluster, 2)).toMatch(size === 4 ? /^\d{3}\|\d$/ : /^\d+\|$/)
+      expect(await cluster.converged()).toEqual(['a'])
+    })
+
+  clusterTest('if all members leave at once, the last one is refused', async (cluster) => {
+    await bootstrap(cluster, 4)
+    const outcomes = await Promise.all(cluster.ids.map((host) => outcomeOf(cluster.node(host).leave())))
+    expect(outcomes.toSorted()).toEqual(['invalid-conf-change', 'ok', 'ok', 'ok'])
+    expect(await cluster.converged([outcomes.indexOf('invalid-conf-change') + 1])).toEqual(['a'])
+  })
+})
+
+describe('when a removal resolves, the others survive a power loss without the removed node', () => {
+  const removals: Record<string, (cluster: TestCluster, host: number) => Promise<unknown>> = {
+    'removes itself': (cluster, host) => cluster.node(host).changeMembership({ remove: host }),
+    'is removed by the other': (cluster, host) => cluster.node(3 - host).changeMembership({ remove: host }),
+    leaves: (cluster, host) => cluster.node(host).leave(),
+  }
+  for (const [how, remove] of Object.entries(removals))
+    for (const host of [1, 2])
+      clusterTest(`the ${host === 1 ? 'leader' : 'follower'} of two ${how}`, async (cluster) => {
+        await (await cluster.bootstrap(2)).propose('a')
+        cluster.host(3 - host).diskLatencyMs = 20
+        await remove(cluster, host)
+        cluster.crash(host)
+        await cluster.restart(3 - host)
+        expect(await cluster.converged()).toEqual(['a'])
+      })
+
+  clusterTest('the leader of four removes a dead voter, and fails', async (cluster) => {
+    const leader = await cluster.bootstrap(4)
+    for (const host of [2, 3]) cluster.host(host).diskLatencyMs = 20
+    cluster.crash(4)
+    await leader.changeMembership({ remove: 4 })
+    for (const host of [1, 2, 3]) cluster.crash(host)
+    await Promise.all([2, 3].map((host) => cluster.start(host)))
+    expect(await cluster.converged()).toEqual([])
+  })
+})
