@@ -109,6 +109,7 @@ export {
   ResultCodecError,
   StateMachineError,
   StateMismatchError,
+  VersionError,
   WipedNodeError,
   ShutdownTimeoutError,
   ShutOutError,
@@ -128,6 +129,7 @@ export { MemSharedStorage } from './host/mem-shared-storage.ts'
 export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
 export type {
   ApplyContext,
+  VersionContext,
   Awaitable,
   Codec,
   DurableStateMachine,

@@ -31,6 +31,7 @@ export type RaftErrorCode =
   | 'ERR_SHUTDOWN_TIMEOUT'
   | 'ERR_STATE_MACHINE'
   | 'ERR_STATE_MISMATCH'
+  | 'ERR_APP_VERSION'
   | 'ERR_COMMAND_REJECTED'
   | 'ERR_JOIN'
   | 'ERR_BACKUP'

@@ -49,6 +49,10 @@ export function hostConfig(
     pendingBytes,
     seeds: [],
     choosesId: false,
+    // A group never chooses its version. It follows the catalog, whose members are all hosts.
+    holdVersion: 1,
+    // Groups are created at any time, also while the hosts run different code.
+    replicatesInitialState: true,
     snapshotSlots: createSnapshotSlots(limits.maxSnapshots),
     proposalQuota: {
       reserve(held, size) {
@@ -73,6 +77,7 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
   return {
     ...config,
     kind: host.kind,
+    version: host.version,
     scheduler: host.scheduler,
     limits: host.limits,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),

@@ -35,8 +35,8 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
   /** Stores the logs of the catalog and of all replicas. Use `MemSharedStorage` only in tests. */
   readonly storage: SharedStorage
   /**
-   * Creates the state machine of a replica, each time that the replica starts. It must have the same initial state on all
-   * hosts. If the function returns `undefined` or throws, the replica does not start, and its data is kept.
+   * Creates the state machine of a replica, each time that the replica starts. A new group starts from the initial state of its
+   * first leader. If the function returns `undefined` or throws, the replica does not start, and its data is kept.
    *
    * `replicaId` is never reused, so it distinguishes the files of an on-disk state machine from those of an earlier
    * replica of a group with the same name.
@@ -49,6 +49,12 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
     | DurableStateMachine<Command, Result, Query, QueryResult>
     | undefined
   >
+  /**
+   * The latest version of the application that this host supports, for all groups. Every group activates a version once all
+   * hosts support it. A state machine that declares a `version` must declare this one.
+   * @defaultValue 1
+   */
+  readonly version?: number | undefined
   /** Called each time that a replica has started, for example to add listeners or a `whileLeader` task. */
   readonly onReplicaStarted?:
     | ((group: string, node: RaftNode<Command, Result, Query, QueryResult>) => void)
@@ -96,6 +102,7 @@ export function hostOptionNames(): readonly string[] {
     ...new Set([
       ...inherited,
       ...callbackNames,
+      'version',
       'quiesceAfterMs',
       'maxConcurrentSnapshots',
       'maxHostPendingBytes',
@@ -127,6 +134,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     onReplicaStopped: _onReplicaStopped,
     onReplicaDeleted: _onReplicaDeleted,
     onStopped: _onStopped,
+    version = 1,
     quiesceAfterMs,
     maxConcurrentSnapshots = 4,
     maxHostPendingBytes = 256 * 2 ** 20,
@@ -146,6 +154,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     if (input[option] !== undefined && typeof input[option] !== 'function')
       throw new OptionsError(option, 'a function', input[option])
   if (quiesceAfterMs !== undefined) assertPositive('quiesceAfterMs', quiesceAfterMs)
+  assertInteger('version', version, 1)
   assertInteger('maxConcurrentSnapshots', maxConcurrentSnapshots, 1)
   assertInteger('maxHostPendingBytes', maxHostPendingBytes, 1)
 
@@ -174,6 +183,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   const host = hostConfig(
     {
       ...replica,
+      version,
       limits: { ...defaultHostLimits, ...internalsOf(input).limits },
       log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat),
     },

@@ -199,6 +199,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const propose = (command: CatalogCommand, context: RequestContext): Promise<void> =>
       this.#propose(command, context)
     this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
+    member.versions.onActivated = () => this.#replicas.followVersion()
     this.#balancer = new Balancer(member, this.#replicas, multiplexer)
   }
 
@@ -244,7 +245,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     })
     const host = new RaftHost<Command, Result, Query, QueryResult>(
       input,
-      { ...resolved.replica, maxMessageBytes },
+      { ...resolved.replica, maxMessageBytes, agreedVersion: () => member.applier.version },
       catalog,
       member,
       multiplexer,
@@ -269,6 +270,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @throws GroupError (`exists`, `deleted`, `unknown-host`)
    * @throws UsageError if the name is invalid
    * @throws BackupError if `backup` is truncated or corrupt
+   * @throws VersionError if `backup` has a later version of the application than the one in effect
    */
   async createGroup(name: string, options: CreateGroupOptions = {}): Promise<GroupInfo> {
     checkGroupName(name)
@@ -482,6 +484,14 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
         'Move its replicas with `moveReplica` first',
       )
     await this.#member.admin.changeMembership({ remove: id }, null, context)
+  }
+
+  /**
+   * Activates the latest version of the application for all groups, like {@link RaftNode.activateVersion}. Once it resolves,
+   * the groups on this host accept that version's commands.
+   */
+  async activateVersion(options: CallOptions = {}): Promise<number> {
+    return this.#member.versions.activate(beginRequest(this.#member, options))
   }
 
   /** Returns the hosts of the cluster. Their `role` is that in the catalog's group. */

@@ -1,8 +1,8 @@
 /** The replicas on this host. Starts, stops and deletes them, to match the catalog and the operator's requests. */
 
-import { describeCause, isRaftError } from '../core/errors.ts'
+import { describeCause, isRaftError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { RefusedError } from '../node/api/errors.ts'
+import { RefusedError, VersionError } from '../node/api/errors.ts'
 import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { Identity, isEmpty, markDeleted, readMetadata } from '../node/cluster/identity.ts'
@@ -84,6 +84,14 @@ export class Replicas {
   /** Makes the replicas refuse leadership transfers, until the host is restarted. */
   drain(): void {
     this.#isDraining = true
+  }
+
+  /** Has the groups that this host leads activate the catalog's version, although they may be quiesced. */
+  followVersion(): void {
+    const { pacer, agreedVersion } = this.#options
+    for (const { id, running } of this.#replicas.values())
+      if (running?.core.leader === id && running.applier.version < agreedVersion())
+        pacer.add(() => running.ticker.recordActivity())
   }
 
   /** Starts the stored replicas. It needs no quorum of the catalog. */
@@ -189,7 +197,7 @@ export class Replicas {
   restore(name: string, id: NodeId, backup: RestoreOptions['backup']): Promise<void> {
     this.#restoring.add(name)
     return this.#enqueue(name, async () => {
-      const { name: host, clock, random } = this.#options
+      const { name: host, clock, random, agreedVersion } = this.#options
       await this.#synchronize(name)
       const replica = this.#replicas.get(name)
       if (replica?.id !== id || this.#isClosed)
@@ -200,7 +208,14 @@ export class Replicas {
       // The replica has been waiting for a leader to add it, and has no log.
       await replica.running?.node.stop({ timeoutMs: 0 })
       const storage = this.#callbacks.storage.log(logName(replica))
-      await restoreBackup(storage, { backup, id, name: host as string, clock, random })
+      const { version } = await restoreBackup(storage, { backup, id, name: host as string, clock, random })
+      // The group's other replicas may be on hosts that do not support it.
+      if (version > agreedVersion())
+        throw new VersionError(
+          version,
+          `Cannot restore group ${name}: the backup has version ${version} of the application, but version ${agreedVersion()} is in effect`,
+          `Upgrade all hosts and activate version ${version} first`,
+        )
       Object.assign(replica, { state: 'starting', error: null })
       await this.#synchronize(name)
       if (replica.error !== null) throw replica.error
@@ -304,6 +319,13 @@ export class Replicas {
     let started: StartedNode
     try {
       assertStateMachine(stateMachine)
+      const { version = options.version } = stateMachine
+      if (version !== options.version)
+        throw new OptionsError(
+          'version',
+          `${version}, as the state machine of group ${group} declares`,
+          options.version,
+        )
       started = await startNode(config, (_, parts) => {
         const ticker = new ReplicaTicker(
           config,

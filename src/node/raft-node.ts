@@ -24,8 +24,8 @@ import {
   type StopOptions,
 } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
-import { encodeCommand } from './operations/encode-command.ts'
 import { leaveCluster } from './operations/leave.ts'
+import { encodeCommand, versionOf } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
@@ -120,6 +120,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws OptionsError if an option is unknown, out of range or contradicts another, or the storage belongs to another node
    * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
+   * @throws VersionError if the cluster has activated a later version than that of the state machine
    * @throws WipedNodeError if the node has already stopped with this error on this storage
    */
   static start<Command, Result, Query = void, QueryResult = never>(
@@ -186,6 +187,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       requestId,
       idempotencyKey,
       command: encodeCommand(this.#node.config, command),
+      version: this.#prepareVersion(command),
     } as const
     return (await this.#node.proposals.propose(operation, context)) as Applied<Result>
   }
@@ -201,6 +203,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       propose: async (command, callOptions = noOptions) =>
         (await client.propose(
           encodeCommand(this.#node.config, command),
+          this.#prepareVersion(command),
           this.#begin(callOptions, callOptionNames, Infinity),
         )) as Applied<Result>,
       close,
@@ -312,6 +315,16 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
+   * Activates the latest version of the application that a member runs, regardless of `holdVersion`. Earlier code cannot start
+   * afterwards. For the groups of a host, call {@link RaftHost.activateVersion} instead.
+   * @returns the version in effect
+   * @throws RefusedError (`version-blocked`) if a member is still down or runs an earlier version when the call times out
+   */
+  async activateVersion(options: CallOptions = noOptions): Promise<number> {
+    return this.#node.versions.activate(this.#begin(options))
+  }
+
+  /**
    * Runs `task` whenever this node is the leader, once it has applied all entries of earlier terms. A new run starts only
    * after the previous one has settled. A task that throws is logged and restarted after an election timeout.
    *
@@ -353,10 +366,10 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const target = readTarget(options)
     if (options.consistency !== 'local') await reads.barrier(target, this.#begin(options, readOptions))
     else if (!lifecycle.isRunning || !lifecycle.isActive) lifecycle.assertServing()
-    yield* snapshots.export(context, ({ index, term }, data) => {
+    yield* snapshots.export(context, ({ index, term }, data, version) => {
       const { clusterId } = identity
       return encodeBackup(
-        { clusterId, index, term, createdAt: config.clock.wallTime() },
+        { clusterId, index, term, version, createdAt: config.clock.wallTime() },
         data,
         config.limits.backupFrameBytes,
       )
@@ -395,7 +408,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * so it also works without a quorum. For the replica of a group, call {@link RaftHost.clusterStatus} instead.
    */
   clusterStatus(): ClusterStatus {
-    return clusterStatusOf(this.#node.config, this.#node)
+    return clusterStatusOf(this.#node)
   }
 
   /** Returns the current counters, queue depths and latencies. */
@@ -447,6 +460,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /** Calls {@link RaftNode.stop}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
+  }
+
+  #prepareVersion(command: Command): number {
+    const version = versionOf(this.#node.config, command)
+    this.#node.versions.prepare(version)
+    return version
   }
 
   #begin(

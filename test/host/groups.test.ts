@@ -152,14 +152,6 @@ describe('creating and deleting groups', () => {
     await cluster.sleep(5000)
     expect(started).toEqual([])
   })
-
-  hostTest('initial members with different initial states do not form a group', async (cluster) => {
-    let count = 0
-    cluster.options = { stateMachine: () => Object.assign(new ListMachine(), { items: [count++] }) }
-    const [a] = await cluster.bootstrap()
-    await a.createGroup('g')
-    await expect((await a.group('g')).propose('x')).rejects.toThrow(/initial state/)
-  })
 })
 
 describe('backups', () => {

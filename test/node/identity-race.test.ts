@@ -3,6 +3,7 @@ import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, test } from 'vitest'
 import { type Cluster, Identity } from '../../src/node/cluster/identity.ts'
 import { assignId } from '../../src/node/operations/join.ts'
+import { standalone } from '../../src/node/runtime/config.ts'
 import { emptyMembership } from '../../src/node/state/membership.ts'
 import { resolveNodeOptions } from '../../src/node/api/options.ts'
 
@@ -16,7 +17,7 @@ test.each(['before', 'after'])(
       transport: new MemTransport(new MemNetwork(), { address: 'b' }),
       stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
     })
-    const identity = await Identity.open({ ...options, id: 2 })
+    const identity = await Identity.open({ ...standalone(options), id: 2 })
     const { storageId, bootstrap } = identity.hello(1, emptyMembership)
     const initialMembers = (bootstrap ?? []).map((initialMember) =>
       Object.assign({ storageId }, initialMember),
@@ -33,6 +34,6 @@ test.each(['before', 'after'])(
 
     const next = await assignId(options)
     expect(next.id).not.toBe(2)
-    expect((await Identity.open({ ...options, ...next })).cluster).toBeNull()
+    expect((await Identity.open({ ...standalone(options), ...next })).cluster).toBeNull()
   },
 )

@@ -13,6 +13,7 @@ import {
   type Transport,
   type TransportHandler,
   type TransportMessage,
+  type VersionContext,
 } from 'quorate'
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
@@ -40,15 +41,15 @@ export class ListMachine implements Machine {
     return this.items.push(command)
   }
 
-  query(): unknown {
+  query(_query?: unknown, _context?: VersionContext): unknown {
     return [...this.items]
   }
 
-  snapshot(): ReturnType<Machine['snapshot']> {
+  snapshot(_context?: VersionContext): ReturnType<Machine['snapshot']> {
     return Buffer.from(JSON.stringify(this.items))
   }
 
-  restore(bytes: Uint8Array): void | Promise<void> {
+  restore(bytes: Uint8Array, _context?: VersionContext): void | Promise<void> {
     this.items = JSON.parse(Buffer.from(bytes).toString()) as unknown[]
   }
 }

@@ -5,7 +5,7 @@ function create() {
   const table = new LockTable()
   let index = 0
   const at = (timestamp: number, command: Command) =>
-    table.apply(command, { index: ++index, term: 1, timestamp })
+    table.apply(command, { index: ++index, term: 1, timestamp, version: 1 })
   return { table, at }
 }
 

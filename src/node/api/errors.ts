@@ -37,6 +37,10 @@ export type RefusalReason =
   | 'idempotency-key-reused'
   /** The leader's codec cannot decode the command, although this node's can. */
   | 'undecodable-command'
+  /** The command needs a later version of the application than the one in effect. */
+  | 'version-not-active'
+  /** A version cannot be activated, because a member is down or runs an earlier one. */
+  | 'version-blocked'
   /** The request timed out before submission. */
   | 'timeout'
   /** The signal was aborted before submission. */
@@ -59,6 +63,9 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'idempotency-key-reused':
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
   'undecodable-command': 'Check the command, and that all nodes use the same codec',
+  'version-not-active':
+    'Retry once all members are upgraded and the version is activated; see clusterStatus()',
+  'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',
@@ -308,6 +315,27 @@ export class StateMismatchError extends RaftError {
   constructor(problem: string, fix: string) {
     super('ERR_STATE_MISMATCH', problem, fix)
   }
+}
+
+/** Fatal: the cluster or the backup uses a later version of the application than this code (`ERR_APP_VERSION`). No data is lost. */
+export class VersionError extends RaftError {
+  static override readonly name = 'VersionError'
+  /** The version that the data needs. */
+  readonly required: number
+
+  constructor(required: number, problem: string, fix = `Run version ${required} or later`) {
+    super('ERR_APP_VERSION', problem, fix, required)
+    this.required = required
+  }
+}
+
+/** @throws VersionError if the version in effect is later than the one that this node supports */
+export function assertVersion(required: number, supported: number): void {
+  if (required > supported)
+    throw new VersionError(
+      required,
+      `The cluster has activated version ${required} of the application, but this member runs version ${supported}`,
+    )
 }
 
 /**

@@ -223,6 +223,12 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly checksumIntervalMs?: number | undefined
   /**
+   * Keeps the cluster from activating a version of the application after this one, so that an upgrade can still be rolled back
+   * when all members run it. `activateVersion()` overrides it. See {@link StateMachine.version}.
+   * @defaultValue Infinity
+   */
+  readonly holdVersion?: number | undefined
+  /**
    * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
    * `info`. A repeated message is logged at most once a minute.
    * @defaultValue writes warnings and errors to stderr
@@ -290,6 +296,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly autopilot: Defined<AutopilotOptions> | null
   readonly log: Log
   readonly stateMachine: AnyStateMachine
+  /** The latest version of the application that this node supports. */
+  readonly version: number
   readonly storage: AsyncStorage
   /** The `bootstrap` or `members` option, sorted by id. */
   readonly initialMembers: readonly InitialMember[] | null
@@ -335,6 +343,7 @@ const defaults = () => ({
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
   checksumIntervalMs: 300_000,
+  holdVersion: Infinity,
   logger: null,
   onStopped: () => {},
   raft: {},
@@ -381,6 +390,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'maxSnapshotRate', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
+  if (options.holdVersion !== Infinity) assertInteger('holdVersion', options.holdVersion, 1)
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
@@ -401,6 +411,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     limits,
     observe,
     storage: toAsyncStorage(options.storage),
+    version: options.stateMachine.version ?? 1,
     choosesId: name !== null,
     autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
     log,
@@ -438,6 +449,9 @@ export function assertStateMachine(machine: AnyStateMachine): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
+  if (machine.version !== undefined) assertInteger('stateMachine.version', machine.version, 1)
+  for (const method of ['commandVersion', 'migrate'] as const)
+    if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
   if (isDurable(machine))
     assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])

@@ -5,8 +5,14 @@ import type { LogIndex, Term } from '../../core/types.ts'
 /** A value, or a promise for it. */
 export type Awaitable<T> = T | PromiseLike<T>
 
+/** Tells a state machine which version of the application its state has. */
+export interface VersionContext {
+  /** The version in effect, which may be earlier than {@link StateMachine.version}. */
+  readonly version: number
+}
+
 /** Describes the entry being applied. It is the same on every node. */
-export interface ApplyContext {
+export interface ApplyContext extends VersionContext {
   readonly index: LogIndex
   readonly term: Term
   /**
@@ -57,6 +63,23 @@ export interface SnapshotView {
  */
 export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
   /**
+   * The latest version of the application that this code supports, a positive integer. The version in effect rises to it once
+   * all members support it; until then, behave as the earlier version did. Afterwards, earlier code refuses to start.
+   * @defaultValue 1
+   */
+  readonly version?: number | undefined
+  /**
+   * Returns the version that introduced a command, on the node that proposes it. While an earlier version is in effect, the
+   * command is refused with `version-not-active`, and no member decodes it. Without this method, every command has version 1.
+   */
+  commandVersion?(command: Command): number
+  /**
+   * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the same index on
+   * every node. A new state machine counts as version 1, so a new cluster runs every migration before its first command.
+   * An exception stops the node.
+   */
+  migrate?(context: ApplyContext): Awaitable<void>
+  /**
    * Applies a committed command. If it returns a promise, the node waits for it before the next command or query.
    *
    * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other exception stops the node.
@@ -67,10 +90,11 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal state.
    * Asynchronous queries may overlap each other, but no command is applied until they have completed.
    */
-  query?(query: Query): Awaitable<QueryResult>
+  query?(query: Query, context: VersionContext): Awaitable<QueryResult>
   /**
    * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has been read.
-   * To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}.
+   * To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every member that supports
+   * `context.version` must be able to restore the result.
    *
    * @example
    * ```ts
@@ -87,16 +111,20 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * }
    * ```
    */
-  snapshot(): Awaitable<SnapshotBytes | SnapshotView>
-  /** Replaces the entire state with a snapshot. No command or query runs until it completes. Required unless `restoreFrom` exists. */
-  restore?(snapshot: Uint8Array): Awaitable<void>
+  snapshot(context: VersionContext): Awaitable<SnapshotBytes | SnapshotView>
+  /**
+   * Replaces the entire state with a snapshot that was taken at `context.version`. No command or query runs until it
+   * completes. Required unless `restoreFrom` exists.
+   */
+  restore?(snapshot: Uint8Array, context: VersionContext): Awaitable<void>
   /** A streaming alternative to `restore`, used if present. Chunk boundaries may differ from those of `snapshot`. */
-  restoreFrom?(snapshot: AsyncIterable<Uint8Array>): PromiseLike<void>
+  restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
    * Returns a short digest of the state, which must be equal for equal states. The replicas compare it at the same index
-   * every `checksumIntervalMs`, and emit `stateMismatch` if it differs. No command is applied until it completes.
+   * every `checksumIntervalMs`, and emit `stateMismatch` if it differs. Members that declare different versions are not
+   * compared. No command is applied until it completes.
    */
-  checksum?(): Awaitable<string>
+  checksum?(context: VersionContext): Awaitable<string>
 }
 
 /**

@@ -23,7 +23,16 @@ import type { Membership } from '../state/membership.ts'
 import { idRange, randomId } from '../util/clock.ts'
 
 type Options = Config<
-  'id' | 'name' | 'choosesId' | 'initialMembers' | 'storage' | 'random' | 'electionTimeoutMs'
+  | 'version'
+  | 'holdVersion'
+  | 'agreedVersion'
+  | 'id'
+  | 'name'
+  | 'choosesId'
+  | 'initialMembers'
+  | 'storage'
+  | 'random'
+  | 'electionTimeoutMs'
 >
 
 interface InitialMemberRecord extends InitialMember {
@@ -35,9 +44,14 @@ export interface Cluster {
   readonly id: number
   /** Sorted by id. */
   readonly initialMembers: readonly InitialMemberRecord[]
-  /** The checksum of the initial members' initial state, or `null` if there is only one initial member. */
+  /** The checksum of the initial members' initial state, {@link replicatedState}, or `null` if there is only one initial member. */
   readonly initialState: string | null
+  /** The version of the application that the initial members share, or a later one that has been activated. The default is 1. */
+  readonly version?: number | undefined
 }
+
+/** Takes the place of a checksum if the first leader replicates its initial state, so that the states need not be equal. */
+export const replicatedState = 'replicated'
 
 /** The contents of `Storage.metadata`. */
 interface Metadata {
@@ -75,6 +89,8 @@ export interface Hello {
   readonly bootstrap: readonly InitialMember[] | null
   /** The checksum of the sender's state, if it is waiting to create a cluster. */
   readonly initialState: string | null
+  /** The latest version of the application with which the sender would bootstrap a cluster. The default is 1. */
+  readonly version?: number | undefined
   /** The term of the sender's last entry. */
   readonly lastTerm: Term
   /** What the sender's cluster has recorded about the recipient. */
@@ -172,6 +188,14 @@ export class Identity {
     this.#initialState = checksum
   }
 
+  get version(): number {
+    return this.cluster?.version ?? 1
+  }
+
+  setVersion(version: number): Promise<void> {
+    return this.#write(() => this.cluster && { cluster: { ...this.cluster, version } })
+  }
+
   get stateId(): number {
     return this.#metadata.stateId
   }
@@ -202,6 +226,7 @@ export class Identity {
       cluster: this.cluster,
       bootstrap: this.#options.initialMembers,
       initialState: this.#initialState,
+      version: this.#initialVersion(),
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
     }
@@ -369,9 +394,22 @@ export class Identity {
       else initialMembers.push({ storageId: bootstrap === null ? null : storageId, ...initial })
     }
     const started = initialMembers.filter(({ storageId }) => storageId !== null)
+    const versions = started.map(({ id }) =>
+      id === self ? this.#initialVersion() : (this.#hellos.get(id)?.version ?? 1),
+    )
     return 2 * started.length > initialMembers.length
-      ? { id: digest(0, initialMembers), initialMembers, initialState: this.#initialState }
+      ? {
+          id: digest(0, initialMembers),
+          initialMembers,
+          initialState: this.#initialState,
+          version: Math.min(...versions),
+        }
       : null
+  }
+
+  #initialVersion(): number {
+    const { version, holdVersion, agreedVersion } = this.#options
+    return Math.max(agreedVersion(), Math.min(version, holdVersion))
   }
 
   #storageIdOf(peer: NodeId, membership: Membership): number | null {
@@ -542,11 +580,16 @@ function formatInitialMembers(initialMembers: readonly InitialMember[]): string 
 /** Validates a hello from the network. */
 export function isHello(value: unknown): value is Hello {
   if (!isObject(value)) return false
-  const { storageId, cluster, bootstrap, initialState, lastTerm, recipient } = value as Record<
-    keyof Hello,
-    unknown
-  >
-  if (!isId(storageId) || !isUint(lastTerm) || !isObject(recipient)) return false
+  const {
+    storageId,
+    cluster,
+    bootstrap,
+    initialState,
+    version = 1,
+    lastTerm,
+    recipient,
+  } = value as Record<keyof Hello, unknown>
+  if (!isId(storageId) || !isUint(lastTerm) || !isUint(version) || !isObject(recipient)) return false
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
     (cluster === null || isCluster(cluster)) &&
@@ -558,9 +601,10 @@ export function isHello(value: unknown): value is Hello {
 }
 
 export function isCluster(value: unknown): boolean {
-  const { id, initialMembers, initialState } = (value ?? {}) as Cluster
+  const { id, initialMembers, initialState, version = 1 } = (value ?? {}) as Cluster
   return (
     isId(id) &&
+    isUint(version) &&
     (initialState === null || typeof initialState === 'string') &&
     isInitialMembers(initialMembers) &&
     initialMembers.every(({ storageId }) => storageId === null || isId(storageId))

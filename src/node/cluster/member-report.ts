@@ -15,6 +15,10 @@ export interface MemberReport {
   readonly role: 'voter' | 'learner'
   /** Whether the member has caught up, and is `starting` only until the leader has decided whether it votes. */
   readonly isAwaitingVote: boolean
+  /** The latest version of the application that the member supports. */
+  readonly version: number
+  /** The same, limited by the member's `holdVersion`. */
+  readonly allowedVersion: number
 }
 
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
@@ -25,6 +29,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   lag: isUint,
   role: (value) => value === 'voter' || value === 'learner',
   isAwaitingVote: (value) => typeof value === 'boolean',
+  version: isUint,
+  allowedVersion: isUint,
 }
 
 /** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */

@@ -33,6 +33,9 @@ interface Known {
   readonly at: number
 }
 
+/** A report may be relayed once, and one exchange may be lost. */
+const aliveTimeouts = 4
+
 export class Reports {
   readonly #options: Options
   readonly #parts: Parts
@@ -71,6 +74,10 @@ export class Reports {
   silenceMs(id: NodeId): number {
     const now = this.#options.clock.now()
     return now - (this.#known.get(id)?.at ?? now)
+  }
+
+  isAlive(id: NodeId): boolean {
+    return this.latest(id) !== null && this.silenceMs(id) < aliveTimeouts * this.#options.electionTimeoutMs
   }
 
   /** Starts an exchange with each peer that has none in flight. */

@@ -240,7 +240,7 @@ export class Driver {
 
   #applied(batch: AppliedBatch): void {
     const { id, clock, latencies } = this.#options
-    const { applier, proposals, snapshots, checksums, events } = this.#parts
+    const { applier, proposals, snapshots, checksums, versions, events } = this.#parts
     const { entries, bytes, completions, confChange } = batch
     if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
     else if (confChange !== null) {
@@ -252,6 +252,7 @@ export class Driver {
     snapshots.recordApplied(entries.length, bytes)
     latencies.apply.record(clock.now() - batch.startedAt)
     checksums.applied(batch)
+    versions.update()
     events.enqueue('applied', { index: applier.index })
     this.#handleReadys()
   }

@@ -15,6 +15,7 @@ import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
 import { Succession } from '../requests/succession.ts'
+import { Versions } from '../requests/versions.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { CoreHandle } from '../runtime/core-handle.ts'
 import { Lifecycle } from '../runtime/lifecycle.ts'
@@ -45,6 +46,7 @@ export interface Parts {
   readonly reads: Reads
   readonly leaderTasks: LeaderTasks
   readonly checksums: Checksums
+  readonly versions: Versions
   readonly succession: Succession
   readonly snapshots: Snapshots
   readonly formation: Formation
@@ -75,7 +77,7 @@ export function createParts(
   const core = new CoreHandle(initial, lifecycle, loop, events)
   const tasks = new Tasks(config, lifecycle, loop)
   const writes = new WriteQueue(config)
-  const applier = new Applier(config, incarnation, identity.stateId)
+  const applier = new Applier(config, incarnation, identity)
 
   const peers = new Peers(config, { lifecycle, core })
   const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
@@ -97,6 +99,16 @@ export function createParts(
   const reads = new Reads(config, { lifecycle, tasks, core, ticker, applier })
   const leaderTasks = new LeaderTasks(config, { lifecycle, tasks, core, applier })
   const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposals })
+  const versions = new Versions(config, {
+    lifecycle,
+    tasks,
+    core,
+    applier,
+    identity,
+    peers,
+    reports,
+    proposals,
+  })
   const succession = new Succession(config, {
     lifecycle,
     tasks,
@@ -153,9 +165,10 @@ export function createParts(
     reads,
     leaderTasks,
     checksums,
+    versions,
     succession,
     snapshots,
     formation,
-    periodic: [peers, reports, health, monitor, checksums, succession, proposals, formation],
+    periodic: [peers, reports, health, monitor, checksums, versions, succession, proposals, formation],
   }
 }

@@ -8,10 +8,10 @@
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import { RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
+import { assertVersion, RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
-import type { Cluster, Hello, Identity } from '../cluster/identity.ts'
+import { type Cluster, type Hello, type Identity, replicatedState } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
 import type { Proposals } from '../requests/proposals.ts'
@@ -34,6 +34,9 @@ type Options = Config<
   | 'storage'
   | 'initialMembers'
   | 'watchesPeers'
+  | 'version'
+  | 'replicatesInitialState'
+  | 'maxCommandBytes'
   | 'electionTimeoutMs'
   | 'heartbeatIntervalMs'
 >
@@ -77,12 +80,13 @@ export class Formation {
   async open(): Promise<void> {
     const { name, clock, storage, initialMembers } = this.#options
     const { applier, identity, peers } = this.#parts
+    assertVersion(identity.version, this.#options.version)
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#activate(null)
     // A named node that joins gets its state from the leader, so its initial state does not matter.
     const mayBootstrapWithPeers = initialMembers === null ? name === null : initialMembers.length > 1
-    if (mayBootstrapWithPeers) identity.setInitialState(await applier.checksum())
+    if (mayBootstrapWithPeers) identity.setInitialState(await this.#describeInitialState())
     const cluster = identity.decide(clock.now())
     if (cluster !== null) return this.#activate(cluster)
     peers.update(initialMembership(initialMembers ?? []))
@@ -202,6 +206,7 @@ export class Formation {
   async #activate(cluster: Cluster | null): Promise<void> {
     const { lifecycle, tasks, applier, identity, peers, snapshots } = this.#parts
     this.#isWaiting = false
+    assertVersion(cluster?.version ?? 1, this.#options.version)
     if (cluster !== null) await identity.join(cluster)
     const voters = identity.membersToBootstrap
     if (voters !== null) await this.#bootstrap(voters)
@@ -219,7 +224,7 @@ export class Formation {
     const { applier, identity, snapshots } = this.#parts
     await this.#verifyInitialState()
     log('info', phrases.bootstrapping, { clusterId: identity.clusterId })
-    await applier.initialize(initialMembership(voters))
+    await applier.initialize(initialMembership(voters), identity.cluster?.initialState === replicatedState)
     const snapshot = await snapshots.saveInitial()
     await storage.write({
       hardState: { term: 1, vote: null, commit: 1 },
@@ -227,6 +232,14 @@ export class Formation {
       snapshot,
       mustSync: true,
     })
+  }
+
+  /** Returns what the initial members must agree on. A state that does not fit in an entry is always compared. */
+  async #describeInitialState(): Promise<string> {
+    const { replicatesInitialState, maxCommandBytes } = this.#options
+    const { applier } = this.#parts
+    const fits = replicatesInitialState && (await applier.serializeMachine(maxCommandBytes)) !== null
+    return fits ? replicatedState : applier.checksum()
   }
 
   /**
@@ -237,7 +250,7 @@ export class Formation {
     const { applier, identity } = this.#parts
     const expected = identity.cluster?.initialState ?? null
     if (expected === null || applier.database?.isInitialized === true) return
-    const actual = identity.initialState ?? (await applier.checksum())
+    const actual = identity.initialState ?? (await this.#describeInitialState())
     if (actual !== expected)
       throw new StateMismatchError(
         `The initial state of this node (checksum ${actual}) differs from the one that the initial members agreed on (${expected})`,

@@ -4,7 +4,6 @@ import type { NodeId } from '../../core/types.ts'
 import type { Health } from '../api/health.ts'
 import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
-import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 
 /** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
@@ -17,6 +16,8 @@ export interface MemberStatus extends Member {
   readonly health: Health | null
   /** The number of committed entries that it has not applied, or `null` if that is unknown. */
   readonly lagEntries: number | null
+  /** The latest version of the application that it supported when it last reported, or `null` if that is unknown. */
+  readonly version: number | null
 }
 
 /** The result of {@link RaftNode.clusterStatus}. */
@@ -25,29 +26,31 @@ export interface ClusterStatus {
   readonly leader: string | null
   /** The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost. */
   readonly failureTolerance: number
+  /** The version of the application in effect. */
+  readonly version: number
+  /**
+   * While a member supports a later version, the names of those that prevent its activation because they are down or run an
+   * earlier one. A member that only has `holdVersion` is not listed.
+   */
+  readonly blockedBy: readonly string[]
   /** The members in order of id, including this one. */
   readonly members: readonly MemberStatus[]
 }
 
-/** A report may be relayed once, and one exchange may be lost. */
-const aliveTimeouts = 4
-
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
 const workingHealth: readonly (Health | null)[] = ['ready', 'starting', 'electing', 'no-quorum']
 
-export function clusterStatusOf(
-  { electionTimeoutMs }: Config<'electionTimeoutMs'>,
-  { core, applier, peers, reports }: Parts,
-): ClusterStatus {
+export function clusterStatusOf({ core, applier, peers, reports, versions }: Parts): ClusterStatus {
   const { membership } = applier
   const { commit } = core.status()
   const members = membersOf(membership).map((member): MemberStatus => {
     const report = reports.latest(member.id)
     const silenceMs = Math.round(reports.silenceMs(member.id))
-    const isAlive = report !== null && silenceMs < aliveTimeouts * electionTimeoutMs
+    const isAlive = reports.isAlive(member.id)
     // A live member's own figure is used, because its applied index is older than this node's commit index.
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
-    return { ...member, isAlive, silenceMs, health: isAlive ? report.health : null, lagEntries }
+    const health = isAlive ? (report?.health ?? null) : null
+    return { ...member, isAlive, silenceMs, health, lagEntries, version: report?.version ?? null }
   })
   const tolerance = (voters: readonly NodeId[]): number =>
     members.filter(({ id, health }) => voters.includes(id) && workingHealth.includes(health)).length -
@@ -60,6 +63,8 @@ export function clusterStatusOf(
       tolerance(voters),
       tolerance(votersOutgoing.length > 0 ? votersOutgoing : voters),
     ),
+    version: applier.version,
+    blockedBy: versions.blockedBy(),
     members,
   }
 }

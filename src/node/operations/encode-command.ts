@@ -42,6 +42,21 @@ export function encodeCommand(
 }
 
 /**
+ * Returns the version of the application that a command needs.
+ * @throws UsageError if `commandVersion` returns anything but a version that the state machine supports
+ */
+export function versionOf(
+  { stateMachine, version }: Config<'stateMachine' | 'version'>,
+  command: unknown,
+): number {
+  if (stateMachine.commandVersion === undefined) return 1
+  const required = stateMachine.commandVersion(command)
+  if (Number.isInteger(required) && required >= 1 && required <= version) return required
+  const expected = `an integer from 1 to ${version}`
+  throw unexpectedArgumentError('commandVersion()', expected, 'Check it against `version`', required)
+}
+
+/**
  * Returns a copy in the form that `apply` must expect: a plain Uint8Array at an unaligned offset. A codec that relies on a
  * Buffer or on alignment would accept its own output, and then fail on the bytes from the log.
  */

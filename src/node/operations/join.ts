@@ -11,7 +11,7 @@ import { OptionsError } from '../../core/errors.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
-import { JoinError, RefusedError, withoutFix } from '../api/errors.ts'
+import { assertVersion, JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import {
   type Cluster,
@@ -112,6 +112,7 @@ export async function joinCluster(
         'rejected',
         `${response?.address} and ${other.address} belong to different clusters`,
       )
+    for (const { cluster } of responses) assertVersion(cluster.version ?? 1, options.version)
     let problem = response === undefined ? problems : 'the cluster has no leader'
     if (response !== undefined && response.leader !== null) {
       // The leader must be reachable even if it has this node's name, so that it can refuse the request.

@@ -59,14 +59,14 @@ export class SessionClient {
     this.#id = id
   }
 
-  async propose(encoded: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+  async propose(encoded: Uint8Array, version: number, context: RequestContext): Promise<Applied<unknown>> {
     if (this.#state !== 'open')
       throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
     // The codec may reuse its buffer for the next command, while this one waits for a sequence number or a retry.
     const command = new Uint8Array(encoded)
     const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
     try {
-      return await this.#submit(sequence, command, context)
+      return await this.#submit(sequence, command, version, context)
     } finally {
       this.#release(sequence)
     }
@@ -80,7 +80,12 @@ export class SessionClient {
   }
 
   /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
-  async #submit(sequence: number, command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+  async #submit(
+    sequence: number,
+    command: Uint8Array,
+    version: number,
+    context: RequestContext,
+  ): Promise<Applied<unknown>> {
     const { tasks, proposals } = this.#parts
     const { clock, tickMs, electionTimeoutMs } = this.#options
     let isInDoubt = false
@@ -89,7 +94,7 @@ export class SessionClient {
         const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
         try {
           return await proposals.propose(
-            { type: 'command', requestId, idempotencyKey: null, command },
+            { type: 'command', requestId, idempotencyKey: null, command, version },
             context,
           )
         } catch (error) {

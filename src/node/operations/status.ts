@@ -19,6 +19,8 @@ export interface NodeStatus extends Status {
   readonly clusterId: string | null
   /** Whether the node has stopped its timers and heartbeats until it has work. Only the replicas of a host do that. */
   readonly isQuiesced: boolean
+  /** The version of the application in effect, as of the last applied entry. */
+  readonly version: number
 }
 
 export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
@@ -34,6 +36,7 @@ export function statusOf(parts: Parts): NodeStatus {
     state: stateOf(parts),
     isQuiesced: ticker.isQuiesced,
     clusterId: identity.clusterId,
+    version: applier.version,
     ...core.status(),
     confIndex: applier.membership.confIndex,
   }

@@ -16,7 +16,7 @@ import { promiseTry } from '../util/async.ts'
 import type { Proposals } from './proposals.ts'
 
 type Options = Config<
-  'id' | 'clock' | 'log' | 'storage' | 'stateMachine' | 'timeoutMs' | 'checksumIntervalMs'
+  'id' | 'clock' | 'log' | 'storage' | 'stateMachine' | 'timeoutMs' | 'checksumIntervalMs' | 'version'
 >
 
 interface Parts {
@@ -68,10 +68,10 @@ export class Checksums {
   }
 
   async #report(index: LogIndex): Promise<void> {
-    const { id: node, log } = this.#options
+    const { id: node, log, version } = this.#options
     const { tasks, applier } = this.#parts
     try {
-      this.#own = { type: 'reportChecksum', node, index, checksum: await applier.checksum() }
+      this.#own = { type: 'reportChecksum', node, index, version, checksum: await applier.checksum() }
       this.#propose(this.#own)
     } catch (error) {
       log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
@@ -79,7 +79,9 @@ export class Checksums {
     tasks.wake()
   }
 
-  #compare({ node: peer, index, checksum: peerChecksum }: ChecksumReport): void {
+  #compare({ node: peer, index, checksum: peerChecksum, version }: ChecksumReport): void {
+    // Another version of the application may compute another checksum for the same state.
+    if (version !== this.#options.version) return
     if (this.#own?.index !== index || this.#own.checksum === peerChecksum) return
     const { events, peers } = this.#parts
     const { checksum } = this.#own

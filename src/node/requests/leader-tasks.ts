@@ -36,7 +36,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'status'>
-  readonly applier: Pick<Applier, 'term'>
+  readonly applier: Pick<Applier, 'term' | 'isInitialized'>
 }
 
 export class LeaderTasks {
@@ -107,7 +107,7 @@ export class LeaderTasks {
    */
   #establishedTerm(): Term | null {
     const { lifecycle, core, applier } = this.#parts
-    if (core.leader !== this.#options.id || !lifecycle.isServing) return null
+    if (core.leader !== this.#options.id || !lifecycle.isServing || !applier.isInitialized) return null
     const { role, term, transferee } = core.status()
     return role === 'leader' && applier.term === term && transferee === null ? term : null
   }

@@ -79,7 +79,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
   readonly writes: Pick<WriteQueue, 'age'>
-  readonly applier: Pick<Applier, 'term' | 'hasBacklog'>
+  readonly applier: Pick<Applier, 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
 }
@@ -172,7 +172,7 @@ export class Proposals {
     if (leader === id) {
       // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
       const isWriting = (writes.age ?? Infinity) < tickMs
-      if (isWriting || applier.term < term) return
+      if (isWriting || applier.term < term || !applier.isInitialized) return
     } else if (!forward) {
       const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
       for (const proposal of this.#queue) this.#refuse(proposal, error)
@@ -201,11 +201,14 @@ export class Proposals {
   appendForwarded(entries: readonly Uint8Array[], term: Term): RpcResponses['propose'] {
     if (entries.length === 0) throw new RangeError('malformed propose request')
     this.#assertLeader(term)
+    const { applier } = this.#parts
+    if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
     const undecodable: [number, string][] = []
     for (const [position, data] of entries.entries()) {
       const { operation } = decodeEnvelope(data)
       try {
-        if (operation.type === 'command') this.#options.codecs.command.decode(operation.command)
+        if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
+          this.#options.codecs.command.decode(operation.command)
       } catch (error) {
         // A rejection is an ordinary result when the entry is applied.
         if (!(error instanceof CommandRejectedError))
@@ -214,6 +217,19 @@ export class Proposals {
     }
     if (undecodable.length > 0) return { undecodable }
     return { index: this.#parts.core.request((raw) => this.#append(raw, entries, term)) }
+  }
+
+  /** Appends an operation ahead of the queued proposals, and never resubmits it. Returns its index, or `null` if it is refused. */
+  appendAsLeader(operation: Operation): LogIndex | null {
+    const { core, ticker } = this.#parts
+    const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: this.#nextId++, operation })
+    ticker.recordActivity()
+    try {
+      return core.request((raw) => this.#append(raw, [data], core.leaderTerm))
+    } catch (error) {
+      if (error instanceof RefusedError) return null
+      throw error
+    }
   }
 
   committed(index: LogIndex): void {
@@ -234,7 +250,10 @@ export class Proposals {
   applied(completions: readonly Completion[], term: Term): void {
     for (const { proposal: id, outcome } of completions) {
       const proposal = this.#pending.get(id)
-      if (proposal !== undefined) this.#settle(proposal, outcome)
+      if (proposal === undefined) continue
+      // One copy of a resubmitted command may be refused before a version is activated, and another be applied afterwards.
+      if (outcome instanceof RefusedError) this.#refuse(proposal, outcome)
+      else this.#settle(proposal, outcome)
     }
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term

@@ -37,7 +37,7 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
-  readonly applier: Pick<Applier, 'index' | 'query' | 'isReadable' | 'hasRunningQueries'>
+  readonly applier: Pick<Applier, 'index' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'>
 }
 
 export class Reads {
@@ -152,7 +152,8 @@ export class Reads {
     const { applier } = this.#parts
     if (!applier.isReadable || (applier.hasRunningQueries && isWriterWaiting)) return true
     const { clock } = this.#options
-    const applied = applier.index
+    // Only local reads, which wait for index 0, may see the state from before the entries that start a cluster.
+    const applied = applier.isInitialized ? applier.index : 0
     const deadline = clock.now() + timeSliceMs
     let count = 0
     for (const [index, reads] of this.#confirmed) {

@@ -25,6 +25,13 @@ interface Environment {
    * detects failures, and stops a node that has been removed.
    */
   readonly watchesPeers: boolean
+  /** Returns the version of the application that all present and future members are known to support. */
+  readonly agreedVersion: () => number
+  /**
+   * Whether the first leader's initial state replaces that of the other initial members. Otherwise they must have equal states,
+   * because a difference may be data that only one of them has.
+   */
+  readonly replicatesInitialState: boolean
   /** Returns the address under which the transport reaches a member. */
   readonly addressOf: (member: Omit<Member, 'role'>) => string | null
   /** Throws RefusedError to refuse a leadership transfer to this node. */
@@ -62,6 +69,8 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     snapshotSlots: createSnapshotSlots(Infinity),
     proposalQuota: { reserve() {}, release() {} },
     watchesPeers: true,
+    agreedVersion: () => 1,
+    replicatesInitialState: false,
     addressOf: ({ address }) => address,
     assertCanLead() {},
     assertCanChangeMembership() {},

@@ -21,6 +21,8 @@ export interface BackupInfo {
   /** The position of the last entry that the backup includes. */
   readonly index: LogIndex
   readonly term: Term
+  /** The version of the application that was in effect. Only code that supports it can start from the backup. */
+  readonly version: number
   /** The time of the backup, in milliseconds since the epoch. */
   readonly createdAt: number
 }

@@ -151,20 +151,25 @@ export class Snapshots {
     return this.#snapshotter.latest
   }
 
-  /** Yields `encode(snapshot, data)` once the known commit index is applied. A slow reader does not delay the node. */
+  /** Yields `encode(snapshot, data, version)` once the known commit index is applied. A slow reader does not delay the node. */
   async *export(
     context: RequestContext,
-    encode: (snapshot: Snapshot, data: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+    encode: (
+      snapshot: Snapshot,
+      data: AsyncIterable<Uint8Array>,
+      version: number,
+    ) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     const { tasks, core, applier } = this.#parts
     // After a restart, the state is that of the last snapshot until the node has replayed its log.
     const index = Math.max(1, core.status().commit)
     const isPossible = (): boolean => this.#canTake() && applier.index >= index
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
+    const { version } = applier
     const copy = this.#exclusively(() => this.#snapshotter.takeCopy())
     try {
       const snapshot = await tasks.race(copy, context, incomplete)
-      for await (const chunk of encode(snapshot, this.#snapshotter.store.read(snapshot.data))) {
+      for await (const chunk of encode(snapshot, this.#snapshotter.store.read(snapshot.data), version)) {
         if (context.signal?.aborted === true) throw incomplete(abortCancellation(context.signal))
         yield chunk
       }
@@ -180,7 +185,9 @@ export class Snapshots {
 
   #canTake(): boolean {
     const { lifecycle, writes, applier } = this.#parts
-    const isBusy = this.#isTaking || applier.isBusy || writes.snapshots.length > 0
+    // Until the initial state has arrived, the node may need its snapshot at index 1, and its state is not yet the cluster's.
+    const isBusy =
+      this.#isTaking || applier.isBusy || applier.awaitsInitialState || writes.snapshots.length > 0
     const hasSlot = this.#options.snapshotSlots.taking.isAvailable
     return !isBusy && hasSlot && lifecycle.isActive && !lifecycle.hasStopped()
   }

@@ -143,7 +143,9 @@ export class Snapshotter {
   /** Stores the state of a new cluster. The caller writes the returned snapshot to the log. */
   async saveInitial(): Promise<Snapshot> {
     const { index, term, membership } = this.#applier
-    return { index, term, confState: membership.confState, data: await this.#saveForLog() }
+    // A database needs the data as well if the leader's initial state will overwrite it, because a crash may interrupt that.
+    const data = await (this.#applier.awaitsInitialState ? this.#save() : this.#saveForLog())
+    return { index, term, confState: membership.confState, data }
   }
 
   /**

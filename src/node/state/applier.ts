@@ -1,11 +1,13 @@
 /** Applies committed entries. The applier is the only owner of replicated state: the state machine and the system state. */
 
+import { ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError, describeValue, invariant, UsageError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
 import {
+  assertVersion,
   callStateMachine,
   CommandRejectedError,
   OutcomeUnknownError,
@@ -70,6 +72,15 @@ export interface AppliedBatch {
   readonly checksumReports: ChecksumReport[]
 }
 
+/** What the node has stored outside its log. */
+interface StoredIdentity {
+  readonly stateId: number
+  /** The version that the cluster is known to have reached, or that its initial members have agreed to start with. */
+  readonly version: number
+  setVersion(version: number): Promise<void>
+  setRestoring(isRestoring: boolean): Promise<void>
+}
+
 export class Applier {
   /** `null` if the state machine is in memory. */
   readonly database: Database | null
@@ -77,11 +88,14 @@ export class Applier {
   readonly #codecs: Codecs<unknown, unknown>
   readonly #clock: Clock
   readonly #incarnation: number
+  readonly #identity: StoredIdentity
+  readonly #supportedVersion: number
   readonly #limits: Limits
   readonly #observer: StateObserver<SystemState> | undefined
   #state: SystemState
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
-  #published: Pick<SystemState, 'index' | 'term' | 'membership'> = new SystemState()
+  #published: Pick<SystemState, 'index' | 'term' | 'membership' | 'version' | 'awaitsInitialState'> =
+    new SystemState()
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
   readonly #queue: (readonly Entry[])[] = []
   #offset = 0
@@ -93,16 +107,18 @@ export class Applier {
   #progressAt = 0
 
   constructor(
-    config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe'>,
+    config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'>,
     incarnation: number,
-    stateId: number,
+    identity: StoredIdentity,
   ) {
     const { stateMachine, codecs, clock, limits } = config
-    this.database = isDurable(stateMachine) ? new Database(stateMachine, stateId, limits) : null
+    this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, limits) : null
     this.#machine = stateMachine
     this.#codecs = codecs
     this.#clock = clock
     this.#incarnation = incarnation
+    this.#identity = identity
+    this.#supportedVersion = config.version
     this.#limits = limits
     this.#observer = config.observe?.(config)
     this.#state = new SystemState([], false, limits)
@@ -120,6 +136,20 @@ export class Applier {
 
   get membership(): Membership {
     return this.#published.membership
+  }
+
+  /** The version of the application in effect. */
+  get version(): number {
+    return this.#published.version
+  }
+
+  get awaitsInitialState(): boolean {
+    return this.#published.awaitsInitialState
+  }
+
+  /** Whether the entries that start a cluster are applied: its initial state and its first version. Requests wait for that. */
+  get isInitialized(): boolean {
+    return !this.awaitsInitialState && this.version >= this.#identity.version
   }
 
   /** Whether committed entries are waiting to be applied. */
@@ -166,8 +196,10 @@ export class Applier {
     if (batch === null) {
       if (this.#queue.length === 0 || !this.isWritable) return null
       this.#mode = 'applying'
+      // The initial state is restored like a snapshot, outside a transaction. No command precedes it.
+      const database = this.awaitsInitialState ? null : this.database
       const result = runSteps(
-        this.database?.transaction(this.#applyEntries(), this.#state) ?? this.#applyEntries(),
+        database?.transaction(this.#applyEntries(), this.#state) ?? this.#applyEntries(),
       )
       if (result instanceof Promise) return result.then((completed) => void (this.#completed = completed))
       batch = result
@@ -186,7 +218,7 @@ export class Applier {
         'Cannot read: the state machine has no `query` method',
         'Implement it, or call `barrier()` and read the state directly',
       )
-    const result = this.#machine.query(query)
+    const result = this.#machine.query(query, { version: this.version })
     if (!isThenable(result)) return result
     this.#runningQueries++
     return Promise.resolve(result).finally(() => this.#runningQueries--)
@@ -205,11 +237,28 @@ export class Applier {
       })
     return this.#paused(() =>
       callStateMachine('checksum', async () => {
-        const checksum: unknown = await this.#machine.checksum?.()
+        const checksum: unknown = await this.#machine.checksum?.({ version: this.version })
         if (typeof checksum === 'string' && checksum.length <= 256) return checksum
         throw new TypeError(`expected a string of at most 256 characters, got ${describeValue(checksum)}`)
       }),
     )
+  }
+
+  /**
+   * Returns the state machine's own part of a snapshot, or `null` if it has more than `maxBytes`.
+   * @throws StateMachineError if the state machine fails
+   */
+  serializeMachine(maxBytes: number): Promise<Uint8Array | null> {
+    return this.snapshot(async (chunks) => {
+      const writer = new ByteWriter()
+      let isHeader = true
+      for await (const chunk of chunks) {
+        if (!isHeader && writer.length + chunk.length > maxBytes) return null
+        if (!isHeader) writer.raw(chunk)
+        isHeader = false
+      }
+      return writer.view()
+    })
   }
 
   /** Makes the state of an on-disk state machine durable. */
@@ -235,7 +284,7 @@ export class Applier {
     let view: SnapshotView | null = null
     this.#mode = 'capturing'
     try {
-      let source = await callStateMachine('snapshot', () => this.#machine.snapshot())
+      let source = await callStateMachine('snapshot', () => this.#machine.snapshot({ version: this.version }))
       if (isBytes(source)) {
         // The state machine may have returned a buffer that later commands modify.
         const copy = new Uint8Array(source)
@@ -255,15 +304,16 @@ export class Applier {
   }
 
   /** Makes the state machine's current state that of a new cluster, at index 1. */
-  async initialize(membership: Membership): Promise<void> {
+  async initialize(membership: Membership, awaitsInitialState: boolean): Promise<void> {
     const state = new SystemState([], this.database !== null, this.#limits)
-    Object.assign(state, { index: 1, term: 1, membership })
+    Object.assign(state, { index: 1, term: 1, membership, awaitsInitialState })
     await this.database?.replaceRecords(state)
     this.#publish(state)
   }
 
   /** Continues from the system state that an on-disk state machine has stored. */
   resume(state: SystemState): void {
+    assertVersion(state.version, this.#supportedVersion)
     this.#publish(state)
   }
 
@@ -278,7 +328,6 @@ export class Applier {
       'a restore starts only when all earlier entries are applied and nothing uses the state',
     )
     this.#mode = 'restoring'
-    const machine = this.#machine
     const source = this.#timeSliced(chunks)
     let readFailure: { readonly error: unknown } | undefined
     const reader = new ChunkReader({
@@ -292,11 +341,8 @@ export class Applier {
     })
     const load = async (): Promise<SystemState> => {
       const state = await readHeader(snapshot, reader, this.database !== null, this.#limits)
-      await callStateMachine('restore', async () =>
-        machine.restoreFrom === undefined
-          ? machine.restore?.(await concatChunks(reader.rest()))
-          : machine.restoreFrom(reader.rest()),
-      )
+      await this.#requireVersion(state.version)
+      await this.#restoreMachine(reader, state.version)
       return state
     }
     const [loaded] = await Promise.allSettled([load()])
@@ -308,11 +354,20 @@ export class Applier {
     this.#publish(loaded.value)
   }
 
+  #restoreMachine(reader: ChunkReader, version: number): Promise<void> {
+    const machine = this.#machine
+    return callStateMachine('restore', async () =>
+      machine.restoreFrom === undefined
+        ? machine.restore?.(await concatChunks(reader.rest()), { version })
+        : machine.restoreFrom(reader.rest(), { version }),
+    )
+  }
+
   #publish(state: SystemState): void {
-    const { index, term, membership } = state
+    const { index, term, membership, version, awaitsInitialState } = state
     if (state !== this.#state) this.#observer?.loaded(state)
     this.#state = state
-    this.#published = { index, term, membership }
+    this.#published = { index, term, membership, version, awaitsInitialState }
     this.#mode = 'idle'
   }
 
@@ -332,7 +387,8 @@ export class Applier {
 
   *#applyEntries(): Steps<AppliedBatch> {
     const state = this.#state
-    const { maxApplyBatchEntries, maxAsyncBatchMs } = this.#limits
+    const { maxAsyncBatchMs } = this.#limits
+    const maxApplyBatchEntries = state.awaitsInitialState ? 1 : this.#limits.maxApplyBatchEntries
     const batch: AppliedBatch = {
       entries: [],
       bytes: 0,
@@ -404,6 +460,7 @@ export class Applier {
     state.timestamp = Math.max(state.timestamp, timestampOf(data))
     const { incarnation, operation } = envelope
     const proposal = incarnation === this.#incarnation ? envelope.proposal : null
+    let pending: Promise<void> | undefined
     switch (operation.type) {
       case 'command':
         return this.#applyCommand(operation, proposal, batch)
@@ -422,9 +479,44 @@ export class Applier {
       case 'reportChecksum':
         batch.checksumReports.push(operation)
         break
+      case 'activateVersion':
+        // A member that was added after the others had confirmed the version may not support it.
+        if ((operation.confIndex ?? Infinity) >= state.membership.confIndex)
+          pending = this.#activateVersion(operation.version)
+        break
+      case 'initialState':
+        if (state.awaitsInitialState) pending = this.#restoreInitialState(operation.state)
+        break
     }
     if (proposal !== null) batch.completions.push({ proposal, outcome: { result: undefined, index, term } })
-    return undefined
+    return pending
+  }
+
+  /** Stores a version before the state reaches it, so that earlier code refuses to start without having to replay the log. */
+  async #requireVersion(version: number): Promise<void> {
+    if (version > this.#identity.version) await this.#identity.setVersion(version)
+    assertVersion(version, this.#supportedVersion)
+  }
+
+  async #activateVersion(target: number): Promise<void> {
+    await this.#requireVersion(target)
+    const state = this.#state
+    const { index, term, timestamp } = state
+    while (state.version < target) {
+      const version = ++state.version
+      await callStateMachine('migrate', () => this.#machine.migrate?.({ index, term, timestamp, version }))
+    }
+  }
+
+  /** After a crash within it, the flag makes the node restore its own initial snapshot and apply the entry again. */
+  async #restoreInitialState(snapshot: Uint8Array): Promise<void> {
+    const state = this.#state
+    if (this.database !== null) await this.#identity.setRestoring(true)
+    await this.#restoreMachine(new ChunkReader([new Uint8Array(snapshot)]), state.version)
+    state.awaitsInitialState = false
+    if (this.database === null) return
+    await this.database.replaceRecords(state)
+    await this.#identity.setRestoring(false)
   }
 
   /** @param proposal - the id of the proposal if it is this node's, otherwise `null` */
@@ -433,8 +525,15 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): Promise<void> | undefined {
-    const { index, term, timestamp, sessions, keys } = this.#state
-    const { requestId, idempotencyKey, command } = operation
+    const { index, term, timestamp, version, sessions, keys } = this.#state
+    const { requestId, idempotencyKey, command, version: required = 1 } = operation
+    // Every node skips the command, so the outcome does not depend on whether its code knows it.
+    if (required > version) {
+      const problem = `The command needs version ${required} of the application, but version ${version} is in effect`
+      if (proposal !== null)
+        batch.completions.push({ proposal, outcome: new RefusedError('version-not-active', problem) })
+      return undefined
+    }
     let cached: ReturnType<typeof sessions.lookUp | typeof keys.lookUp> = 'new'
     if (requestId !== null) cached = sessions.lookUp(requestId, index)
     else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, timestamp)
@@ -447,7 +546,7 @@ export class Applier {
     }
     let value: unknown
     try {
-      value = this.#machine.apply(this.#codecs.command.decode(command), { index, term, timestamp })
+      value = this.#machine.apply(this.#codecs.command.decode(command), { index, term, timestamp, version })
     } catch (error) {
       return this.#commandThrew(error, operation, proposal, batch)
     }

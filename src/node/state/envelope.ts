@@ -22,6 +22,8 @@ export interface CommandOperation {
   readonly requestId: RequestId | null
   readonly idempotencyKey: string | null
   readonly command: Uint8Array
+  /** The version of the application that the command needs. The default is 1. */
+  readonly version?: number
 }
 
 /** The checksum of a node's state at the `requestChecksums` entry at `index`. */
@@ -30,6 +32,8 @@ export interface ChecksumReport {
   readonly node: NodeId
   readonly index: LogIndex
   readonly checksum: string
+  /** The version of the application that the node supports. */
+  readonly version: number
 }
 
 /** A change to the replicated state. */
@@ -41,6 +45,10 @@ export type Operation =
   | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
   | { readonly type: 'requestChecksums' }
   | ChecksumReport
+  /** Raises the version in effect, unless the membership has changed since `confIndex`. */
+  | { readonly type: 'activateVersion'; readonly version: number; readonly confIndex: LogIndex | null }
+  /** The snapshot from which all state machines of a new group start. Only the first one counts. */
+  | { readonly type: 'initialState'; readonly state: Uint8Array }
 
 /** An operation with a tag by which the proposer recognizes the entry when it applies it. */
 export interface Envelope {
@@ -60,6 +68,10 @@ const kinds = {
   keyedCommand: 5,
   requestChecksums: 6,
   reportChecksum: 7,
+  /** Precedes the kind of a command whose version is not 1. */
+  versioned: 16,
+  activateVersion: 17,
+  initialState: 18,
 } as const
 
 /** An entry starts with a big-endian timestamp of fixed size, so that the leader can fill it in without a copy. */
@@ -98,20 +110,35 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
     case 'requestChecksums':
       return header.byte(kinds.requestChecksums).view().slice()
     case 'reportChecksum': {
-      const { node, index, checksum } = operation
-      return header.byte(kinds.reportChecksum).uvarint(node).uvarint(index).text(checksum).view().slice()
+      const { node, index, checksum, version } = operation
+      header.byte(kinds.reportChecksum).uvarint(node).uvarint(index).text(checksum)
+      return header.uvarint(version).view().slice()
     }
+    case 'activateVersion':
+      header.byte(kinds.activateVersion).uvarint(operation.version)
+      return header
+        .uvarint(operation.confIndex ?? 0)
+        .view()
+        .slice()
+    case 'initialState':
+      header.byte(kinds.initialState)
+      return withPayload(operation.state)
     case 'command': {
-      const { requestId: id, idempotencyKey, command } = operation
+      const { requestId: id, idempotencyKey, command, version = 1 } = operation
+      if (version > 1) header.byte(kinds.versioned).uvarint(version)
       if (idempotencyKey !== null) header.byte(kinds.keyedCommand).text(idempotencyKey)
       else if (id === null) header.byte(kinds.command)
       else header.byte(kinds.sessionCommand).uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
-      const data = allocate(header.length + command.length)
-      data.set(header.view())
-      data.set(command, header.length)
-      return data
+      return withPayload(command)
     }
   }
+}
+
+function withPayload(payload: Uint8Array): Uint8Array {
+  const data = allocate(header.length + payload.length)
+  data.set(header.view())
+  data.set(payload, header.length)
+  return data
 }
 
 /** @throws RangeError if `data` is malformed or from a later version */
@@ -122,19 +149,30 @@ export function decodeEnvelope(data: Uint8Array): Envelope {
 }
 
 function readOperation(reader: ByteReader): Operation {
-  const kind = reader.byte()
+  let kind = reader.byte()
+  let version = 1
+  if (kind === kinds.versioned) {
+    version = reader.uvarint()
+    kind = reader.byte()
+  }
   switch (kind) {
     case kinds.command:
-      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.rest() }
+      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.rest(), version }
     case kinds.keyedCommand:
-      return { type: 'command', requestId: null, idempotencyKey: reader.text(), command: reader.rest() }
+      return {
+        type: 'command',
+        requestId: null,
+        idempotencyKey: reader.text(),
+        command: reader.rest(),
+        version,
+      }
     case kinds.sessionCommand: {
       const requestId = {
         session: reader.uvarint(),
         sequence: reader.uvarint(),
         acknowledged: reader.uvarint(),
       }
-      return { type: 'command', requestId, idempotencyKey: null, command: reader.rest() }
+      return { type: 'command', requestId, idempotencyKey: null, command: reader.rest(), version }
     }
     case kinds.openSession:
       return { type: 'openSession' }
@@ -150,7 +188,12 @@ function readOperation(reader: ByteReader): Operation {
         node: reader.uvarint(),
         index: reader.uvarint(),
         checksum: reader.text(),
+        version: reader.uvarint(),
       }
+    case kinds.activateVersion:
+      return { type: 'activateVersion', version: reader.uvarint(), confIndex: reader.uvarint() || null }
+    case kinds.initialState:
+      return { type: 'initialState', state: reader.rest() }
     default:
       throw new RangeError(`unknown entry kind ${kind}`)
   }

@@ -15,10 +15,15 @@ export class SystemState {
   /** The highest timestamp of any applied entry. */
   timestamp = 0
   membership: Membership = emptyMembership
+  /** The version of the application in effect. */
+  version = 1
+  /** Whether the state machine still has this node's own initial state, which an `initialState` entry will replace. */
+  awaitsInitialState = false
   readonly sessions: SessionTable
   readonly keys: IdempotencyKeys
   readonly #changes: RecordChanges | null
   #storedMembership: Membership
+  #storedVersion: number
 
   /**
    * @param records - the output of {@link SystemState.records}, or none for the empty state
@@ -31,6 +36,8 @@ export class SystemState {
     this.keys = new IdempotencyKeys(records, this.#changes, limits)
     for (const [key, value] of records) {
       if (key === 'membership') this.membership = decodeMembership(decodeText(value))
+      if (key === 'version') this.version = Number(decodeText(value))
+      if (key === 'awaitsInitialState') this.awaitsInitialState = true
       if (key !== 'applied') continue
       const reader = new ByteReader(value, RangeError)
       this.index = reader.uvarint()
@@ -38,11 +45,14 @@ export class SystemState {
       this.timestamp = reader.uvarint()
     }
     this.#storedMembership = this.membership
+    this.#storedVersion = this.version
   }
 
   *records(): Iterable<StateRecord> {
     yield ['applied', this.#encodeApplied()]
     yield ['membership', encodeText(encodeMembership(this.membership))]
+    if (this.version > 1) yield ['version', encodeText(String(this.version))]
+    if (this.awaitsInitialState) yield ['awaitsInitialState', encodeText('1')]
     yield* this.sessions.records()
     yield* this.keys.records()
   }
@@ -54,6 +64,8 @@ export class SystemState {
     if (this.membership !== this.#storedMembership)
       changes.set('membership', encodeText(encodeMembership(this.membership)))
     this.#storedMembership = this.membership
+    if (this.version !== this.#storedVersion) changes.set('version', encodeText(String(this.version)))
+    this.#storedVersion = this.version
     return changes
   }
 

@@ -276,8 +276,8 @@ export class CommandLog {
       for (const { query, result } of this.#queries.get(position) ?? []) {
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
         const replay = (): Promise<string> =>
-          this.#replay(position, async (machine) => describe(await machine.query?.(query)))
-        compare(what, result, await model.query(query), replay)
+          this.#replay(position, async (machine) => describe(await machine.query?.(query, { version: 1 })))
+        compare(what, result, await model.query(query, { version: 1 }), replay)
       }
     }
   }
@@ -341,12 +341,17 @@ export class CommandLog {
   }
 
   /** Returns the result of a command, or its rejection. */
-  async #apply(machine: Model, { bytes, index, term, timestamp }: AppliedCommand): Promise<unknown> {
+  async #apply(machine: Model, { bytes, index, term, timestamp, version }: AppliedCommand): Promise<unknown> {
     const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
     await durable?.begin()
     let result: unknown
     try {
-      result = await machine.apply(this.#app.codecs.command.decode(bytes), { index, term, timestamp })
+      result = await machine.apply(this.#app.codecs.command.decode(bytes), {
+        index,
+        term,
+        timestamp,
+        version,
+      })
     } catch (error) {
       if (!(error instanceof CommandRejectedError)) throw error
       result = error
@@ -364,7 +369,7 @@ export class CommandLog {
     const text = describe(machine)
     if (text !== '{}' && !usesPrivateFields(machine)) return text
     // The state is in private fields or closures, so only a snapshot reveals it.
-    const snapshot = machine.snapshot()
+    const snapshot = machine.snapshot({ version: 1 })
     const chunks = isBytes(snapshot) ? [snapshot] : snapshot
     if (Symbol.iterator in chunks) return [text, ...Array.from(chunks, (chunk) => describe(chunk))].join(' ')
     const problem = 'the state machine has private state and its snapshot is not synchronous'

@@ -17,6 +17,7 @@ import {
   type SnapshotBytes,
   type SnapshotView,
   type StateMachine,
+  type VersionContext,
 } from '../../node/api/state-machine.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
@@ -99,12 +100,12 @@ export class ObservedMachine {
     this.#isSlow = this.#rng.below(3) === 0
     this.stateMachine = {
       apply: (command, context) => this.#apply(command, context),
-      query: (query) => this.#query(query),
-      snapshot: () => this.#snapshot(),
+      query: (query, context) => this.#query(query, context),
+      snapshot: (context) => this.#snapshot(context),
       ...(machine.restoreFrom === undefined
-        ? { restore: (snapshot) => this.#restore(() => snapshot) }
-        : { restoreFrom: (chunks) => this.#restore(() => concatChunks(chunks)) }),
-      ...(machine.checksum !== undefined && { checksum: () => this.#checksum() }),
+        ? { restore: (snapshot, context) => this.#restore(() => snapshot, context) }
+        : { restoreFrom: (chunks, context) => this.#restore(() => concatChunks(chunks), context) }),
+      ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
     }
   }
@@ -147,7 +148,7 @@ export class ObservedMachine {
     return this.#write('apply', () => this.#machine.apply(decode(), context), applied, threw)
   }
 
-  #query({ query, floors }: TaggedQuery): unknown {
+  #query({ query, floors }: TaggedQuery, context: VersionContext): unknown {
     const commands = this.#owner.commands()
     const position = this.#position
     if (query !== probe && this.#machine.query === undefined)
@@ -157,7 +158,7 @@ export class ObservedMachine {
       )
     return this.#read(
       'query',
-      () => (query === probe ? undefined : this.#machine.query?.(query)),
+      () => (query === probe ? undefined : this.#machine.query?.(query, context)),
       (result) => {
         commands.reading(this.#source.node, position, floors.get(commands) ?? 0)
         if (query !== probe) commands.queried(this.#source, position, query, result)
@@ -166,10 +167,10 @@ export class ObservedMachine {
     )
   }
 
-  #checksum(): string | Promise<string> {
+  #checksum(context: VersionContext): string | Promise<string> {
     return this.#read(
       'checksum',
-      () => this.#machine.checksum?.() as Awaitable<string>,
+      () => this.#machine.checksum?.(context) as Awaitable<string>,
       (checksum) => {
         this.#compareState()
         if (this.#position > 0) this.#world.cover('checksum computed')
@@ -179,11 +180,11 @@ export class ObservedMachine {
   }
 
   /** Returns the same kind of value as the application, because the driver treats each kind differently. */
-  async #snapshot(): Promise<SnapshotBytes | SnapshotView> {
+  async #snapshot(context: VersionContext): Promise<SnapshotBytes | SnapshotView> {
     const header = this.#header(this.#committedIndex)
     this.#assertReadable('snapshot')
     this.#compareState()
-    const source = await this.#guard('snapshot', () => this.#machine.snapshot())
+    const source = await this.#guard('snapshot', () => this.#machine.snapshot(context))
     if (isBytes(source)) return Buffer.concat([header, source])
     if (!('serialize' in source)) return this.#chunks(header, () => source)
     return {
@@ -192,7 +193,7 @@ export class ObservedMachine {
     }
   }
 
-  async #restore(read: () => Uint8Array | Promise<Uint8Array>): Promise<void> {
+  async #restore(read: () => Uint8Array | Promise<Uint8Array>, context: VersionContext): Promise<void> {
     const machine = this.#machine
     const { node } = this.#source
     // A restore that failed to read its snapshot is repeated.
@@ -201,14 +202,18 @@ export class ObservedMachine {
     const snapshot = await read()
     const { position, index, data } = parseHeader(snapshot)
     const { database } = this.#owner
-    if (index > 0 && index <= this.#committedIndex && !database.mayBeIncomplete)
+    // The replicas of a new group restore the initial state of their first leader, which has index 1.
+    if (index > 1 && index <= this.#committedIndex && !database.mayBeIncomplete)
       this.#world.violated(
         'DurableState',
         `node ${node} restored the snapshot at index ${index}, although its database is at index ${this.#committedIndex}`,
       )
     database.mayBeIncomplete = true
     await this.#delay()
-    await this.#guard('restore', () => machine.restoreFrom?.(this.#halves(data)) ?? machine.restore?.(data))
+    await this.#guard(
+      'restore',
+      () => machine.restoreFrom?.(this.#halves(data), context) ?? machine.restore?.(data, context),
+    )
     await this.#pauseRestore()
     this.#position = position
     this.#isLoaded = true

@@ -1,0 +1,231 @@
+/**
+ * Raises the version of the application through the log (docs/internals/adr/0024-application-versions.md).
+ *
+ * A new cluster first activates the version that its initial members share. After that, the leader activates a version once
+ * every member has confirmed that it runs it. The replicas of a host exchange no reports, and follow `agreedVersion`.
+ */
+
+import { memberIds } from '../../core/conf-state.ts'
+import type { LogIndex, NodeId, Term } from '../../core/types.ts'
+import { RefusedError, withoutFix } from '../api/errors.ts'
+import type { Identity } from '../cluster/identity.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { Reports } from '../cluster/reports.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { RequestContext } from '../runtime/waiters.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Operation } from '../state/envelope.ts'
+import { promiseTry } from '../util/async.ts'
+import type { Proposals } from './proposals.ts'
+
+type Options = Config<
+  | 'id'
+  | 'clock'
+  | 'log'
+  | 'version'
+  | 'holdVersion'
+  | 'agreedVersion'
+  | 'watchesPeers'
+  | 'maxCommandBytes'
+  | 'electionTimeoutMs'
+>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm'>
+  readonly applier: Applier
+  readonly identity: Pick<Identity, 'version'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly reports: Reports
+  readonly proposals: Pick<Proposals, 'propose' | 'appendAsLeader'>
+}
+
+/** The leader's request that all members confirm a version. */
+interface Round {
+  readonly version: number
+  readonly confIndex: LogIndex
+  readonly startedAt: number
+  readonly unconfirmed: Set<NodeId>
+}
+
+/** The time within which all members must confirm, in election timeouts. */
+const roundTimeouts = 2
+
+export class Versions {
+  readonly #options: Options
+  readonly #parts: Parts
+  /** The version in effect at the latest update. */
+  #current = 1
+  #round: Round | null = null
+  /** The latest entry that this node has appended as the leader. */
+  #appended: { readonly term: Term; readonly index: LogIndex } | null = null
+  /** Whether an activation has been sent to the leader. */
+  #isProposing = false
+  #serializeAt = -Infinity
+  /** Called when the version in effect has risen, which includes loading it at startup. */
+  onActivated: (() => void) | null = null
+
+  constructor(options: Options, parts: Parts) {
+    const { version, holdVersion } = options
+    this.#options = options
+    this.#parts = parts
+    parts.reports.provide('version', () => version)
+    parts.reports.provide('allowedVersion', () => Math.min(version, holdVersion))
+    parts.reports.onReceived((peer, report, sentAt) => {
+      const round = this.#round
+      if (round === null || (sentAt ?? -Infinity) < round.startedAt) return
+      if (report.allowedVersion >= round.version) round.unconfirmed.delete(peer)
+    })
+  }
+
+  /** The highest version that any member is known to support. */
+  get newest(): number {
+    const { applier, reports } = this.#parts
+    const members = memberIds(applier.membership.confState)
+    return Math.max(applier.version, ...members.map((id) => reports.latest(id)?.version ?? 1))
+  }
+
+  /** Returns the names of the members that prevent the activation of the newest version, because they are older or silent. */
+  blockedBy(): readonly string[] {
+    const { applier, peers, reports } = this.#parts
+    const { newest } = this
+    if (newest === applier.version) return []
+    return memberIds(applier.membership.confState)
+      .filter((id) => !reports.isAlive(id) || (reports.latest(id)?.version ?? 1) < newest)
+      .map((id) => peers.nameOf(id))
+  }
+
+  /** Activates the newest version regardless of `holdVersion`. See {@link RaftNode.activateVersion}. */
+  async activate(context: RequestContext): Promise<number> {
+    const { tasks, applier, reports, proposals } = this.#parts
+    reports.refresh()
+    while (this.newest > applier.version) {
+      await tasks.until(
+        () => this.blockedBy().length === 0,
+        context,
+        ({ reason, message, cause }) =>
+          new RefusedError(
+            reason === 'timeout' ? 'version-blocked' : reason,
+            `Cannot activate version ${this.newest} while these members are down or run an earlier version: ${this.blockedBy().join(', ')} (${message})`,
+            null,
+            cause,
+          ),
+      )
+      const { confIndex } = applier.membership
+      await proposals.propose({ type: 'activateVersion', version: this.newest, confIndex }, context)
+    }
+    return applier.version
+  }
+
+  /**
+   * Precedes the proposal of a command that needs `version`. This node may know that the version is agreed before its leader
+   * does. It then submits the activation ahead of the command, which would otherwise be refused.
+   */
+  prepare(version: number): void {
+    if (version > this.#parts.applier.version) this.#activateAgreed()
+  }
+
+  /** Reports a new version in effect, and appends the entries that a leader owes. Follows each applied batch. */
+  update(): void {
+    const { id, log } = this.#options
+    const { lifecycle, core, applier } = this.#parts
+    if (!lifecycle.isActive || lifecycle.hasStopped()) return
+    const { version } = applier
+    if (version > this.#current) {
+      this.#current = version
+      log('info', `version ${version} of the application is in effect`, { version })
+      this.onActivated?.()
+    }
+    if (core.leader !== id) return
+    if (applier.awaitsInitialState) this.#replicateInitialState()
+    else this.#activateAgreed()
+  }
+
+  onTimer(): void {
+    const { id, version, watchesPeers } = this.#options
+    const { core, applier } = this.#parts
+    this.update()
+    if (version === applier.version || core.leader === null) return
+    if (core.leader === id && watchesPeers) this.#confirm()
+    // Initial members that bootstrapped with different majorities may have agreed on a later version than the leader.
+    else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateAgreed()
+  }
+
+  /**
+   * Activates a version once every member has answered a request that was sent after all of them had reported it.
+   *
+   * The reports alone are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped to be rolled
+   * back. If the other nodes are upgraded meanwhile, all latest reports say 2, and node 1 could not start again.
+   */
+  #confirm(): void {
+    const { id: self, clock, electionTimeoutMs } = this.#options
+    const { applier, reports } = this.#parts
+    const { confState, confIndex } = applier.membership
+    const members = memberIds(confState)
+    const version = Math.min(...members.map((id) => reports.latest(id)?.allowedVersion ?? 1))
+    const now = clock.now()
+    const round = this.#round
+    if (version <= applier.version) this.#round = null
+    else if (
+      round?.version !== version ||
+      round.confIndex !== confIndex ||
+      now > round.startedAt + roundTimeouts * electionTimeoutMs
+    ) {
+      const unconfirmed = new Set(members.filter((id) => id !== self))
+      this.#round = { version, confIndex, startedAt: now, unconfirmed }
+      reports.refresh()
+    } else if (round.unconfirmed.size === 0) this.#append({ type: 'activateVersion', version, confIndex })
+  }
+
+  /** Activates the version that needs no confirmation: that of the initial members, or that of the environment. */
+  #activateAgreed(): void {
+    const { id, agreedVersion, electionTimeoutMs } = this.#options
+    const { tasks, core, applier, identity, proposals } = this.#parts
+    const version = Math.max(identity.version, agreedVersion())
+    if (version <= applier.version) return
+    const activation = { type: 'activateVersion', version, confIndex: null } as const
+    if (core.leader === id) return applier.awaitsInitialState ? undefined : this.#append(activation)
+    if (this.#isProposing) return
+    this.#isProposing = true
+    promiseTry(() => proposals.propose(activation, tasks.backgroundContext(4 * electionTimeoutMs)))
+      .catch(() => {})
+      .finally(() => (this.#isProposing = false))
+  }
+
+  /** Appends this node's initial state. Every replica restores the first one that commits, in place of its own. */
+  #replicateInitialState(): void {
+    const { clock, log, maxCommandBytes, electionTimeoutMs } = this.#options
+    const { tasks, applier } = this.#parts
+    if (applier.isBusy || !this.#canAppend() || clock.now() < this.#serializeAt) return
+    const replicate = async (): Promise<void> => {
+      try {
+        const state = await applier.serializeMachine(maxCommandBytes)
+        if (state === null) throw new RangeError(`it exceeds maxCommandBytes (${maxCommandBytes})`)
+        this.#append({ type: 'initialState', state })
+      } catch (err) {
+        this.#serializeAt = clock.now() + electionTimeoutMs
+        log('warn', `could not serialize the initial state; retrying: ${withoutFix(err)}`, { err })
+      } finally {
+        tasks.wake()
+      }
+    }
+    void tasks.spawn(replicate())
+  }
+
+  #canAppend(): boolean {
+    const { lifecycle, core, applier } = this.#parts
+    const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index
+    return !isPending && applier.term >= core.leaderTerm && lifecycle.isServing
+  }
+
+  /** Appends an entry unless an earlier one is pending. A refusal needs no handling, because the timer repeats the attempt. */
+  #append(operation: Operation): void {
+    const { core, proposals } = this.#parts
+    const index = this.#canAppend() ? proposals.appendAsLeader(operation) : null
+    if (index !== null) this.#appended = { term: core.leaderTerm, index }
+  }
+}

@@ -1,0 +1,152 @@
+import { describe, expect } from 'vitest'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { VersionedMachine } from '../support/versioned-machine.ts'
+
+const at = (version: number): NodeOptions => ({ machine: () => new VersionedMachine(version) })
+const notActive = { code: 'ERR_REFUSED', reason: 'version-not-active' }
+const tooOld = { code: 'ERR_APP_VERSION', required: 2 }
+
+async function upgrade(cluster: TestCluster, ids: readonly number[], options = at(2)): Promise<void> {
+  for (const id of ids) await (await cluster.restart(id, options)).barrier()
+}
+
+function activated(cluster: TestCluster, version = 2): Promise<void> {
+  return cluster.until(() => cluster.ids.every((id) => cluster.node(id).status().version === version))
+}
+
+describe('an upgrade', () => {
+  clusterTest('takes one rollout, and refuses new commands until it is complete', async (cluster) => {
+    const decode = (bytes: Uint8Array): string => {
+      if (Buffer.from(bytes).toString() === 'v2') throw new Error('unknown command')
+      return Buffer.from(bytes).toString()
+    }
+    const codec = (options: object) => ({
+      command: { encode: (text: unknown) => Buffer.from(String(text)), decode, ...options },
+    })
+    const upgraded = {
+      ...at(2),
+      codecs: codec({ decode: (bytes: Uint8Array) => Buffer.from(bytes).toString() }),
+    }
+    await cluster.bootstrap(3, { ...at(1), codecs: codec({}), checksumIntervalMs: 100 })
+    await upgrade(cluster, [2, 3], upgraded)
+    const session = await cluster.node(3).openSession()
+    await expect(cluster.node(2).propose('v2')).rejects.toMatchObject(notActive)
+    await expect(session.propose('v2')).rejects.toMatchObject(notActive)
+    expect(await cluster.node(2).propose('a')).toMatchObject({ result: 1 })
+    await cluster.node(2).snapshot()
+    await cluster.sleep(2000)
+    expect(cluster.node(3).clusterStatus()).toMatchObject({
+      version: 1,
+      blockedBy: ['1'],
+      members: [{ version: 1 }, { version: 2 }, { version: 2 }],
+    })
+    expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
+
+    await upgrade(cluster, [1], upgraded)
+    await activated(cluster)
+    expect(await session.propose('v2')).toMatchObject({ result: 2 })
+    await cluster.node(1).snapshot()
+    await upgrade(cluster, [1, 2], upgraded)
+    expect(await cluster.converged()).toEqual(['a', 'migrated to 2', 'v2'])
+    expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 2, blockedBy: [] })
+  })
+
+  clusterTest(
+    'can be rolled back on a member that is down while the others are upgraded',
+    async (cluster) => {
+      await cluster.bootstrap(5, at(1))
+      await upgrade(cluster, [2, 3, 4])
+      await upgrade(cluster, [1])
+      await cluster.sleep(1000)
+      await cluster.node(2).snapshot()
+      await cluster.stop(2)
+      await upgrade(cluster, [5])
+      await cluster.sleep(3000)
+      expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['2'] })
+      await cluster.start(2)
+      await cluster.sleep(3000)
+      expect(await cluster.converged()).toEqual([])
+    },
+  )
+
+  clusterTest('waits for a dead learner until it is removed', async (cluster) => {
+    await cluster.bootstrap(3, at(1))
+    await cluster.join(4, 'learner')
+    cluster.crash(4)
+    await upgrade(cluster, [1, 2, 3])
+    await expect(cluster.node(1).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
+    expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['4'] })
+    await cluster.node(1).changeMembership({ remove: 4 })
+    await activated(cluster)
+  })
+
+  clusterTest('is held back until `activateVersion`', async (cluster) => {
+    await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+    await cluster.sleep(3000)
+    await upgrade(cluster, [1], at(1))
+    await upgrade(cluster, [1])
+    expect(await cluster.node(2).activateVersion()).toBe(2)
+    expect(await cluster.converged()).toEqual(['migrated to 2'])
+  })
+
+  clusterTest('is not activated by an entry that follows the addition of a member', async (cluster) => {
+    await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+    await cluster.start(4, at(1))
+    await cluster.sleep(1000)
+    cluster.intercept = async ({ type }, send) => {
+      if (type === 'propose') await cluster.node(1).changeMembership({ add: 4, as: 'learner' })
+      return send()
+    }
+    await expect(cluster.node(2).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
+    expect(await cluster.converged()).toEqual([])
+  })
+})
+
+describe('a new cluster', () => {
+  for (const ids of [
+    [1, 2, 3],
+    [1, 2],
+  ])
+    clusterTest(
+      `of ${ids.length} running members serves its first requests at their version`,
+      async (cluster) => {
+        cluster.initialMembers = [1, 2, 3]
+        const nodes = await Promise.all(ids.map((id) => cluster.start(id, at(3))))
+        const reads = nodes.map((node) => node.read(null))
+        await Promise.all(nodes.map((node) => node.propose('v3')))
+        for (const read of reads) expect(await read).toContain('migrated to 3')
+        expect(await cluster.converged()).toEqual(['migrated to 2', 'migrated to 3', ...ids.map(() => 'v3')])
+        await expect(cluster.node(1).propose('v4')).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+      },
+    )
+})
+
+describe('after activation, earlier code', () => {
+  clusterTest('refuses to start, and keeps the data', async (cluster) => {
+    await (await cluster.bootstrap(3, at(2))).propose('v2')
+    await cluster.converged()
+    await expect(cluster.restart(3, at(1))).rejects.toMatchObject(tooOld)
+    await cluster.start(3)
+    expect(await cluster.converged()).toEqual(['migrated to 2', 'v2'])
+  })
+
+  clusterTest('refuses to join, by name or by id', async (cluster) => {
+    await (await cluster.start(1, { ...at(2), name: 'a' })).barrier()
+    await expect(cluster.start(2, { ...at(1), name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
+    expect(cluster.node(1).members()).toHaveLength(1)
+    await cluster.start(3, at(1))
+    await cluster.node(1).changeMembership({ add: 3, as: 'learner' })
+    expect(await cluster.failure(3)).toMatchObject(tooOld)
+  })
+
+  clusterTest('refuses to start from a backup', async (cluster) => {
+    const node = await cluster.bootstrap(1, at(2))
+    cluster.host(2).clock = cluster.time.createClock()
+    const storage = await cluster.openStorage(2)
+    expect(await restoreBackup(storage, { id: 2, backup: node.backup() })).toMatchObject({ version: 2 })
+    await storage.close()
+    await expect(cluster.start(2, at(1))).rejects.toMatchObject(tooOld)
+    expect(await (await cluster.start(2)).read(null)).toEqual(['migrated to 2'])
+  })
+})
