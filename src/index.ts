@@ -123,6 +123,7 @@ export {
   type ReplicaInfo,
 } from './host/raft-host.ts'
 export type { RaftHostOptions } from './host/options.ts'
+export type { DegradedGroup } from './host/host-health.ts'
 export type { HostPeerMetrics } from './host/link.ts'
 export { GroupError } from './host/errors.ts'
 export { MemSharedStorage } from './host/mem-shared-storage.ts'

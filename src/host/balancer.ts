@@ -11,6 +11,8 @@ import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
 const maxRounds = 3
 
 export class Balancer {
+  /** The number of calls of `leave` in progress. The host is then reported as draining, so that it is given nothing. */
+  leaveCalls = 0
   readonly #catalog: StartedNode
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
@@ -26,14 +28,19 @@ export class Balancer {
    * @param source - the only host that gives up leaderships, or `null` for all
    */
   async balance(source: string | null, context: RequestContext): Promise<readonly LeaderReport[]> {
-    let reports = await this.#exchange([], context)
+    let reports = await this.collect(context)
     for (let round = 0; round < maxRounds; round++) {
       const transfers = planTransfers(reports).filter(({ from }) => from === (source ?? from))
       if (transfers.length === 0) break
       await this.#exchange(transfers, context)
-      reports = await this.#exchange([], context)
+      reports = await this.collect(context)
     }
     return reports
+  }
+
+  /** Returns the reports of the hosts that respond. */
+  collect(context: RequestContext): Promise<readonly LeaderReport[]> {
+    return this.#exchange([], context)
   }
 
   serve({ transfers, timeoutMs }: BalanceRequest): Promise<LeaderReport> {
@@ -88,7 +95,7 @@ export class Balancer {
       const voters = membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
       groups.push([group, voters.map((id) => peers.nameOf(id))])
     }
-    return { host: name as string, isDraining: this.#replicas.isDraining, groups }
+    return { host: name as string, isDraining: this.#replicas.isDraining || this.leaveCalls > 0, groups }
   }
 }
 

@@ -8,6 +8,7 @@
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
 import type { StateMachine } from '../node/api/state-machine.ts'
+import type { Membership } from '../node/state/membership.ts'
 import { GroupError } from './errors.ts'
 
 /** A member of the catalog's own group. A host that returns without its data has the same name and a new id. */
@@ -69,6 +70,18 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   #groups = new Map<string, Group>()
   #deleted = new Set<string>()
   #nextId = firstReplicaId
+  readonly #load = new Map<string, number>()
+  readonly #membership: () => Membership
+
+  /** @param membership - returns the membership of the catalog's own group, as of the entry that is being applied */
+  constructor(membership: () => Membership) {
+    this.#membership = membership
+  }
+
+  /** The number of replicas on each host that has any, in any state, by name. */
+  get load(): ReadonlyMap<string, number> {
+    return this.#load
+  }
 
   get groups(): ReadonlyMap<string, Group> {
     return this.#groups
@@ -99,7 +112,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   apply(command: CatalogCommand): Refusal | null {
     if (command.type === 'create') return this.#create(command)
-    if (command.type === 'reclaim') return this.#reclaim(command.host)
+    if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command.host)
     const group = this.#groups.get(command.group)
     if (group === undefined) return this.missing(command.group)
     switch (command.type) {
@@ -142,6 +155,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     this.#groups = new Map(state.groups.map((group) => [group.name, group]))
     this.#deleted = new Set(state.deleted)
     this.#nextId = state.nextId
+    this.#load.clear()
+    for (const { replicas } of state.groups) this.#count(replicas, 1)
     for (const name of names) this.#recordChange(name)
   }
 
@@ -161,6 +176,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       ]
     // A late retry of the request that created a group must not replace the deleted one with an empty one.
     if (this.#deleted.has(name) && !reuseName) return this.missing(name)
+    const refusal = this.#checkHosts(hosts)
+    if (refusal !== null) return refusal
     // The first replica campaigns first, so rotating the order spreads the leaders.
     const offset = isRestored ? 0 : this.#groups.size % hosts.length
     const ordered = [...hosts.slice(offset), ...hosts.slice(0, offset)]
@@ -179,7 +196,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     )
   }
 
-  #remove({ name }: Group): null {
+  #remove({ name, replicas }: Group): null {
+    this.#count(replicas, -1)
     this.#groups.delete(name)
     this.#recordChange(name)
     return null
@@ -213,6 +231,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     const added = hosts.filter(
       ({ name }) => !group.replicas.some(({ host, state }) => host.name === name && state !== 'leaving'),
     )
+    const refusal = this.#checkHosts(added)
+    if (refusal !== null) return refusal
     // A host has at most one replica of a group.
     const busy = added.find(({ id }) => group.replicas.some(({ host }) => host.id === id))
     if (busy !== undefined)
@@ -248,7 +268,30 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     return { id: this.#nextId++, host, state }
   }
 
+  /**
+   * Refuses hosts whose removal precedes this command in the log. The caller saw them as members, but the removal may have
+   * been appended since. The leader checks the opposite order, before it appends a removal.
+   */
+  #checkHosts(hosts: readonly HostRef[]): Refusal | null {
+    // A host that is only among the outgoing voters of a joint configuration is about to be removed.
+    const { voters, learners, learnersNext } = this.#membership().confState
+    const removed = hosts.find(({ id }) => ![voters, learners, learnersNext].some((ids) => ids.includes(id)))
+    return removed === undefined
+      ? null
+      : ['unknown-host', `Host ${removed.name} has just been removed or replaced`, 'See `hosts()`']
+  }
+
+  #count(replicas: readonly Replica[], change: 1 | -1): void {
+    for (const { host } of replicas) {
+      const count = (this.#load.get(host.name) ?? 0) + change
+      if (count === 0) this.#load.delete(host.name)
+      else this.#load.set(host.name, count)
+    }
+  }
+
   #update(group: Group, replicas: readonly Replica[]): null {
+    this.#count(group.replicas, -1)
+    this.#count(replicas, 1)
     this.#groups.set(group.name, { ...group, replicas, version: group.version + 1 })
     this.#recordChange(group.name)
     return null

@@ -15,6 +15,8 @@ export interface HostLimits extends Limits {
   readonly maxConcurrentStarts: number
   readonly maxConcurrentMoveSteps: number
   readonly maxConcurrentTransfers: number
+  /** The number of replicas that one host receives at a time from hosts that are dead or leaving. */
+  readonly maxJoiningReplicas: number
 }
 
 export const defaultHostLimits: HostLimits = {
@@ -30,4 +32,5 @@ export const defaultHostLimits: HostLimits = {
   maxConcurrentStarts: 32,
   maxConcurrentMoveSteps: 16,
   maxConcurrentTransfers: 64,
+  maxJoiningReplicas: 16,
 }

@@ -57,11 +57,11 @@ export class Mover {
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
   #canAdvance(group: Group, { applier }: RunningReplica): boolean {
-    const pending = pendingReplicas(group, applier.membership)
+    const isReachable = ({ host }: Replica): boolean => this.#multiplexer.isReachable(host.name)
     return (
       inState(group, 'leaving').length > 0 ||
-      pending.length === 0 ||
-      pending.some(({ host }) => this.#multiplexer.isReachable(host.name))
+      inState(group, 'joining').every(isReachable) ||
+      pendingReplicas(group, applier.membership).some(isReachable)
     )
   }
 
@@ -100,13 +100,17 @@ export class Mover {
 
   async #addJoining(
     group: Group,
-    { applier, admin }: RunningReplica,
+    { config, applier, rpc, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
     for (const { id, host } of pendingReplicas(group, applier.membership))
       if (this.#multiplexer.isReachable(host.name))
         await admin.changeAsLeader({ add: id, name: host.name }, null, context)
     if (pendingReplicas(group, applier.membership).length > 0) return
+    // A replica that an earlier step promoted may have failed since. The old one must then stay.
+    const request = { type: 'applied', index: applier.index } as const
+    const others = inState(group, 'joining').filter(({ id }) => id !== config.id)
+    await Promise.all(others.map(({ id }) => rpc.request(id, request, 3 * config.electionTimeoutMs)))
     await this.#client.propose(
       { type: 'joined', group: group.name, id: group.id, version: group.version },
       context,

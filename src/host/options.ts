@@ -15,6 +15,7 @@ import {
 import type { Awaitable, DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { NodeConfig } from '../node/runtime/config.ts'
+import { emptyMembership } from '../node/state/membership.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'
@@ -159,7 +160,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   assertInteger('maxHostPendingBytes', maxHostPendingBytes, 1)
 
   // Validation requires these two options. The host replaces both when it starts each node.
-  const placeholders = { storage: new MemStorage(), stateMachine: new Catalog() }
+  const placeholders = { storage: new MemStorage(), stateMachine: new Catalog(() => emptyMembership) }
   const replica = resolveNodeOptions({
     ...shared,
     ...placeholders,

@@ -4,7 +4,8 @@
 
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
+import { OutcomeUnknownError, RefusedError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
+import type { Listener } from '../node/api/events.ts'
 import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import type { Latency } from '../node/api/metrics.ts'
@@ -16,6 +17,7 @@ import {
   type StopOptions,
 } from '../node/operations/call-options.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from '../node/operations/start.ts'
+import { type ClusterStatus, clusterStatusOf } from '../node/operations/cluster-status.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import {
   type Cancellation,
@@ -23,7 +25,7 @@ import {
   type RequestContext,
   unknownOutcomeError,
 } from '../node/runtime/waiters.ts'
-import { findMember, membersOf } from '../node/state/membership.ts'
+import { emptyMembership, findMember, membersOf } from '../node/state/membership.ts'
 import { detached } from '../node/util/async-context.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
 import type { SharedStorage } from '../storage/storage.ts'
@@ -39,12 +41,14 @@ import {
 } from './catalog.ts'
 import type { HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
+import { type DegradedGroup, HostHealth } from './host-health.ts'
 import { HostTicker } from './host-ticker.ts'
 import type { HostPeerMetrics } from './link.ts'
 import { Mover } from './mover.ts'
 import { Multiplexer } from './multiplexer.ts'
 import { type AnyHostOptions, checkGroupName, type RaftHostOptions, resolveHostOptions } from './options.ts'
 import { findReplica, Replicas } from './replicas.ts'
+import { Rereplicator } from './rereplicator.ts'
 
 /** A group, as recorded in the catalog. */
 export interface GroupInfo {
@@ -109,6 +113,10 @@ export interface HostMetrics {
   readonly groups: number
   /** The groups in the cluster whose replicas are being added or removed. */
   readonly moving: number
+  /** The groups in the cluster that have fewer working replicas than they should. See {@link RaftHost.degradedGroups}. */
+  readonly underReplicated: number
+  /** The replicas on this host that may be out of date. See {@link RaftHost.degradedGroups}. */
+  readonly stale: number
   /** The replicas on this host, in any state. */
   readonly replicas: number
   /** The replicas that lead their group. */
@@ -173,12 +181,13 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   readonly #replicas: Replicas
   readonly #mover: Mover
   readonly #balancer: Balancer
+  readonly #rereplicator: Rereplicator
+  readonly #health: HostHealth
   readonly #stopped = deferred()
   #stopping: Promise<void> | null = null
   #hasStarted = false
   /** The time from which stored replicas are served even if the catalog has no quorum. */
   #serveStoredAt = Infinity
-  #isReady = false
   #isReclaiming = false
 
   private constructor(
@@ -201,6 +210,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
     member.versions.onActivated = () => this.#replicas.followVersion()
     this.#balancer = new Balancer(member, this.#replicas, multiplexer)
+    this.#rereplicator = new Rereplicator({ member, catalog, propose }, this.#balancer, options.limits)
+    this.#health = new HostHealth(member, catalog, this.#replicas)
   }
 
   /**
@@ -230,20 +241,28 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
         `less than ${maxMessageBytes - 2048}, to fit in a batch`,
         resolved.replica.maxCommandBytes,
       )
-    const catalog = new Catalog()
+    let applier = { membership: emptyMembership }
+    let host: RaftHost<Command, Result, Query, QueryResult> | null = null
+    const catalog = new Catalog(() => applier.membership)
     const config = {
       ...resolved.catalog,
       maxMessageBytes,
       stateMachine: catalog,
       storage: embedding.rejoin?.storage ?? input.storage.log(catalogLogName(input.storage)),
       transport: multiplexer.catalogTransport(),
+      environmentHealth: (): Health => (host === null ? 'starting' : host.#health.value),
+      canEvict: ({ name }: Member) => !catalog.load.has(name),
+      assertCanRemove(name: string): void {
+        if (catalog.load.has(name)) throw new RefusedError('invalid-conf-change', `Host ${name} has replicas`)
+      },
     }
     const member = await startMember(config, input, embedding, (assigned, parts) => {
+      applier = parts.applier
       // The followers act on each entry, so they should learn soon that it is committed.
       parts.events.listen('on', 'applied', () => parts.loop.setRate('every-tick'))
       return new HostTicker(assigned, parts)
     })
-    const host = new RaftHost<Command, Result, Query, QueryResult>(
+    host = new RaftHost<Command, Result, Query, QueryResult>(
       input,
       { ...resolved.replica, maxMessageBytes, agreedVersion: () => member.applier.version },
       catalog,
@@ -306,7 +325,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     try {
       await this.#propose({ type: 'create', group: name, hosts, reuseName, isRestored }, context)
     } catch (error) {
-      if (!(ifNotExists && error instanceof GroupError && error.reason === 'exists')) throw error
+      const reason = error instanceof GroupError ? error.reason : null
+      // The caller has not chosen the host that was removed in the meantime.
+      if (reason === 'unknown-host' && options.hosts === undefined) return this.createGroup(name, options)
+      if (!ifNotExists || reason !== 'exists') throw error
       return this.#describe(this.#findGroup(name))
     }
     const group = this.#findGroup(name)
@@ -466,24 +488,24 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first. A removed
-   * host stops any replicas that it still has.
+   * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first. Of this
+   * call and a concurrent one that places a replica on the host, at most one succeeds.
    * @throws GroupError (`unknown-host`, `host-in-use`)
    */
   async removeHost(name: string, options: CallOptions = {}): Promise<void> {
     const context = beginRequest(this.#member, options)
     await this.#member.reads.barrier('linearizable', context)
     const { id } = this.#findHost(name)
-    const groups = [...this.#catalog.groups.values()].filter(({ replicas }) =>
-      replicas.some(({ host }) => host.name === name),
-    )
-    if (groups.length > 0)
-      throw new GroupError(
-        'host-in-use',
-        `Cannot remove host ${name}, which has a replica of group ${groups[0]?.name} (${groups.length} in total)`,
-        'Move its replicas with `moveReplica` first',
-      )
-    await this.#member.admin.changeMembership({ remove: id }, null, context)
+    this.#assertUnused(name)
+    try {
+      await this.#member.admin.changeMembership({ remove: id }, null, context)
+    } catch (error) {
+      if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+      // A replica may have been placed on the host in the meantime.
+      await this.#member.reads.barrier('linearizable', context)
+      this.#assertUnused(name)
+      throw error
+    }
   }
 
   /**
@@ -500,16 +522,37 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Returns the health of the catalog on this host. It stays `starting` until the host has created the replicas that the
-   * catalog assigns to it, and each stored replica has found its leader or lacks a quorum. After that, a group without a
-   * leader does not affect it; see {@link HostMetrics.leaderless}.
+   * Returns whether the host can serve requests, and if not, why. It stays `starting` until the host has created the replicas that the
+   * catalog assigns to it, and each stored replica has found its leader or lacks a quorum. After that, it covers the
+   * catalog and the shared disk, and is `apply-stalled` if most replicas are. Other problems of groups do not affect it; see
+   * {@link RaftHost.degradedGroups}.
    */
   health(): Health {
-    if (this.#stopping !== null) return 'stopped'
-    const health = this.#member.health.value
-    if (health !== 'ready') return health
-    this.#isReady ||= this.#replicas.haveSettled()
-    return this.#isReady ? 'ready' : 'starting'
+    return this.#stopping === null ? this.#member.health.value : 'stopped'
+  }
+
+  /** Describes all hosts, like {@link RaftNode.clusterStatus}. `failureTolerance` is that of the catalog. */
+  clusterStatus(): ClusterStatus {
+    return clusterStatusOf(this.#member.config, this.#member)
+  }
+
+  /**
+   * Returns the groups of the cluster that are under-replicated, and those whose replica on this host is stale, with the
+   * reasons. It does not resume quiesced groups. A replica that has stopped or failed on a live host is known only to that
+   * host and to the host of the group's leader.
+   */
+  degradedGroups(): readonly DegradedGroup[] {
+    return this.#health.degradedGroups()
+  }
+
+  /** Adds a listener for changes of {@link RaftHost.health}. For the events of a replica, see `onReplicaStarted`. */
+  on(type: 'healthChanged', listener: Listener<'healthChanged'>): this {
+    return this.#listen('on', type, listener)
+  }
+
+  /** Removes a listener. */
+  off(type: 'healthChanged', listener: Listener<'healthChanged'>): this {
+    return this.#listen('off', type, listener)
   }
 
   /** Returns totals over all replicas. It does not resume quiesced groups. */
@@ -525,9 +568,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     }
     const { snapshotSlots, pendingBytes, latencies } = this.#options
     const { taking, sending, receiving } = snapshotSlots
+    const degraded = this.degradedGroups()
     return {
       groups: this.#catalog.groups.size,
       moving: this.#catalog.moving.size,
+      underReplicated: degraded.filter(({ underReplicated }) => underReplicated !== null).length,
+      stale: degraded.filter(({ stale }) => stale !== null).length,
       replicas: this.#replicas.all.size,
       ...counts,
       pendingBytes: pendingBytes.total,
@@ -631,11 +677,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       canAct && (replicas.hasChanges() || this.#catalog.moving.size > 0),
     )
     if (!canAct) return
-    // This ends `starting` at the first opportunity, rather than at the application's next call.
-    if (!this.#isReady) this.health()
     if (!replicas.reconcile() && !this.#isReclaiming)
       void this.#reclaim({ name: this.name, id: this.#member.config.id })
     this.#mover.tick()
+    this.#rereplicator.tick()
   }
 
   /** Asks the catalog to replace the replicas that this host lost with its data. After a failure, the next tick repeats it. */
@@ -764,6 +809,23 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       await this.group(name).catch((error: unknown) => {
         if (!this.#replicas.all.has(name)) throw error
       })
+  }
+
+  #listen(method: 'on' | 'off', type: string, listener: Listener<'healthChanged'>): this {
+    if (type !== 'healthChanged')
+      throw argumentError(`A host has no event ${JSON.stringify(type)}`, 'Pass "healthChanged"', type)
+    this.#member.events.listen(method, type, listener)
+    return this
+  }
+
+  #assertUnused(name: string): void {
+    for (const group of this.#catalog.load.has(name) ? this.#catalog.groups.values() : [])
+      if (group.replicas.some(({ host }) => host.name === name))
+        throw new GroupError(
+          'host-in-use',
+          `Cannot remove host ${name}, which has a replica of group ${group.name} (${this.#catalog.load.get(name)} in total)`,
+          'Call `leave` on that host, or move its replicas with `moveReplica` first',
+        )
   }
 
   #findGroup(name: string): Group {

@@ -27,6 +27,7 @@ export class ReplicaTicker extends HostTicker {
   readonly #options: Options
   readonly #parts: HostTickerParts
   readonly #tieBreaker: TieBreaker
+  readonly #onLeaderless: () => void
   #isQuiesced = false
   /** The time of the first tick after the latest activity, which saves reading the clock for each message. */
   #idleSince: number | null = null
@@ -39,9 +40,13 @@ export class ReplicaTicker extends HostTicker {
   /** The time at which the first replica of a new group next campaigns. */
   #campaignAt = Infinity
 
-  /** @param isFirst - whether this is the first replica of a group that has yet to be bootstrapped */
-  constructor(options: Options, parts: HostTickerParts, isFirst: boolean) {
+  /**
+   * @param isFirst - whether this is the first replica of a group that has yet to be bootstrapped
+   * @param onLeaderless - called whenever the replica resumes its peers because it has no leader
+   */
+  constructor(options: Options, parts: HostTickerParts, isFirst: boolean, onLeaderless: () => void) {
     super(options, parts)
+    this.#onLeaderless = onLeaderless
     this.#options = options
     this.#parts = parts
     this.#tieBreaker = new TieBreaker(options)
@@ -100,6 +105,7 @@ export class ReplicaTicker extends HostTicker {
     if (lifecycle.isRemoved || peers.activeLeader !== null || now < this.#resumePeersAt) return []
     // The leader may be silent only because it has quiesced.
     this.#resumePeersAt = now + 2 * electionTimeoutMs
+    this.#onLeaderless()
     return this.#resumePeers()
   }
 

@@ -1,5 +1,6 @@
 /** The replicas on this host. Starts, stops and deletes them, to match the catalog and the operator's requests. */
 
+import { isMember } from '../core/conf-state.ts'
 import { describeCause, isRaftError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { RefusedError, VersionError } from '../node/api/errors.ts'
@@ -146,9 +147,12 @@ export class Replicas {
         return false
       this.#changed.delete(name)
       const replica = this.#replicas.get(name)
-      if (replica?.id === this.#assigned(name)?.id && replica?.state !== 'starting') continue
+      if (replica?.id !== this.#assigned(name)?.id || replica?.state === 'starting')
+        void this.synchronize(name)
+      // A replica that has found none of its peers has quiesced.
+      else if (this.#unknownPeers(replica).length > 0) replica?.running?.ticker.recordActivity()
+      else continue
       count--
-      void this.synchronize(name)
     }
     return true
   }
@@ -331,6 +335,7 @@ export class Replicas {
           config,
           parts,
           id === record?.id && record.initialMembers.length > 1 && isEmpty(storage),
+          () => this.#greetUnknownPeers(replica),
         )
         transport.setTicker(ticker)
         return ticker
@@ -351,6 +356,32 @@ export class Replicas {
       this.#callbacks.onReplicaStarted?.(group, node)
     } catch (error) {
       started.lifecycle.fail(error)
+    }
+  }
+
+  /** For a replica without a leader, returns the replicas that the catalog lists and its own membership does not. */
+  #unknownPeers(replica: LocalReplica | undefined): readonly Replica[] {
+    if (replica?.running?.peers.activeLeader !== null) return []
+    const { confState } = replica.running.applier.membership
+    const {
+      replicas = [],
+      initialMembers = [],
+      id: first = 0,
+    } = this.#catalog.groups.get(replica.group) ?? {}
+    if (!replicas.some(({ id, state }) => id === replica.id && state === 'active')) return []
+    const isInitial = (id: NodeId): boolean => id < first + initialMembers.length
+    return replicas.filter(({ id }) => id !== replica.id && !isInitial(id) && !isMember(confState, id))
+  }
+
+  /**
+   * A quiesced leader waits for a follower that returns to contact it. If all other replicas have moved while this one was
+   * down, its membership lists only replicas that no longer exist. A hello resumes the new ones, and the leader then sends
+   * what this one has missed.
+   */
+  #greetUnknownPeers(replica: LocalReplica): void {
+    for (const { id, host } of this.#unknownPeers(replica)) {
+      replica.running?.peers.introduce([{ id, name: host.name, address: null }])
+      replica.running?.formation.greet(id)
     }
   }
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { Catalog, type Group } from '../../src/host/catalog.ts'
+import { initialMembership } from '../../src/node/state/membership.ts'
 
 const [a, b, c] = [
   { name: 'a', id: 1 },
@@ -7,12 +8,15 @@ const [a, b, c] = [
   { name: 'c', id: 3 },
 ] as const
 
+const newCatalog = () =>
+  new Catalog(() => initialMembership([a, b, c].map((host) => ({ ...host, address: null }))))
+
 function create(catalog: Catalog, group: string) {
   return catalog.apply({ type: 'create', group, hosts: [a], reuseName: false, isRestored: false })
 }
 
 test('ignores the completion of a move whose target has changed since', () => {
-  const catalog = new Catalog()
+  const catalog = newCatalog()
   create(catalog, 'g')
   catalog.apply({ type: 'place', group: 'g', hosts: [b] })
   const { id, version } = catalog.groups.get('g') as Group
@@ -26,7 +30,7 @@ test('ignores the completion of a move whose target has changed since', () => {
 })
 
 test('a snapshot carries the groups, the moves, the deleted names and the next id', () => {
-  const [leader, follower] = [new Catalog(), new Catalog()]
+  const [leader, follower] = [newCatalog(), newCatalog()]
   for (const catalog of [leader, follower]) create(catalog, 'old')
   follower.takeChanges()
   leader.apply({ type: 'delete', group: 'old' })
@@ -38,4 +42,5 @@ test('a snapshot carries the groups, the moves, the deleted names and the next i
   expect(create(follower, 'old')?.[0]).toBe('deleted')
   for (const catalog of [leader, follower]) create(catalog, 'next')
   expect(follower.groups).toEqual(leader.groups)
+  for (const { load } of [leader, follower]) expect(Object.fromEntries(load)).toEqual({ a: 2, b: 1 })
 })

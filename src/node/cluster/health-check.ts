@@ -12,7 +12,7 @@ import type { Applier } from '../state/applier.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers'>
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -72,7 +72,7 @@ export class HealthCheck {
     // Lag is measured against the other members and not against the commit index. Under overload all members have a
     // backlog, and a readiness probe would otherwise take all of them out of service at once.
     const behindSince = this.#ahead.find(({ index }) => index > applier.index)?.at ?? now
-    return now - behindSince >= limitMs ? 'lagging' : 'ready'
+    return now - behindSince >= limitMs ? 'lagging' : this.#options.environmentHealth()
   }
 
   onTimer(): void {

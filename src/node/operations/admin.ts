@@ -30,11 +30,19 @@ import {
 import { stateOf } from './status.ts'
 
 type Options = Config<
-  'id' | 'clock' | 'log' | 'storage' | 'transport' | 'forward' | 'tickMs' | 'electionTimeoutMs'
+  | 'id'
+  | 'clock'
+  | 'log'
+  | 'storage'
+  | 'transport'
+  | 'forward'
+  | 'tickMs'
+  | 'electionTimeoutMs'
+  | 'assertCanRemove'
 >
 type Parts = Pick<
   AllParts,
-  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'reads' | 'succession'
+  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'proposals' | 'reads' | 'succession'
 >
 type ChangeResult = RpcResponses['changeMembership']
 
@@ -143,7 +151,7 @@ export class Admin {
           newId: id,
         },
       )
-      await this.changeAsLeader({ remove: namesake.id }, null, context, id)
+      await this.changeAsLeader({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
     await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
   }
@@ -373,9 +381,26 @@ export class Admin {
 
   /** Commits and applies one configuration change, and returns its index. */
   async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
-    const { core, tasks, applier } = this.#parts
+    const { core, tasks, applier, proposals } = this.#parts
+    const { assertCanRemove } = this.#options
     for (const learner of step.promoted) await this.#catchUp(learner, context)
     await this.#awaitQuorum(step, context)
+    const removed = step.change.changes.filter(({ type }) => type === 'RemoveNode')
+    if (assertCanRemove !== null && removed.length > 0 && step.isReplacement !== true) {
+      // A command that makes the state depend on the member may be in the log already, but not applied. The check
+      // must see it, so the leader first applies its whole log, and appends nothing else between the check and the removal.
+      proposals.isPaused = true
+      try {
+        const isApplied = (): boolean => {
+          this.#assertLeader()
+          return applier.index === core.status().lastIndex
+        }
+        while (!isApplied()) await this.#until(isApplied, context, 'The leader has not applied its log')
+        for (const { nodeId } of removed) assertCanRemove(this.#nameOf(nodeId))
+      } finally {
+        proposals.isPaused = false
+      }
+    }
     this.#assertLeader()
     this.#assertConfIndex(confIndex)
     const { index, term, refused } = core.request((raw) => raw.proposeConfChange(step.change))

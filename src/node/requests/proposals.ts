@@ -88,6 +88,8 @@ interface Parts {
 const maxProblemLength = 200
 
 export class Proposals {
+  /** While set, this node appends no proposals as leader. Their proposers submit them again. */
+  isPaused = false
   readonly #options: Options
   readonly #incarnation: number
   readonly #parts: Parts
@@ -312,6 +314,8 @@ export class Proposals {
     const { id, clock, maxPendingEntries } = this.#options
     const { core, peers } = this.#parts
     this.#assertLeader(term)
+    if (this.isPaused)
+      throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
     const { lastIndex, applied } = core.status()
     const timestamp = clock.wallTime()
     for (const data of entries) setTimestamp(data, timestamp)

@@ -1,5 +1,6 @@
 /** The configuration of a running node: the application's options, and what the code that embeds the node provides. */
 
+import type { Health } from '../api/health.ts'
 import type { Logger } from '../api/logger.ts'
 import type { Member } from '../api/members.ts'
 import { createLatencies, type Latencies } from '../api/metrics.ts'
@@ -38,6 +39,13 @@ interface Environment {
   readonly assertCanLead: () => void
   /** Throws to refuse a membership change that the application has requested. */
   readonly assertCanChangeMembership: (change: unknown) => void
+  /**
+   * Throws RefusedError if the applied state depends on a member. The leader calls it just before it appends the removal,
+   * with its whole log applied. It is not called for a member that a new one with the same name replaces.
+   */
+  readonly assertCanRemove: ((name: string) => void) | null
+  /** Returns the health of a node that could serve requests itself. */
+  readonly environmentHealth: () => Health
   /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */
   readonly canEvict: (member: Member) => boolean | Promise<boolean>
   readonly phrases: Phrases
@@ -74,6 +82,8 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     addressOf: ({ address }) => address,
     assertCanLead() {},
     assertCanChangeMembership() {},
+    assertCanRemove: null,
+    environmentHealth: () => 'ready',
     canEvict: () => true,
     phrases: {
       bootstrapping: 'bootstrapping a new cluster',

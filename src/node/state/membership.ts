@@ -52,7 +52,11 @@ export interface Eviction {
 export type RequestedChange = MembershipChange<NodeId> | Eviction
 
 /** A change that the leader can plan: members are given by id, and a joining node has a name. */
-export type ResolvedChange = RequestedChange | (Addition & { readonly name: string })
+export type ResolvedChange =
+  | RequestedChange
+  | (Addition & { readonly name: string })
+  /** Removes a member to make room for a new one with the same name. */
+  | { readonly remove: NodeId; readonly isReplaced: true }
 
 type Addition = Extract<MembershipChange, { add: NodeId }>
 
@@ -280,6 +284,8 @@ export interface Step {
   readonly change: ConfChangeV2
   /** The learners that it promotes, which must catch up first. */
   readonly promoted: readonly NodeId[]
+  /** Whether a new member with the same name takes the place of the one that it removes. */
+  readonly isReplacement?: boolean
 }
 
 /**
@@ -306,7 +312,7 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   if ('replace' in change) return stepsToReplace(change, membership)
   if ('evict' in change) return stepsToEvict(change, membership)
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
-  return isKnown ? [step(changesOf('RemoveNode', [change.remove]))] : []
+  return isKnown ? [{ ...step(changesOf('RemoveNode', [change.remove])), isReplacement: 'isReplaced' in change }] : []
 }
 
 function stepsToEvict({ evict, voters }: Eviction, { confState }: Membership): readonly Step[] {

@@ -1,0 +1,117 @@
+/** Derives the health of a host and of its groups. It only reads the state of replicas, so it resumes none. */
+
+import type { NodeId } from '../core/types.ts'
+import type { Health } from '../node/api/health.ts'
+import { clusterStatusOf } from '../node/operations/cluster-status.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import type { Catalog, Group, Replica } from './catalog.ts'
+import { findReplica, type Replicas, type RunningReplica } from './replicas.ts'
+
+/** An item of {@link RaftHost.degradedGroups}. At least one of `stale` and `underReplicated` is not `null`. */
+export interface DegradedGroup {
+  readonly name: string
+  /** Why this host's replica may be out of date: its health, or `failed`. `null` if it is ready, or this host has none. */
+  readonly stale: Exclude<Health, 'ready'> | 'failed' | null
+  /**
+   * `null` unless fewer replicas work than the group should have.
+   * - `no-quorum`: a majority of them does not work. The group is left unchanged until enough of them return.
+   * - `copying`: a new replica is receiving the state.
+   * - `no-spare-host`: every live host has a replica already, so none can be replaced. Add a host.
+   * - `waiting`: the replicas may still return. Those of a dead host are replaced after `autopilot.removalTimeoutMs`, and
+   *   one that is stopped or has failed needs `startGroup`.
+   */
+  readonly underReplicated: 'no-quorum' | 'copying' | 'no-spare-host' | 'waiting' | null
+  /** The hosts that should have a working replica and do not, in order of name. */
+  readonly missing: readonly string[]
+}
+
+export class HostHealth {
+  readonly #member: StartedNode
+  readonly #catalog: Catalog
+  readonly #replicas: Replicas
+  #hasSettled = false
+  #scanAt = -Infinity
+  /** As of the latest scan, the replica with the oldest write in flight. */
+  #slowest: RunningReplica | null = null
+  #areMostStalled = false
+
+  constructor(member: StartedNode, catalog: Catalog, replicas: Replicas) {
+    this.#member = member
+    this.#catalog = catalog
+    this.#replicas = replicas
+  }
+
+  /** Returns why the host cannot serve requests although its catalog can, or else `ready`. */
+  get value(): Health {
+    const { clock, electionTimeoutMs } = this.#member.config
+    // A scan visits every replica, and a stall takes several election timeouts.
+    if (clock.now() >= this.#scanAt) {
+      this.#scanAt = clock.now() + electionTimeoutMs
+      this.#scan()
+    }
+    // All replicas write to one disk, and an idle catalog would not notice that it has stalled.
+    if (this.#slowest?.health.value === 'disk-stalled') return 'disk-stalled'
+    if (this.#areMostStalled) return 'apply-stalled'
+    this.#hasSettled ||= this.#replicas.haveSettled()
+    return this.#hasSettled ? 'ready' : 'starting'
+  }
+
+  degradedGroups(): readonly DegradedGroup[] {
+    const { members } = clusterStatusOf(this.#member.config, this.#member)
+    const live = members.filter(({ isAlive, health }) => isAlive && health !== 'disk-stalled')
+    const liveIds = new Set(live.map(({ id }) => id))
+    const degraded: DegradedGroup[] = []
+    for (const group of this.#catalog.groups.values()) {
+      const { name, target, replicas } = group
+      const stale = this.#staleness(group)
+      const active = replicas.filter(({ state }) => state === 'active')
+      const working = active.filter((replica) => this.#works(name, replica, liveIds))
+      let underReplicated: DegradedGroup['underReplicated'] = null
+      if (2 * working.length <= active.length) underReplicated = 'no-quorum'
+      else if (working.length < target.length) {
+        const isCopying = replicas.some(({ host, state }) => state === 'joining' && liveIds.has(host.id))
+        const hasSpare = live.some((host) => !working.some((replica) => replica.host.id === host.id))
+        underReplicated = isCopying ? 'copying' : hasSpare ? 'waiting' : 'no-spare-host'
+      }
+      if (stale === null && underReplicated === null) continue
+      const missing = target.filter((host) => !working.some((replica) => replica.host.name === host)).sort()
+      degraded.push({ name, stale, underReplicated, missing })
+    }
+    return degraded
+  }
+
+  #staleness(group: Group): DegradedGroup['stale'] {
+    const local = this.#replicas.all.get(group.name)
+    if (local === undefined || findReplica(group, local.id)?.state !== 'active') return null
+    const health = local.state === 'running' ? (local.running as RunningReplica).health.value : local.state
+    return health === 'ready' ? null : health
+  }
+
+  /** Only its own host and the group's leader know that a replica does not work although its host is alive. */
+  #works(group: string, { id, host }: Replica, liveIds: ReadonlySet<NodeId>): boolean {
+    const local = this.#replicas.all.get(group)
+    const running = local?.running ?? null
+    if (local?.id === id && (running === null || running.health.value === 'apply-stalled')) return false
+    if (
+      running !== null &&
+      running.core.leader === local?.id &&
+      id !== local.id &&
+      !running.peers.isActive(id)
+    )
+      return false
+    return liveIds.has(host.id)
+  }
+
+  #scan(): void {
+    let [count, stalled] = [0, 0]
+    this.#slowest = null
+    for (const { running } of this.#replicas.all.values()) {
+      if (running === null) continue
+      count++
+      if ((running.writes.age ?? -1) > (this.#slowest?.writes.age ?? -1)) this.#slowest = running
+      if (running.applier.hasBacklog && running.health.value === 'apply-stalled') stalled++
+    }
+    // One group with a faulty state machine must not take all of its hosts out of service.
+    this.#areMostStalled = 2 * stalled > count
+  }
+}

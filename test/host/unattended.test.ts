@@ -1,0 +1,194 @@
+import type { GroupError } from 'quorate'
+import { describe, expect } from 'vitest'
+import { track } from '../node/helpers.ts'
+import { ListMachine } from '../support/driver-cluster.ts'
+import { groupNames, type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
+
+const placement = (host: TestHost): string[] => host.groups().map(({ target }) => target.join(''))
+const names = (host: TestHost): string =>
+  host
+    .hosts()
+    .map(({ name }) => name)
+    .sort()
+    .join('')
+const stored = (cluster: HostCluster, name: string): number => cluster.machine(name).storage.logs().length - 1
+
+async function add(cluster: HostCluster, ...added: string[]): Promise<TestHost[]> {
+  const hosts = await Promise.all(added.map((name) => cluster.start(name)))
+  await cluster.until(() => hosts.every((host) => host.health() === 'ready'))
+  return hosts
+}
+
+describe('moves', () => {
+  for (const ending of ['succeeds', 'fails'])
+    hostTest(`the old replica serves during a slow restore that ${ending}`, async (cluster) => {
+      const [a, b] = await cluster.bootstrap(['g'])
+      const restore = async (): Promise<void> => {
+        await cluster.sleep(12_000)
+        if (ending === 'fails') throw new Error('no space left on device')
+      }
+      await cluster.start('d', { stateMachine: () => Object.assign(new ListMachine(), { restore }) })
+      const move = track(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 30_000 }))
+      await cluster.sleep(11_000)
+      await (await b.group('g')).propose('x')
+      await cluster.sleep(20_000)
+      expect([move.outcome === 'ok', stored(cluster, 'b')]).toEqual(
+        ending === 'fails' ? [false, 1] : [true, 0],
+      )
+    })
+
+  hostTest('the old replica stays if the new one stops right after its promotion', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    const [d] = (await add(cluster, 'd')) as [TestHost]
+    ;(await a.group('g')).on('membershipChanged', ({ confState }) => {
+      if (confState.voters.length === 4) void d.stopGroup('g', { timeoutMs: 0 })
+    })
+    const move = track(a.moveReplica('g', { from: 'b', to: 'd' }))
+    await cluster.sleep(20_000)
+    expect([move.outcome, stored(cluster, 'b')]).toEqual(['pending', 1])
+    await d.startGroup('g')
+    await cluster.until(() => move.outcome === 'ok')
+  })
+
+  for (const absence of ['down', 'down since before the creation', 'cut off'])
+    hostTest(`a replica finds a quiesced group that has moved while it was ${absence}`, async (cluster) => {
+      const [a, b] = await cluster.bootstrap()
+      const [d] = (await add(cluster, 'd', 'e')) as [TestHost]
+      if (absence === 'down since before the creation') await a.stop()
+      await b.createGroup('g', { hosts: ['a', 'b', 'c'] })
+      await (await b.group('g')).propose('x')
+      if (absence === 'cut off') for (const other of 'bcde') cluster.cut('a', other)
+      else await a.stop()
+      await b.moveReplica('g', { from: 'b', to: 'd' })
+      await b.moveReplica('g', { from: 'c', to: 'e' })
+      await (await d.group('g')).propose('y')
+      await cluster.sleep(15_000)
+      cluster.network.heal()
+      const returned = absence === 'cut off' ? a : await cluster.start('a')
+      await cluster.sleep(10_000)
+      expect(await (await returned.group('g')).read(null, { consistency: 'local' })).toEqual(['x', 'y'])
+      await cluster.quiesced()
+    })
+})
+
+describe('removing a host', () => {
+  const reasonOf = (call: Promise<unknown>) =>
+    call.then(
+      () => 'ok',
+      ({ reason }: GroupError) => reason,
+    )
+  const placements = {
+    createGroup: (host: TestHost) => host.createGroup('new', { hosts: ['b', 'c', 'd'] }),
+    moveReplica: (host: TestHost) => host.moveReplica('g', { from: 'c', to: 'd' }),
+    setReplicas: (host: TestHost) => host.setReplicas('g', ['a', 'b', 'c', 'd']),
+  }
+  for (const [method, place] of Object.entries(placements))
+    for (const delayMs of [0, 2, 3, 4, 6, 20])
+      hostTest(`either the removal or ${method} ${delayMs} ms later is refused`, async (cluster) => {
+        const [a, b] = await cluster.bootstrap(['g'])
+        await add(cluster, 'd')
+        const removal = reasonOf(a.removeHost('d'))
+        await cluster.sleep(delayMs)
+        const outcomes = [await reasonOf(place(b)), await removal, names(a)]
+        expect([
+          ['ok', 'host-in-use', 'abcd'],
+          ['unknown-host', 'ok', 'abc'],
+        ]).toContainEqual(outcomes)
+      })
+
+  hostTest('a steady stream of catalog changes does not prevent it', async (cluster) => {
+    const [a, b] = await cluster.bootstrap()
+    await add(cluster, 'd')
+    const removal = track(a.removeHost('d'))
+    const created: Promise<unknown>[] = []
+    for (; removal.outcome === 'pending' && created.length < 200; await cluster.sleep(1))
+      created.push(b.createGroup(`g${created.length}`, { hosts: ['a'] }))
+    expect(removal.outcome).toBe('ok')
+    await Promise.all(created)
+  })
+})
+
+describe('a dead host', () => {
+  hostTest('loses the replicas of groups with a quorum, and keeps the others', async (cluster) => {
+    cluster.options = { autopilot: { removalTimeoutMs: 30_000 } }
+    const [a, b] = await cluster.bootstrap(groupNames(40))
+    await add(cluster, 'd', 'e')
+    await a.createGroup('sole', { hosts: ['c'] })
+    await a.createGroup('stopped', { hosts: ['a', 'b', 'c'] })
+    await a.createGroup('wide', { hosts: ['a', 'b', 'c', 'd', 'e'] })
+    await (await a.group('g0')).propose('x')
+    await cluster.quiesced()
+    await b.stopGroup('stopped')
+    cluster.crash('c')
+    await cluster.sleep(25_000)
+    expect(a.metrics()).toMatchObject({ moving: 0, underReplicated: 43, stale: 1 })
+    expect(a.degradedGroups()[0]).toEqual({
+      name: 'g0',
+      stale: null,
+      underReplicated: 'waiting',
+      missing: ['c'],
+    })
+    await cluster.sleep(30_000)
+    expect(placement(a).slice(40)).toEqual(['c', 'abc', 'abcde'])
+    expect([stored(cluster, 'd'), stored(cluster, 'e')]).toEqual([21, 21])
+    expect(b.degradedGroups()).toEqual([
+      { name: 'sole', stale: null, underReplicated: 'no-quorum', missing: ['c'] },
+      { name: 'stopped', stale: 'stopped', underReplicated: 'no-quorum', missing: ['b', 'c'] },
+      { name: 'wide', stale: null, underReplicated: 'no-spare-host', missing: ['c'] },
+    ])
+    expect(names(a)).toBe('abcde')
+    await b.startGroup('stopped')
+    await cluster.until(() => placement(a)[41] !== 'abc')
+    await cluster.start('c')
+    await cluster.quiesced()
+    await cluster.until(() => stored(cluster, 'c') === 2 && a.degradedGroups().length === 0)
+    for (const node of cluster.replicas('g0')) expect(await node.read(null)).toEqual(['x'])
+  })
+})
+
+describe('health', () => {
+  hostTest('a stalled disk is noticed while the catalog is idle', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(['g'])
+    const events: string[] = []
+    b.on('healthChanged', ({ to }) => events.push(to))
+    const { storage } = cluster.machine('b')
+    const stall = cluster.sleep(9000)
+    for (const log of storage.logs().map((name) => storage.log(name))) {
+      const write = log.write.bind(log)
+      log.write = (batch) => stall.then(() => write(batch))
+    }
+    await (await a.group('g')).propose('x')
+    await cluster.sleep(8000)
+    expect(a.clusterStatus().members.find(({ name }) => name === 'b')?.health).toBe('disk-stalled')
+    expect(a.degradedGroups()).toMatchObject([{ name: 'g', missing: ['b'] }])
+    await cluster.sleep(5000)
+    expect(events).toEqual(['disk-stalled', 'ready'])
+  })
+
+  hostTest('one stalled group leaves the host ready, but most of them do not', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(groupNames(3))
+    await b.stop()
+    const apply = () => new Promise(() => {})
+    const stalled = await cluster.start('b', {
+      stateMachine: () => Object.assign(new ListMachine(), { apply }),
+    })
+    await cluster.quiesced()
+    for (const [i, health] of ['ready', 'apply-stalled'].entries()) {
+      await (await a.group(`g${i}`)).propose('x')
+      await cluster.sleep(7000)
+      expect(stalled.health()).toBe(health)
+      expect(stalled.degradedGroups()[i]).toMatchObject({ stale: 'apply-stalled', missing: ['b'] })
+    }
+  })
+
+  hostTest('the leader reports a stopped replica without resuming its group', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(['g'])
+    await b.stopGroup('g')
+    await cluster.sleep(3000)
+    const sent = cluster.sentMessages()
+    expect(a.degradedGroups()).toMatchObject([{ name: 'g', stale: null, missing: ['b'] }])
+    expect(b.metrics()).toMatchObject({ stale: 1, underReplicated: 1 })
+    await cluster.sleep(3000)
+    expect(cluster.sentMessages()).toBe(sent)
+  })
+})
