@@ -57,7 +57,7 @@ export class HostHealth {
   }
 
   degradedGroups(): readonly DegradedGroup[] {
-    const { members } = clusterStatusOf(this.#member.config, this.#member)
+    const { members } = clusterStatusOf(this.#member)
     const live = members.filter(({ isAlive, health }) => isAlive && health !== 'disk-stalled')
     const liveIds = new Set(live.map(({ id }) => id))
     const degraded: DegradedGroup[] = []

@@ -210,7 +210,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
     member.versions.onActivated = () => this.#replicas.followVersion()
     this.#balancer = new Balancer(member, this.#replicas, multiplexer)
-    this.#rereplicator = new Rereplicator({ member, catalog, propose }, this.#balancer, options.limits)
+    this.#rereplicator = new Rereplicator({ member, catalog, propose }, this.#replicas, this.#balancer)
     this.#health = new HostHealth(member, catalog, this.#replicas)
   }
 
@@ -516,6 +516,26 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     return this.#member.versions.activate(beginRequest(this.#member, options))
   }
 
+  /**
+   * Moves this host's replicas to the other hosts, leaves the cluster like {@link RaftNode.leave}, and stops. Each group
+   * keeps its number of replicas. Once it resolves, the machine may be switched off. After a failure the host keeps running.
+   * The timeout is 10 minutes by default.
+   * @throws GroupError (`host-in-use`) if a group has no quorum or no other host to move to. Nothing has moved then
+   * @throws OutcomeUnknownError if the moves are not complete in time. They continue
+   * @example
+   * ```ts
+   * declare const host: import('quorate').RaftHost<number, number>
+   * await host.leave()
+   * ```
+   */
+  async leave(options: CallOptions = {}): Promise<void> {
+    const context = beginRequest(this.#member, options, callOptionNames, defaultMoveTimeoutMs)
+    await this.#readCatalog(options)
+    this.#markCatalogCurrent()
+    await this.#rereplicator.leave(context)
+    await this.stop({ transfer: false })
+  }
+
   /** Returns the hosts of the cluster. Their `role` is that in the catalog's group. */
   hosts(): readonly Member[] {
     return membersOf(this.#member.applier.membership)
@@ -533,7 +553,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Describes all hosts, like {@link RaftNode.clusterStatus}. `failureTolerance` is that of the catalog. */
   clusterStatus(): ClusterStatus {
-    return clusterStatusOf(this.#member.config, this.#member)
+    return clusterStatusOf(this.#member)
   }
 
   /**

@@ -5,16 +5,17 @@
  * only after its replacement has the state. It keeps no record of its own, and the next leader of the catalog continues.
  */
 
-import { OutcomeUnknownError, withoutFix } from '../node/api/errors.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Health } from '../node/api/health.ts'
 import { noQuorumTimeouts } from '../node/cluster/peers.ts'
-import type { RequestContext } from '../node/runtime/waiters.ts'
+import { leaveCluster } from '../node/operations/leave.ts'
+import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogCommand, Group, HostRef } from './catalog.ts'
 import { GroupError } from './errors.ts'
-import type { HostLimits } from './limits.ts'
 import type { CatalogClient } from './mover.ts'
+import type { Replicas } from './replicas.ts'
 
 /** After a round that could do nothing, the next one follows this many election timeouts later. */
 const idleTimeouts = 10
@@ -34,15 +35,15 @@ interface Plan {
 export class Rereplicator {
   readonly #client: CatalogClient
   readonly #balancer: Balancer
-  readonly #limits: HostLimits
+  readonly #replicas: Replicas
   /** The time since which each host that has replicas has not been a member, as after an interrupted rejoin. */
   #absentSince = new Map<string, number>()
   #dueAt = -Infinity
 
-  constructor(client: CatalogClient, balancer: Balancer, limits: HostLimits) {
+  constructor(client: CatalogClient, replicas: Replicas, balancer: Balancer) {
     this.#client = client
     this.#balancer = balancer
-    this.#limits = limits
+    this.#replicas = replicas
   }
 
   /** On the leader of the catalog, replaces the replicas of the hosts that have been silent for `removalTimeoutMs`. */
@@ -66,11 +67,36 @@ export class Rereplicator {
     if (dead.length > 0 && core.leader === config.id) void this.#replace(dead)
   }
 
+  /** Moves this host's replicas away, and takes it out of the cluster. See `RaftHost.leave`. */
+  async leave(context: RequestContext): Promise<void> {
+    const { catalog, member } = this.#client
+    this.#balancer.leaveCalls++
+    try {
+      for (;;) {
+        await this.#evacuate(context)
+        const deletions = Array.from(this.#replicas.all.keys(), (name) => this.#replicas.synchronize(name))
+        await member.tasks.race(Promise.all(deletions), context, (cancellation) =>
+          unknownOutcomeError('The replicas have moved, and are being deleted', cancellation),
+        )
+        try {
+          return await leaveCluster(member, context)
+        } catch (error) {
+          if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+          // A replica may have been placed on this host in the meantime.
+          await member.reads.barrier('linearizable', context)
+          if (!catalog.load.has(member.config.name as string)) throw error
+        }
+      }
+    } finally {
+      this.#balancer.leaveCalls--
+    }
+  }
+
   /**
    * Resolves once the catalog lists no replica on this host.
-   * @throws GroupError if a group cannot be moved. Nothing has been moved then
+   * @throws GroupError if a group cannot be moved, before it moves any
    */
-  async evacuate(context: RequestContext): Promise<void> {
+  async #evacuate(context: RequestContext): Promise<void> {
     const { catalog, member } = this.#client
     const { clock, electionTimeoutMs } = member.config
     const name = member.config.name as string
@@ -161,7 +187,7 @@ export class Rereplicator {
       const cost = ({ host, load }: (typeof spares)[number]): number =>
         group.replicas.some((replica) => replica.host.id === host.id) ? -1 : load
       const [to] = candidates
-        .filter(({ joining }) => joining < this.#limits.maxJoiningReplicas)
+        .filter(({ joining }) => joining < this.#replicas.limits.maxJoiningReplicas)
         .sort((a, b) => cost(a) - cost(b))
       if (to === undefined) plan.isPartial = true
       else {

@@ -144,6 +144,49 @@ describe('a dead host', () => {
     await cluster.until(() => stored(cluster, 'c') === 2 && a.degradedGroups().length === 0)
     for (const node of cluster.replicas('g0')) expect(await node.read(null)).toEqual(['x'])
   })
+
+  hostTest(
+    'is evicted once it has no replicas, and deletes its old ones when it returns',
+    async (cluster) => {
+      cluster.options = { autopilot: { removalTimeoutMs: 15_000 } }
+      const [a] = await cluster.bootstrap(['g'])
+      await add(cluster, 'd')
+      cluster.crash('c')
+      await cluster.until(() => names(a) === 'abd')
+      expect(placement(a)).toEqual(['abd'])
+      const c = await cluster.start('c')
+      await cluster.until(() => c.health() === 'ready' && stored(cluster, 'c') === 0)
+      await a.moveReplica('g', { from: 'a', to: 'c' })
+    },
+  )
+})
+
+describe('leave', () => {
+  hostTest('moves the replicas away, including one that is placed meanwhile, and stops', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(groupNames(3))
+    await a.createGroup('sole', { hosts: ['a'] })
+    await (await a.group('sole')).propose('x')
+    await expect(a.leave()).rejects.toThrow(/cannot leave, because group g0 has no other host to move to/)
+    expect(placement(a).at(-1)).toBe('a')
+    await add(cluster, 'd')
+    const left = a.leave()
+    await cluster.sleep(20)
+    await b.createGroup('late', { hosts: ['a', 'b'] })
+    await left
+    expect([a.health(), stored(cluster, 'a')]).toEqual(['stopped', 0])
+    await cluster.quiesced()
+    expect([names(b), b.degradedGroups()]).toEqual(['bcd', []])
+    expect(await cluster.leader('sole')?.read(null)).toEqual(['x'])
+  })
+
+  hostTest('is refused if a group has no quorum', async (cluster) => {
+    const [a, b] = await cluster.bootstrap()
+    await a.createGroup('g', { hosts: ['a', 'b'] })
+    await b.stopGroup('g')
+    await cluster.sleep(3000)
+    await expect(a.leave()).rejects.toThrow(/group g has no leader/)
+    expect([placement(a), a.health()]).toEqual([['ab'], 'ready'])
+  })
 })
 
 describe('health', () => {
