@@ -24,7 +24,10 @@ import { CommandFailure, requestShutdown, shutdownRequested } from './program.ts
 
 interface StartOptions
   extends
-    Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults'>,
+    Pick<
+      ServiceOptions,
+      'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults' | 'appVersion'
+    >,
     Partial<TimingOptions> {
   readonly data: string
   readonly joinOnly?: true
@@ -94,6 +97,11 @@ export function addStartCommand(program: Command): Command {
     .option('--tls-ca <file>', 'CA certificate for mutual TLS between nodes, instead of a secret (PEM)')
     .option('--tls-cert <file>', 'certificate of this node (PEM)')
     .option('--tls-key <file>', 'private key of this node (PEM)')
+    .option(
+      '--app-version <1|2>',
+      'version 1 lacks deletion by prefix; use it to try an upgrade (default: 2)',
+      integerArg(1, 2),
+    )
     .addOption(faultsOption())
     .option('--verbose', 'also log elections, membership changes and snapshots')
     .option('--exit-with-parent', 'shut down when stdin closes')
@@ -204,6 +212,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     // Not an argument, because other users of the machine can read the command line.
     secret: secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8').trim(),
     faults: options.faults,
+    appVersion: options.appVersion,
     directory: options.data,
     role: options.learner ? 'learner' : 'voter',
     heartbeatIntervalMs: options.heartbeatMs,

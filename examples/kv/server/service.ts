@@ -17,15 +17,21 @@ export interface Service {
 export interface ServiceOptions extends Omit<OpenNodeOptions<never, never>, 'stateMachine' | 'codecs'> {
   /** Replaces the TCP transport. */
   readonly transport?: Transport | undefined
+  /** The version of the store. The default is the latest. */
+  readonly appVersion?: number | undefined
   /** Enables fault injection. */
   readonly faults?: boolean | undefined
 }
 
 /** Resumes from `options.directory`. If that is empty, creates or joins a cluster. */
-export async function startService({ faults = false, ...options }: ServiceOptions): Promise<Service> {
+export async function startService({
+  faults = false,
+  appVersion,
+  ...options
+}: ServiceOptions): Promise<Service> {
   const { electionTimeoutMs = 1000, transport } = options
   const injector = faults ? new FaultInjector() : undefined
-  const store = new KvStore()
+  const store = new KvStore(appVersion)
   const node: KvNode = await openNode({
     ...options,
     ...(injector && {

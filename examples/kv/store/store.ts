@@ -4,6 +4,7 @@ import {
   type ApplyContext,
   CommandRejectedError,
   type RaftNode,
+  RefusedError,
   type SnapshotView,
   type StateMachine,
 } from 'quorate'
@@ -40,6 +41,12 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
   readonly #items = new Map<string, Item>()
   readonly #httpAddresses = new Map<string, string>()
   #bytes = 0
+  readonly version: number
+
+  /** @param version - 1 omits `deletePrefix`, like the release before that command, so that an upgrade can be tried out */
+  constructor(version = 2) {
+    this.version = version
+  }
 
   /** Number of keys. */
   get size(): number {
@@ -54,6 +61,12 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
   /** Announced HTTP addresses by member. */
   get httpAddresses(): ReadonlyMap<string, string> {
     return this.#httpAddresses
+  }
+
+  commandVersion(command: Command): number {
+    if (command.type !== 'deletePrefix') return 1
+    if (this.version < 2) throw new RefusedError('version-not-active', 'This node runs version 1')
+    return 2
   }
 
   apply(command: Command, { index }: Pick<ApplyContext, 'index'>): Result {
