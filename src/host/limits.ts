@@ -1,6 +1,7 @@
 /** The fixed limits of a host. The simulator lowers them, so that a short run reaches each one. */
 
 import { defaultLimits, type Limits } from '../node/api/internals.ts'
+import type { SnapshotPolicy } from '../node/api/options.ts'
 
 export interface HostLimits extends Limits {
   /** The bytes of entries and requests that are in flight to one other host. */
@@ -17,6 +18,8 @@ export interface HostLimits extends Limits {
   readonly maxConcurrentTransfers: number
   /** The number of replicas that one host receives at a time from hosts that are dead or leaving. */
   readonly maxJoiningReplicas: number
+  /** The `snapshots` option applies only to groups. */
+  readonly catalogSnapshots: SnapshotPolicy
 }
 
 export const defaultHostLimits: HostLimits = {
@@ -33,4 +36,5 @@ export const defaultHostLimits: HostLimits = {
   maxConcurrentMoveSteps: 16,
   maxConcurrentTransfers: 64,
   maxJoiningReplicas: 16,
+  catalogSnapshots: {},
 }

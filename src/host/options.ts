@@ -171,10 +171,12 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   })
   // Otherwise an invalid `raft` option would fail each replica instead of the host.
   resolveOptions({ ...replica.raft, id: 1, storage: placeholders.storage })
+  const limits = { ...defaultHostLimits, ...internalsOf(input).limits }
   // These options are meant for the application's commands and state.
   const catalog = resolveNodeOptions({
     ...shared,
     ...placeholders,
+    snapshots: limits.catalogSnapshots,
     codecs: undefined,
     leases: undefined,
     forward: undefined,
@@ -185,7 +187,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     {
       ...replica,
       version,
-      limits: { ...defaultHostLimits, ...internalsOf(input).limits },
+      limits,
       log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat),
     },
     {

@@ -39,6 +39,8 @@ interface Service {
 interface RemoteSession {
   readonly id: number
   readonly history: History | null
+  /** Whether the client acknowledges results. If not, they pile up until the oldest is evicted. */
+  readonly acknowledges: boolean
   sequence: number
   /** The sequence numbers of the commands that may still be retried. */
   readonly open: Set<number>
@@ -69,6 +71,11 @@ interface Proposal {
 export class Clients {
   readonly #service: Service
   readonly #world: World
+  /** The sessions that all clients use concurrently. They are never closed. */
+  readonly #shared: {
+    remote?: RemoteSession
+    readonly local: WeakMap<Target, Session<TaggedCommand, unknown>>
+  } = { local: new WeakMap() }
   #nextCommandId = 1
   #isStopped = false
   #turns = 0
@@ -155,8 +162,13 @@ export class Clients {
 
   async #proposeInSession(proposal: Proposal, target: Target): Promise<unknown> {
     const { turn, command } = proposal
+    const isShared = turn.client.rng.below(2) === 0
+    const shared = this.#shared.local
     let { local } = turn.client
-    if (local?.target !== target) {
+    if (isShared) {
+      local = { target, session: shared.get(target) ?? (await this.#openSession(turn, target)) }
+      shared.set(target, local.session)
+    } else if (local?.target !== target) {
       const old = local
       if (old !== undefined)
         this.#callInBackground(old.target, 'close() of a session', (options) => old.session.close(options))
@@ -166,21 +178,44 @@ export class Clients {
     }
     const { session } = local
     const { timeoutMs } = this.#world.config.node
-    return this.#attempt(proposal, target, (options) => session.propose(command, { ...options, timeoutMs }))
+    try {
+      return await this.#attempt(proposal, target, (options) =>
+        session.propose(command, { ...options, timeoutMs }),
+      )
+    } catch (error) {
+      const expired = target.history?.system.deduplication.expired.get(command.id)
+      // A `Session` delays commands for which the cluster could not cache a result.
+      if (expired === 'result')
+        this.#world.violated('AtMostOnce', `a session lost the result of command #${command.id}`)
+      if (expired === 'session' && isShared) shared.delete(target)
+      else if (expired === 'session') delete turn.client.local
+      throw error
+    }
   }
 
   async #proposeWithRequestId(proposal: Proposal, first: Target): Promise<unknown> {
     const { turn, command } = proposal
     const { client } = turn
-    let session = client.remote
+    const owner = client.rng.below(2) === 0 ? client : this.#shared
+    let session = owner.remote
     if (session?.history !== first.history) {
       const { id } = await this.#openSession(turn, first)
-      session = { id, history: first.history, sequence: 0, open: new Set() }
-      client.remote = session
+      session = {
+        id,
+        history: first.history,
+        acknowledges: client.rng.below(2) === 0,
+        sequence: 0,
+        open: new Set(),
+      }
+      owner.remote = session
     }
-    const { id, open, previous } = session
+    const { id, open, previous, acknowledges } = session
     const sequence = ++session.sequence
-    const requestId = (): RequestId => ({ session: id, sequence, acknowledged: Math.min(...open) - 1 })
+    const requestId = (): RequestId => ({
+      session: id,
+      sequence,
+      acknowledged: acknowledges ? Math.min(...open) - 1 : 0,
+    })
     open.add(sequence)
     try {
       const outcome = await this.#retry(proposal, first, () => ({ requestId: requestId() }))
@@ -193,24 +228,27 @@ export class Clients {
       return outcome
     } finally {
       open.delete(sequence)
+      if (first.history?.system.deduplication.expired.get(command.id) === 'session') delete owner.remote
     }
   }
 
   async #proposeWithKey(proposal: Proposal, first: Target): Promise<unknown> {
     const idempotencyKey = `key-${proposal.command.id}`
+    const { commands } = first.history as History
+    commands.keyed.add(proposal.command.id)
     const outcome = await this.#retry(proposal, first, () => ({ idempotencyKey }))
     if (proposal.turn.client.rng.below(8) > 0) return outcome
     const other = { ...proposal.command, id: this.#nextCommandId++ }
-    first.history?.commands.refused(other.id, 'its idempotency key belongs to another command')
     this.#callInBackground(first, 'propose()', async () => {
-      const error = await first.node.propose(other, { idempotencyKey }).catch((thrown: unknown) => thrown)
-      if (!isCallFailure(error))
-        this.#world.violated(
-          'AtMostOnce',
-          `node ${first.number} accepted the idempotency key of another command`,
-        )
-      if ((error as RefusedError).reason === 'idempotency-key-reused')
-        this.#world.cover('idempotency key reused')
+      const result = await first.node.propose(other, { idempotencyKey }).then(
+        (applied) => applied.result,
+        (thrown: unknown) => thrown,
+      )
+      // If the key has been evicted, the command is a new one and must have its own result.
+      if (!isCallFailure(result)) commands.proposed(first.number, other.id, result, 0)
+      if (!(result instanceof RefusedError)) return
+      this.#refused(first, other, result)
+      if (result.reason === 'idempotency-key-reused') this.#world.cover('idempotency key reused')
     })
     return outcome
   }
@@ -275,8 +313,11 @@ export class Clients {
     return this.#call(turn, target, `propose() of command #${command.id}`, async (options) => {
       const { result } = await propose(options).catch((error: unknown) => {
         if (error instanceof CommandRejectedError) return { result: error }
-        if (error instanceof OutcomeUnknownError && error.reason === 'session-expired')
+        if (!(error instanceof OutcomeUnknownError && error.reason === 'session-expired')) throw error
+        const expired = target.history?.system.deduplication.expired.get(command.id)
+        if (expired === undefined)
           world.violated('AtMostOnce', `node ${number} has lost an open session: ${error.message}`)
+        world.cover(`command refused after the eviction of its ${expired}`)
         throw error
       })
       const { commands } = target.history as History

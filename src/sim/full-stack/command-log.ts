@@ -54,8 +54,10 @@ export class CommandLog {
   readonly #world: World
   readonly #app: Application
   #commands: AppliedCommand[] = []
-  /** The position after each command, by id. */
+  /** The position after the first execution of each command, by id. */
   readonly #positions = new Map<number, number>()
+  /** The commands with an idempotency key. `Deduplication` decides whether one of them may be executed again. */
+  readonly keyed: Set<number> = new Set()
   readonly #refused = new Map<number, string>()
   readonly #states = new Map<number, Observation>()
   readonly #queries = new Map<number, ServedQuery[]>()
@@ -68,10 +70,17 @@ export class CommandLog {
     this.#app = app
   }
 
+  /** The index of the last command that was executed. */
+  get lastIndex(): LogIndex {
+    return this.#commands.at(-1)?.index ?? 0
+  }
+
   /** Starts this log with the commands of `parent` whose entries it contains. */
   inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
     this.#commands = parent.#commands.filter(contains)
-    for (const [i, { id }] of this.#commands.entries()) this.#positions.set(id, i + 1)
+    for (const [i, { id }] of this.#commands.entries())
+      if (!this.#positions.has(id)) this.#positions.set(id, i + 1)
+    for (const id of parent.keyed) this.keyed.add(id)
     for (const [position, state] of parent.#states)
       if (position <= this.#commands.length) this.#states.set(position, state)
   }
@@ -95,7 +104,7 @@ export class CommandLog {
         `the timestamp decreased from ${previous.timestamp} at index ${previous.index} to ${timestamp} at index ${index}`,
       )
     const earlier = this.#commands[(this.#positions.get(id) ?? 0) - 1]
-    if (earlier !== undefined)
+    if (earlier !== undefined && !this.keyed.has(id))
       this.#world.violated(
         'AtMostOnce',
         `command #${id} was applied at index ${earlier.index} and again at ${index}`,
@@ -116,7 +125,8 @@ export class CommandLog {
     const known = this.#commands[position - 1]
     if (known === undefined) {
       this.#commands.push({ ...command, result: observation })
-      this.#positions.set(command.id, position)
+      if (this.#positions.has(command.id)) this.#world.cover('retry applied after the eviction of its key')
+      else this.#positions.set(command.id, position)
     } else if (known.result.text !== observation.text) {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
       this.#diverged(problem, known.result, observation, () => this.#replay(position, (_, last) => last))
@@ -181,7 +191,11 @@ export class CommandLog {
    * @param floor - the value of `observed` when the command was first proposed
    */
   proposed(node: number, id: number, result: unknown, floor: number): number {
-    const position = this.#positions.get(id) ?? 0
+    const text = describe(result)
+    let position = this.#positions.get(id) ?? 0
+    // After the eviction of its key, the command may have been executed again with another result.
+    if (this.keyed.has(id) && this.#commands[position - 1]?.result.text !== text)
+      position = this.#commands.findIndex((one) => one.id === id && one.result.text === text) + 1 || position
     const command = this.#commands[position - 1]
     if (command === undefined)
       this.#world.violated(
@@ -193,7 +207,6 @@ export class CommandLog {
         'Linearizability',
         `command #${id} precedes a command that completed before it began`,
       )
-    const text = describe(result)
     if (text !== command.result.text)
       this.#world.violated(
         'Linearizability',

@@ -1,10 +1,12 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
+import type { HostLimits } from '../../host/limits.ts'
 import type { RaftHostOptions } from '../../host/options.ts'
 import type { RaftNodeOptions } from '../../node/api/options.ts'
 import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../env/faults.ts'
 import type { NetworkConfig } from '../env/network.ts'
 import { Rng } from '../env/rng.ts'
+import { randomLimits } from './limits.ts'
 
 /** A kind of fault, operator action or operator mistake. docs/internals/simulator.md describes each kind. */
 export type FaultKind =
@@ -27,6 +29,7 @@ export type FaultKind =
   | 'skew'
   | 'clockJump'
   | 'slowApply'
+  | 'stalledApply'
   | 'slowSnapshot'
   | 'slowDisk'
   | 'stalledDisk'
@@ -88,6 +91,7 @@ const commonSpecs = {
   clockJump: frequent,
   /** Milliseconds per command. */
   slowApply: { unit: 'degree', rates: [1, 10, 80] },
+  stalledApply: occasional,
   /** Mean milliseconds per snapshot chunk and per restore. */
   slowSnapshot: { unit: 'degree', rates: [10, 50, 200] },
 
@@ -175,6 +179,9 @@ export interface Config extends NetworkConfig {
   readonly machineMs: number
   readonly segmentSize: number
   readonly cacheSize: number
+  /** The limit of the transport. */
+  readonly maxMessageBytes: number
+  readonly limits: HostLimits
   readonly node: NodeSettings
   readonly host: Pick<
     RaftHostOptions<never, never>,
@@ -185,8 +192,15 @@ export interface Config extends NetworkConfig {
 /**
  * Derives all settings from a seed.
  * @param kinds - the fault kinds to enable; by default the seed chooses them too
+ * @param isBuiltIn - whether the application is the built-in one. Another may have large commands, may be expensive, and
+ * may rely on its idempotency keys being retained
  */
-export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null, groups = 0): Config {
+export function randomConfig(
+  seed: number,
+  kinds: readonly FaultKind[] | null = null,
+  groups = 0,
+  isBuiltIn = true,
+): Config {
   const rng = new Rng(seed).fork('full stack')
   const specs: FaultSpecs<string> = groups === 0 ? nodeSpecs : hostSpecs
   const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
@@ -198,16 +212,20 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const maxRetainedBytes = rng.pick([0, 2_000, 2 ** 28])
   const fifo = rng.below(3) > 0
+  const sizes = rng.fork('sizes')
+  const maxSizePerMsg = sizes.pick([200, 2 ** 20])
+  const isBusy = sizes.below(12) === 0 && isBuiltIn
+  const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
   return {
     seed,
     voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
     groups,
-    clients: rng.pick([2, 4, 8]),
+    clients: rng.pick(isBusy ? [8] : [2, 4, 8]),
     machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
     isNamed: rng.below(2) === 0,
     faultPhaseMs: 10_000,
     faults,
-    thinkMs: rng.pick([50, 150, 300, 500]),
+    thinkMs: rng.pick(isBusy ? [10] : [50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
     segmentSize: rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
@@ -216,6 +234,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     meanDelayMs: rng.pick([1, 2, 5, 10]),
     fifo,
     linkCapacity: 1_000,
+    maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
+    limits: randomLimits(rng.fork('limits'), isBuiltIn),
     node: {
       heartbeatIntervalMs,
       electionTimeoutMs,
@@ -225,6 +245,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
       maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
+      maxPendingBytes: sizes.pick([1_000, 10_000, 2 ** 26, 2 ** 26]),
+      maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
       // Checksums add entries, and a follower cannot catch up while they outpace its snapshot and are not retained.
       // They also keep a group from quiescing.
@@ -235,13 +257,15 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
         everyEntries: rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
+        everyBytes: sizes.pick([3_000, 2 ** 26, 2 ** 26]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
         maxRetainedBytes,
       },
       raft: {
         preVote: rng.below(5) > 0,
-        maxSizePerMsg: rng.pick([200, 2 ** 20]),
+        maxSizePerMsg,
+        maxInflightBytes: maxSizePerMsg * sizes.pick([1, 4, 2 ** 10]),
         // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
         maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
       },

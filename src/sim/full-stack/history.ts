@@ -2,7 +2,7 @@
 
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { TraceEvent } from '../../core/trace.ts'
-import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
+import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Cluster } from '../../node/cluster/identity.ts'
 import type { RaftNode } from '../../node/raft-node.ts'
 import type { ClusterContext, LogImage } from '../checkers/context.ts'
@@ -13,12 +13,14 @@ import type { Application } from './application.ts'
 import { CommandLog, type TaggedCommand } from './command-log.ts'
 import { describe } from './describe.ts'
 import type { TaggedQuery } from './observed-machine.ts'
+import { SystemLog } from './system-log.ts'
 import type { World } from './world.ts'
 
 export class History {
   /** The identity as the first member stored it. */
   readonly cluster: Cluster
   readonly commands: CommandLog
+  readonly system: SystemLog
   readonly logs: LogChecker
   readonly durability: DurabilityChecker
   /** The storage of each node that has this history. */
@@ -35,7 +37,12 @@ export class History {
   #confIndex: LogIndex = 0
   #isRecovered = false
 
-  constructor(world: World, app: Application, cluster: Cluster) {
+  constructor(
+    world: World,
+    app: Application,
+    cluster: Cluster,
+    usesLeases: boolean = world.config.node.leases === true,
+  ) {
     const context: ClusterContext = {
       durable: (id) => this.storages.get(id),
       elected: () => world.cover('leader elected'),
@@ -44,8 +51,9 @@ export class History {
     }
     this.cluster = cluster
     this.commands = new CommandLog(world, app)
+    this.system = new SystemLog(world, this.commands)
     this.logs = new LogChecker(context, this.#ledger)
-    this.durability = new DurabilityChecker(context, this.logs, world.config.node.leases === true)
+    this.durability = new DurabilityChecker(context, this.logs, usesLeases)
     this.#world = world
   }
 
@@ -82,7 +90,9 @@ export class History {
       const term = (index < log.firstIndex ? parent.#ledger.committedTerm(index) : log.term(index)) as Term
       this.#ledger.commit(term, term)
     }
-    this.commands.inherit(parent.commands, ({ index, term }) => index <= lastIndex && log.holds(index, term))
+    const contains = ({ index, term }: EntryId): boolean => index <= lastIndex && log.holds(index, term)
+    this.commands.inherit(parent.commands, contains)
+    this.system.inherit(parent.system, contains)
   }
 
   /** Checks a trace event of a node that runs on the computer `number`. */

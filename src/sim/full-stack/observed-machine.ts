@@ -86,6 +86,8 @@ export class ObservedMachine {
   readonly #busy = { step: 0, ms: 0 }
   /** The number of commands that the state includes. Snapshots and databases store it. */
   #position = 0
+  /** The number of snapshot views that have not been released. */
+  openViews = 0
   /** An error that `apply` throws in place of the next command. */
   failure: Error | null = null
 
@@ -145,7 +147,17 @@ export class ObservedMachine {
         'An exception in apply() stops every node. To reject a command, throw a CommandRejectedError.'
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)
     }
-    return this.#write('apply', () => this.#machine.apply(decode(), context), applied, threw)
+    const apply = (): unknown => this.#machine.apply(decode(), context)
+    return this.#write('apply', this.#isStalled ? () => this.#stall().then(apply) : apply, applied, threw)
+  }
+
+  get #isStalled(): boolean {
+    return this.#world.time.now < (this.#world.applyStalls.get(this.#owner.number) ?? 0)
+  }
+
+  async #stall(): Promise<void> {
+    this.#world.cover('apply stalled')
+    while (this.#isStalled) await this.#sleep(50)
   }
 
   #query({ query, floors }: TaggedQuery, context: VersionContext): unknown {
@@ -179,17 +191,54 @@ export class ObservedMachine {
     )
   }
 
-  /** Returns the same kind of value as the application, because the driver treats each kind differently. */
+  /** Returns the same kind of value as the application, or a view of its bytes. The driver treats each kind differently. */
   async #snapshot(context: VersionContext): Promise<SnapshotBytes | SnapshotView> {
     const header = this.#header(this.#committedIndex)
     this.#assertReadable('snapshot')
     this.#compareState()
+    const position = this.#position
+    const assertPaused = (): void => {
+      if (this.#position !== position)
+        this.#overlapped('apply', 'while a snapshot was read from the live state')
+    }
+    if (this.#rng.below(4) === 0) await this.#sleep(this.#world.config.machineMs)
+    assertPaused()
     const source = await this.#guard('snapshot', () => this.#machine.snapshot(context))
-    if (isBytes(source)) return Buffer.concat([header, source])
-    if (!('serialize' in source)) return this.#chunks(header, () => source)
+    if (isBytes(source)) {
+      const copy = new Uint8Array(source)
+      return this.#rng.below(2) === 0
+        ? Buffer.concat([header, copy])
+        : this.#view(header, { serialize: () => copy })
+    }
+    return 'serialize' in source
+      ? this.#view(header, source)
+      : this.#chunks(header, () => source, assertPaused)
+  }
+
+  /** Makes the methods of a view asynchronous most of the time, and checks that it is released once, after its last use. */
+  #view(header: Uint8Array, view: SnapshotView): SnapshotView {
+    const position = this.#position
+    const meanMs = this.#rng.pick([0, 1, 30, 100])
+    let isReleased = false
+    const assertOpen = (): void => {
+      if (isReleased) this.#overlapped('serialize() or release', 'on a view that it had released')
+    }
+    const chunks = (): SnapshotBytes => this.#chunks(header, () => view.serialize(), assertOpen)
+    const release = (): Awaitable<void> => {
+      assertOpen()
+      isReleased = true
+      this.openViews--
+      return view.release?.()
+    }
+    this.openViews++
+    if (meanMs === 0) return { serialize: chunks, release }
     return {
-      serialize: () => this.#chunks(header, () => source.serialize()),
-      release: () => source.release?.(),
+      serialize: async () => {
+        await this.#sleep(meanMs)
+        if (this.#position > position) this.#world.cover('command applied during serialize()')
+        return chunks()
+      },
+      release: () => this.#sleep(1).then(release),
     }
   }
 
@@ -377,9 +426,14 @@ export class ObservedMachine {
     return this.#sleep(this.#world.config.syncMs)
   }
 
-  async *#chunks(header: Uint8Array, serialize: () => Awaitable<SnapshotBytes>): AsyncGenerator<Uint8Array> {
+  async *#chunks(
+    header: Uint8Array,
+    serialize: () => Awaitable<SnapshotBytes>,
+    assertUsable: () => void,
+  ): AsyncGenerator<Uint8Array> {
     yield header
     await this.#delay()
+    assertUsable()
     try {
       const bytes = await serialize()
       yield* isBytes(bytes) ? [bytes] : bytes

@@ -8,3 +8,18 @@ export interface Scenario {
   /** Discards the state machines that are still running. */
   discard(): void
 }
+
+/** Situations that a large batch of runs must reach, with single nodes and with hosts. */
+export const commonCoverage: readonly string[] = [
+  'apply stalled',
+  'command applied during serialize()',
+  'command refused after the eviction of its result',
+  'command refused after the eviction of its session',
+  'key evicted by age',
+  'key evicted by count',
+  'key evicted by size',
+  'result evicted',
+  'retry applied after the eviction of its key',
+  'session evicted',
+  'system state reloaded',
+]

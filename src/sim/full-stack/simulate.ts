@@ -274,8 +274,11 @@ function resolveOptions(input: AnyOptions) {
   return { ...options, codecs: resolveCodecs(options.codecs) }
 }
 
-function configFor(seed: number, { faults, voters, groups, clients, machine, durationMs }: Resolved): Config {
-  const config = randomConfig(seed, faults, groups)
+function configFor(
+  seed: number,
+  { faults, voters, groups, clients, machine, durationMs, stateMachine }: Resolved,
+): Config {
+  const config = randomConfig(seed, faults, groups, stateMachine === null)
   return {
     ...config,
     faultPhaseMs: durationMs,

@@ -78,6 +78,7 @@ export interface MessageObserver {
 
 export class SimulatedTransport implements Transport {
   readonly advertisedAddress: string | null
+  readonly maxMessageBytes: number
   readonly #world: World
   readonly #wire: Wire
   readonly #endpoint: Endpoint
@@ -94,6 +95,7 @@ export class SimulatedTransport implements Transport {
 
   constructor(world: World, wire: Wire, endpoint: Endpoint) {
     this.advertisedAddress = endpoint.name === undefined ? null : endpoint.address
+    this.maxMessageBytes = world.config.maxMessageBytes
     this.#world = world
     this.#wire = wire
     this.#endpoint = endpoint
@@ -213,6 +215,8 @@ export class SimulatedTransport implements Transport {
 
   #transmit(from: number, bytes: Uint8Array, packet: Packet): void {
     this.#world.trace(from, crc32(bytes))
+    if (bytes.length > this.maxMessageBytes)
+      this.#world.violated('BoundedResources', `node ${from} sent a ${packet.type} of ${bytes.length} bytes`)
     const { network, filters } = this.#wire
     if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
     else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))

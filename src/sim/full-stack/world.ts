@@ -12,6 +12,7 @@ export type Invariant =
   | RaftInvariant
   | 'DeterministicApply'
   | 'CompleteSnapshot'
+  | 'SystemState'
   | 'ApplicationCheck'
   | 'Linearizability'
   | 'AtMostOnce'
@@ -66,6 +67,8 @@ export class World {
   readonly coverage: Map<string, number> = new Map()
   /** Faults and operator actions, for the report of a failure. */
   readonly timeline: string[] = []
+  /** The time until which `apply` does not return, by computer. */
+  readonly applyStalls: Map<number, number> = new Map()
   /** Called between any two events. */
   readonly observers: Set<() => void> = new Set()
   readonly #log: ((line: string) => void) | null

@@ -37,7 +37,7 @@ class DiskCounter extends AsyncCounter {
   }
   begin(): void {}
   commit(changes: ReadonlyMap<string, Uint8Array | null>): void {
-    const records = new Map([...this.load(), ...changes].filter(([, value]) => value !== null))
+    const records = new Map([...new Map([...this.load(), ...changes])].filter(([, value]) => value !== null))
     this.disk.write({ total: this.total, records })
   }
   rollback(): void {
@@ -94,6 +94,16 @@ describe('an on-disk state machine', () => {
   class WithoutData extends DiskCounter {
     override rollback(): void {}
   }
+
+  test('fails if it keeps the records that it is told to delete', async () => {
+    class WithoutDeletion extends DiskCounter {
+      override commit(changes: ReadonlyMap<string, Uint8Array | null>): void {
+        super.commit(new Map([...changes].filter(([, value]) => value !== null)))
+      }
+    }
+    const run = simulate({ ...base, runs: 5, stateMachine: (disk) => new WithoutDeletion(disk) })
+    await expect(run).rejects.toThrow(/violated SystemState.*delete those whose value is null/s)
+  })
 
   test.each([
     ['`sync` does nothing', WithoutSync, /check that sync\(\) makes all commits durable/],

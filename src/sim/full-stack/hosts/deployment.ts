@@ -1,9 +1,12 @@
 /** One cluster of `RaftHost`s, one on each computer. */
 
 import { invariants } from '../../../core/invariants.ts'
+import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
+import { Catalog } from '../../../host/catalog.ts'
 import { catalogLog, RaftHost } from '../../../host/raft-host.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
+import { type Internals, internals } from '../../../node/api/internals.ts'
 import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
@@ -12,8 +15,9 @@ import { Computer } from '../computer.ts'
 import { copyImage, imageOf } from '../disk.ts'
 import { taggedCodec, type TaggedQuery } from '../observed-machine.ts'
 import { Process } from '../process.ts'
-import { Wire } from '../transport.ts'
+import { type MessageObserver, Wire } from '../transport.ts'
 import { toRandom, type World } from '../world.ts'
+import { type CatalogHistory, ObservedCatalog } from './catalog.ts'
 import { HostDisk, logName, parseLogName } from './disk.ts'
 import { type GroupMember, Groups } from './groups.ts'
 import { injectedFailure, ObservedReplica } from './replica.ts'
@@ -28,6 +32,7 @@ export class HostDeployment {
   readonly app: Application
   readonly wire: Wire
   readonly groups: Groups
+  readonly catalogs: CatalogHistory[] = []
   readonly all: HostComputer[] = []
 
   constructor(world: World, app: Application) {
@@ -84,6 +89,15 @@ export class HostProcess extends Process {
   readonly #deployment: HostDeployment
   readonly #explainedErrors = new WeakSet<Error>()
   #replicaStarts = 0
+  #catalog: ObservedCatalog | null = null
+  /** The transport carries only the catalog's messages one by one. */
+  override readonly observer: MessageObserver = {
+    history: null,
+    identified() {},
+    sent: (message) => this.#catalog?.history?.durability.sent(this.#catalog.id, message),
+    received() {},
+    mustIgnore() {},
+  }
   host: SimulatedHost | null = null
 
   constructor(deployment: HostDeployment, computer: HostComputer, rng: Rng) {
@@ -109,6 +123,7 @@ export class HostProcess extends Process {
       this.host = await RaftHost.start({
         ...world.config.node,
         ...world.config.host,
+        ...{ [internals]: this.#internals(wal) },
         name: this.name,
         members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
         join: all.filter((other) => other !== computer).map(({ address }) => address),
@@ -131,8 +146,12 @@ export class HostProcess extends Process {
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
-          invariants,
-          trace: (event) => this.replicas.get(event.node)?.history?.traced(event, this.number),
+          invariants: (core) => {
+            if ((core as Raft).id === this.#catalog?.id) this.#catalog.attach(core as Raft)
+            return invariants(core)
+          },
+          trace: (event) =>
+            (this.replicas.get(event.node) ?? this.#catalog)?.history?.traced(event, this.number),
         },
       })
     } catch (error) {
@@ -147,6 +166,7 @@ export class HostProcess extends Process {
     super.exited()
     if (this.host?.groups().some(({ isMoving }) => isMoving)) this.world.cover('host exited during a move')
     for (const replica of this.replicas.values()) replica.stopped()
+    this.#catalog?.history?.logs.stopped(this.#catalog.id)
   }
 
   protected override isExpected(error: unknown): boolean {
@@ -174,6 +194,24 @@ export class HostProcess extends Process {
     }
     for (const replica of this.replicas.values()) replica.checkQuiescence()
     this.clock.setTimer(50, () => this.#checkReplicas(host))
+  }
+
+  #internals(wal: SharedWal): Internals {
+    return {
+      limits: this.world.config.limits,
+      observe: ({ id, stateMachine }) => {
+        if (!(stateMachine instanceof Catalog))
+          return (this.replicas.get(id) as ObservedReplica).stateObserver
+        this.#catalog = new ObservedCatalog(
+          this.#deployment,
+          this.number,
+          id,
+          stateMachine,
+          wal.log(catalogLog),
+        )
+        return this.#catalog
+      },
+    }
   }
 
   #openReplica(wal: SharedWal, group: string, id: NodeId): ObservedReplica {

@@ -1,6 +1,7 @@
 /** One execution of a replica, from the call of the state machine factory until it stops. */
 
 import type { NodeId } from '../../../core/types.ts'
+import type { StateObserver } from '../../../node/api/internals.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { VirtualClock } from '../../env/virtual-clock.ts'
@@ -12,6 +13,7 @@ import { followNode, type History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
 import { ObservedMachine } from '../observed-machine.ts'
 import type { Process } from '../process.ts'
+import { observeState } from '../system-log.ts'
 import type { World } from '../world.ts'
 import type { HostDisk } from './disk.ts'
 import type { Group, GroupMember, Groups } from './groups.ts'
@@ -75,6 +77,10 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
 
   get history(): History | null {
     return this.group?.history ?? null
+  }
+
+  get stateObserver(): StateObserver {
+    return observeState(this.label, () => this.#storedGroup?.history.system)
   }
 
   get label(): string {

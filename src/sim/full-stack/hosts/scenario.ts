@@ -3,7 +3,7 @@
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
 import { startNemesis } from '../nemesis.ts'
-import type { Scenario } from '../scenario.ts'
+import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
 import { HostDeployment } from './deployment.ts'
 import type { Groups } from './groups.ts'
@@ -12,6 +12,9 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  ...commonCoverage,
+  'catalog restored at a start',
+  'catalog snapshot installed',
   'database resumed',
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',

@@ -5,6 +5,7 @@ import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
+import { internals } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
 import type { RaftNodeOptions } from '../../../node/api/options.ts'
 import { RaftNode } from '../../../node/raft-node.ts'
@@ -20,6 +21,7 @@ import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
 import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
 import { Process } from '../process.ts'
+import { observeState } from '../system-log.ts'
 import { type MessageObserver, Wire } from '../transport.ts'
 import { type Invariant, toRandom, type World } from '../world.ts'
 import { NodeDisk } from './disk.ts'
@@ -194,6 +196,12 @@ export class NodeProcess extends Process implements MessageObserver {
       node = await RaftNode.start({
         ...world.config.node,
         ...computer.placement,
+        ...{
+          [internals]: {
+            limits: world.config.limits,
+            observe: () => observeState(`node ${number}`, () => computer.history?.system),
+          },
+        },
         clock,
         stateMachine: this.machine.stateMachine,
         storage: this.#storage,

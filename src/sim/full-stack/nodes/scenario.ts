@@ -3,7 +3,7 @@
 import type { Application } from '../application.ts'
 import { Clients } from '../clients.ts'
 import { startNemesis } from '../nemesis.ts'
-import type { Scenario } from '../scenario.ts'
+import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
 import { NodeDeployment } from './deployment.ts'
 import { Healing } from './healing.ts'
@@ -11,6 +11,7 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  ...commonCoverage,
   'address changed',
   'backup verified',
   'checksum computed',

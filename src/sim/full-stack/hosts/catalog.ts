@@ -1,0 +1,155 @@
+/** The checks of the catalog: the invariants of Raft for its log, and the equality of all its copies. */
+
+import { decodeText } from '../../../codec/bytes.ts'
+import type { Raft } from '../../../core/raft/state.ts'
+import type { Entry, LogIndex, NodeId } from '../../../core/types.ts'
+import { Catalog, type CatalogCommand } from '../../../host/catalog.ts'
+import type { StateObserver } from '../../../node/api/internals.ts'
+import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
+import type { SystemState } from '../../../node/state/system-state.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import type { Application } from '../application.ts'
+import { describe, showDifference } from '../describe.ts'
+import { imageOf } from '../disk.ts'
+import { haveSameOrigin, History } from '../history.ts'
+import type { World } from '../world.ts'
+
+/** What a copy of the catalog must be after an entry. */
+interface Expectation {
+  readonly text: string
+  /** The highest replica id so far, and the number of group names so far. */
+  readonly lastId: NodeId
+  readonly names: number
+}
+
+/** The history of one catalog, with a reference copy that applies every command and never restores a snapshot. */
+export class CatalogHistory extends History {
+  readonly #world: World
+  readonly #reference = new Catalog()
+  readonly #names = new Set<string>()
+  #lastId: NodeId = 0
+  #latest: Expectation
+  readonly #expected = new Map<LogIndex, Expectation>()
+
+  constructor(world: World, app: Application, cluster: Cluster) {
+    super(world, app, cluster, false)
+    this.#world = world
+    this.#latest = this.#expect()
+    this.#expected.set(1, this.#latest)
+  }
+
+  /** @param apply - repeats what the entry has done to `catalog`, if it has a command */
+  applied(
+    label: string,
+    index: LogIndex,
+    catalog: Catalog,
+    apply: ((reference: Catalog) => void) | null,
+  ): void {
+    if (!this.#expected.has(index)) {
+      apply?.(this.#reference)
+      if (apply !== null) this.#latest = this.#expect()
+      this.#expected.set(index, this.#latest)
+    }
+    if (apply !== null) this.compare(label, index, catalog)
+  }
+
+  compare(label: string, index: LogIndex, catalog: Catalog): void {
+    const expected = this.#expected.get(index)
+    if (expected === undefined)
+      this.#world.violated(
+        'StateMachineSafety',
+        `${label} has the state at index ${index}, which nobody has applied`,
+      )
+    const text = this.#describe(catalog, expected)
+    if (text !== expected.text)
+      this.#world.violated(
+        'SystemState',
+        `${label} differs at index ${index} from a copy that has applied every command` +
+          showDifference(['expected', expected.text], ['actual', text]),
+      )
+  }
+
+  #expect(): Expectation {
+    for (const { name, replicas } of this.#reference.groups.values()) {
+      this.#names.add(name)
+      this.#lastId = Math.max(this.#lastId, ...replicas.map(({ id }) => id))
+    }
+    const probes = { lastId: this.#lastId, names: this.#names.size }
+    return { ...probes, text: this.#describe(this.#reference, probes) }
+  }
+
+  /** The snapshot cannot reveal a private field that it omits, so this also asks about the ids and names of the past. */
+  #describe(catalog: Catalog, { lastId, names }: Omit<Expectation, 'text'>): string {
+    const refusals = [...this.#names].slice(0, names).map((name) => `${name} ${catalog.missing(name)[0]}`)
+    const answers = [catalog.hasAssigned(lastId), catalog.hasAssigned(lastId + 1), refusals]
+    return `${JSON.stringify([answers, [...catalog.groups]])} ${describe(catalog)} ${decodeText(catalog.snapshot())}`
+  }
+}
+
+interface Catalogs {
+  readonly world: World
+  readonly app: Application
+  readonly catalogs: CatalogHistory[]
+}
+
+/** The catalog's node in one process. */
+export class ObservedCatalog implements StateObserver<SystemState> {
+  readonly id: NodeId
+  /** `null` until the node has a core. */
+  history: CatalogHistory | null = null
+  readonly #owner: Catalogs
+  readonly #label: string
+  readonly #catalog: Catalog
+  readonly #log: AsyncStorage
+  /** Repeats the command of the entry that is being applied. */
+  #repeat: ((reference: Catalog) => void) | null = null
+
+  constructor(owner: Catalogs, host: number, id: NodeId, catalog: Catalog, log: AsyncStorage) {
+    this.id = id
+    this.#owner = owner
+    this.#label = `the catalog of host ${host}`
+    this.#catalog = catalog
+    this.#log = log
+    const apply = catalog.apply.bind(catalog)
+    catalog.apply = (...args: [CatalogCommand]) => {
+      const copy = structuredClone(args)
+      this.#repeat = (reference) => reference.apply(...copy)
+      return apply(...args)
+    }
+  }
+
+  /** Attaches the checkers to a new core of the node. */
+  attach(core: Raft): void {
+    const image = imageOf(this.#log)
+    this.history = this.#storedHistory
+    this.history?.storages.set(this.id, image)
+    this.history?.logs.started(this.id, image, core.appliedConfig, core.log.applied)
+  }
+
+  applied(entry: Entry, state: SystemState): void {
+    const history = this.#storedHistory as CatalogHistory
+    history.system.applied(this.#label, entry, state)
+    history.applied(this.#label, entry.index, this.#catalog, this.#repeat)
+    this.#repeat = null
+    const { confIndex, confState } = state.membership
+    if (confIndex === entry.index) history.configured(this.id, confIndex, confState)
+  }
+
+  loaded(state: SystemState): void {
+    this.#storedHistory?.system.loaded(this.#label, state)
+    this.#storedHistory?.compare(`${this.#label}, restored from a snapshot,`, state.index, this.#catalog)
+    if (state.index > 1)
+      this.#owner.world.cover(
+        this.history === null ? 'catalog restored at a start' : 'catalog snapshot installed',
+      )
+  }
+
+  get #storedHistory(): CatalogHistory | null {
+    if (this.history !== null) return this.history
+    const { world, app, catalogs } = this.#owner
+    const cluster = readMetadata(this.#log, {})?.cluster ?? null
+    if (cluster === null) return null
+    const known = catalogs.find((history) => haveSameOrigin(history.cluster, cluster))
+    return known ?? (catalogs[catalogs.push(new CatalogHistory(world, app, cluster)) - 1] as CatalogHistory)
+  }
+}

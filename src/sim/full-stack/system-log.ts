@@ -1,0 +1,156 @@
+/**
+ * The system state of one cluster at each index: everything that is replicated besides the state machine.
+ *
+ * A state is compared through its records and the public fields of the live object, so a new field needs no change here.
+ * The fields reveal what the records omit, which a restore would lose.
+ */
+
+import { Buffer } from 'node:buffer'
+import type { Entry, EntryId, LogIndex } from '../../core/types.ts'
+import type { StateObserver } from '../../node/api/internals.ts'
+import { decodeEnvelope } from '../../node/state/envelope.ts'
+import type { SystemState } from '../../node/state/system-state.ts'
+import type { CommandLog } from './command-log.ts'
+import { Deduplication, type Step } from './deduplication.ts'
+import { describe, showDifference } from './describe.ts'
+import { taggedCodec } from './observed-machine.ts'
+import type { World } from './world.ts'
+
+type Parts = ReadonlyMap<string, Uint8Array | string>
+
+interface Observation {
+  readonly label: string
+  readonly term: number
+  readonly parts: Parts
+}
+
+/** Comparing a state costs time, so a state with this many records is compared only at every second index. */
+const recordsPerEntry = 100
+
+const loadAdvice =
+  '\nIf the state machine is on disk, commit() must store all records, and delete those whose value is null.'
+
+/** The membership is immutable, and the most expensive field to describe. */
+const membershipTexts = new WeakMap<object, string>()
+
+export class SystemLog {
+  readonly deduplication: Deduplication
+  readonly #world: World
+  readonly #commands: CommandLog
+  readonly #states = new Map<LogIndex, Observation>()
+  readonly #steps: (Step & EntryId)[] = []
+  #nextComparedIndex: LogIndex = 0
+  /** The highest index that any replica has applied. */
+  #applied: LogIndex = 0
+
+  constructor(world: World, commands: CommandLog) {
+    this.deduplication = new Deduplication(world)
+    this.#world = world
+    this.#commands = commands
+  }
+
+  /** Starts this log with the entries of `parent` that it contains. */
+  inherit(parent: SystemLog, contains: (entry: EntryId) => boolean): void {
+    for (const [index, state] of parent.#states)
+      if (contains({ index, term: state.term })) this.#states.set(index, state)
+    for (const step of parent.#steps.filter(contains)) this.#step(step)
+  }
+
+  applied(label: string, entry: Entry, state: SystemState): void {
+    const { index } = entry
+    const isFirst = index > this.#applied
+    this.#applied = Math.max(this.#applied, index)
+    if (isFirst && entry.type === 'EntryNormal' && entry.data !== null && entry.data.length > 0)
+      this.#checkDeduplication(entry.data, state)
+    if (this.#states.has(index) || index >= this.#nextComparedIndex) this.#compare(label, state)
+  }
+
+  /** Checks the state that a node has read from a snapshot or a database. */
+  loaded(label: string, state: SystemState): void {
+    if (this.#states.has(state.index) && state.index > 1) this.#world.cover('system state reloaded')
+    this.#compare(`${label}, after loading it`, state, loadAdvice)
+  }
+
+  #compare(label: string, state: SystemState, advice = ''): void {
+    const { index, term } = state
+    const parts = partsOf(state)
+    const known = this.#states.get(index)
+    if (known === undefined) {
+      this.#states.set(index, { label, term, parts })
+      this.#nextComparedIndex = index + parts.size / recordsPerEntry
+      return
+    }
+    const name = findDifference(known.parts, parts) ?? findDifference(parts, known.parts)
+    if (name === null) return
+    this.#world.violated(
+      'SystemState',
+      `two replicas differ in \`${name}\` at index ${index}` +
+        showDifference([known.label, describe(known.parts.get(name))], [label, describe(parts.get(name))]) +
+        advice,
+    )
+  }
+
+  #checkDeduplication(data: Uint8Array, state: SystemState): void {
+    const { index, term } = state
+    const envelope = decodeEnvelope(data)
+    const { operation } = envelope
+    const isCommand = operation.type === 'command'
+    const hasKey = isCommand && operation.idempotencyKey !== null
+    if (isCommand ? !hasKey && operation.requestId === null : !operation.type.endsWith('Session')) return
+    const records = new Map(hasKey ? state.keys.records() : state.sessions.records())
+    const idsOf = (type: string): string[] =>
+      [...records.keys()].flatMap((name) => (name.startsWith(`${type}/`) ? name.slice(type.length + 1) : []))
+    this.#step({
+      ...envelope,
+      index,
+      term,
+      commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
+      wasExecuted: this.#commands.lastIndex === index,
+      time: state.timestamp,
+      keyBytes: records.get(`key/${index}`)?.length ?? 0,
+      session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
+    })
+    for (const type of hasKey ? (['key'] as const) : (['session', 'result'] as const)) {
+      const [actual, expected] = [idsOf(type).length, this.deduplication.count(type)]
+      if (actual !== expected)
+        this.#world.violated(
+          'SystemState',
+          `the state at index ${index} has ${actual} ${type}s instead of ${expected}`,
+        )
+    }
+  }
+
+  #step(step: Step & EntryId): void {
+    this.#steps.push(step)
+    this.#applied = step.index
+    this.deduplication.step(step)
+  }
+}
+
+/** Returns an observer for a node, whose log is unknown until the node has a cluster. */
+export function observeState(label: string, log: () => SystemLog | undefined): StateObserver<SystemState> {
+  return {
+    applied: (entry, state) => log()?.applied(label, entry, state),
+    loaded: (state) => log()?.loaded(label, state),
+  }
+}
+
+function partsOf(state: SystemState): Parts {
+  const parts = new Map<string, Uint8Array | string>(state.records())
+  const { membership } = state
+  if (!membershipTexts.has(membership)) membershipTexts.set(membership, describe(membership))
+  for (const [name, value] of Object.entries(state))
+    parts.set(`state.${name}`, membershipTexts.get(value as object) ?? describe(value))
+  return parts
+}
+
+/** Returns the name of a part of `a` that `b` lacks, or has with another value. */
+function findDifference(a: Parts, b: Parts): string | null {
+  for (const [name, value] of a) {
+    const other = b.get(name)
+    if (value === other) continue
+    if (typeof value !== 'object' || typeof other !== 'object' || Buffer.compare(value, other) !== 0)
+      return name
+  }
+  return null
+}
