@@ -6,6 +6,7 @@ import type { Entry, LogIndex, NodeId } from '../../../core/types.ts'
 import { Catalog, type CatalogCommand } from '../../../host/catalog.ts'
 import type { StateObserver } from '../../../node/api/internals.ts'
 import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
+import { emptyMembership } from '../../../node/state/membership.ts'
 import type { SystemState } from '../../../node/state/system-state.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Application } from '../application.ts'
@@ -13,6 +14,10 @@ import { describe, showDifference } from '../describe.ts'
 import { imageOf } from '../disk.ts'
 import { haveSameOrigin, History } from '../history.ts'
 import type { World } from '../world.ts'
+
+const getterNames = Object.entries(Object.getOwnPropertyDescriptors(Catalog.prototype)).flatMap(
+  ([name, property]) => ('get' in property ? (name as keyof Catalog) : []),
+)
 
 /** What a copy of the catalog must be after an entry. */
 interface Expectation {
@@ -25,7 +30,8 @@ interface Expectation {
 /** The history of one catalog, with a reference copy that applies every command and never restores a snapshot. */
 export class CatalogHistory extends History {
   readonly #world: World
-  readonly #reference = new Catalog()
+  #membership = emptyMembership
+  readonly #reference = new Catalog(() => this.#membership)
   readonly #names = new Set<string>()
   #lastId: NodeId = 0
   #latest: Expectation
@@ -41,11 +47,12 @@ export class CatalogHistory extends History {
   /** @param apply - repeats what the entry has done to `catalog`, if it has a command */
   applied(
     label: string,
-    index: LogIndex,
+    { index, membership }: SystemState,
     catalog: Catalog,
     apply: ((reference: Catalog) => void) | null,
   ): void {
     if (!this.#expected.has(index)) {
+      this.#membership = membership
       apply?.(this.#reference)
       if (apply !== null) this.#latest = this.#expect()
       this.#expected.set(index, this.#latest)
@@ -82,7 +89,8 @@ export class CatalogHistory extends History {
   #describe(catalog: Catalog, { lastId, names }: Omit<Expectation, 'text'>): string {
     const refusals = [...this.#names].slice(0, names).map((name) => `${name} ${catalog.missing(name)[0]}`)
     const answers = [catalog.hasAssigned(lastId), catalog.hasAssigned(lastId + 1), refusals]
-    return `${JSON.stringify([answers, [...catalog.groups]])} ${describe(catalog)} ${decodeText(catalog.snapshot())}`
+    const getters = getterNames.map((name) => catalog[name])
+    return `${describe([answers, catalog, getters])} ${decodeText(catalog.snapshot())}`
   }
 }
 
@@ -129,7 +137,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
   applied(entry: Entry, state: SystemState): void {
     const history = this.#storedHistory as CatalogHistory
     history.system.applied(this.#label, entry, state)
-    history.applied(this.#label, entry.index, this.#catalog, this.#repeat)
+    history.applied(this.#label, state, this.#catalog, this.#repeat)
     this.#repeat = null
     const { confIndex, confState } = state.membership
     if (confIndex === entry.index) history.configured(this.id, confIndex, confState)
