@@ -50,8 +50,13 @@ export type CatalogCommand =
   | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
   | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
-  /** Replaces the replicas that a host has lost along with its data. */
-  | { readonly type: 'reclaim'; readonly host: HostRef }
+  /** Replaces replicas whose data a host has lost, and assigns those that it has `kept` to its current id. */
+  | {
+      readonly type: 'reclaim'
+      readonly host: HostRef
+      readonly kept: readonly NodeId[]
+      readonly replaced: readonly NodeId[]
+    }
   /** Records that all joining replicas are voters, so that those outside the target may leave. */
   | { readonly type: 'joined'; readonly group: string; readonly id: NodeId; readonly version: number }
   /** Records that leaving replicas are no longer members, so that their hosts may delete them. */
@@ -112,7 +117,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   apply(command: CatalogCommand): Refusal | null {
     if (command.type === 'create') return this.#create(command)
-    if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command.host)
+    if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command)
     const group = this.#groups.get(command.group)
     if (group === undefined) return this.missing(command.group)
     switch (command.type) {
@@ -252,13 +257,15 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     ])
   }
 
-  #reclaim(host: HostRef): null {
+  #reclaim({ host, kept, replaced }: Extract<CatalogCommand, { type: 'reclaim' }>): null {
+    const ids = new Set([...kept, ...replaced])
     for (const group of this.#groups.values()) {
-      if (!group.replicas.some((replica) => isLost(replica, host))) continue
-      const replicas = group.replicas.map((replica) =>
-        isLost(replica, host) ? withState(replica, 'leaving') : replica,
-      )
-      if (group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))
+      const found = group.replicas.find(({ id, state }) => ids.has(id) && state !== 'leaving')
+      if (found === undefined) continue
+      const isKept = kept.includes(found.id)
+      const changed = isKept ? { ...found, host } : withState(found, 'leaving')
+      const replicas = group.replicas.map((replica) => (replica === found ? changed : replica))
+      if (!isKept && group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))
       this.#update(group, replicas)
     }
     return null
@@ -305,11 +312,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     if (group === undefined || group.replicas.every(isSettled)) this.moving.delete(name)
     else this.moving.add(name)
   }
-}
-
-/** Returns whether a replica was on an earlier host with the same name, and has yet to be replaced. */
-export function isLost({ host, state }: Replica, current: HostRef): boolean {
-  return host.name === current.name && host.id !== current.id && state !== 'leaving'
 }
 
 /** Returns the names of the hosts that serve a group, in order. */

@@ -13,6 +13,7 @@ import type { CallOptions } from '../node/api/options.ts'
 import {
   beginRequest,
   callOptionNames,
+  requestContext,
   resolveStopOptions,
   type StopOptions,
 } from '../node/operations/call-options.ts'
@@ -47,6 +48,7 @@ import type { HostPeerMetrics } from './link.ts'
 import { Mover } from './mover.ts'
 import { Multiplexer } from './multiplexer.ts'
 import { type AnyHostOptions, checkGroupName, type RaftHostOptions, resolveHostOptions } from './options.ts'
+import { Reclaimer } from './reclaimer.ts'
 import { findReplica, Replicas } from './replicas.ts'
 import { Rereplicator } from './rereplicator.ts'
 
@@ -181,6 +183,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   readonly #replicas: Replicas
   readonly #mover: Mover
   readonly #balancer: Balancer
+  readonly #reclaimer: Reclaimer
   readonly #rereplicator: Rereplicator
   readonly #health: HostHealth
   readonly #stopped = deferred()
@@ -188,7 +191,6 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   #hasStarted = false
   /** The time from which stored replicas are served even if the catalog has no quorum. */
   #serveStoredAt = Infinity
-  #isReclaiming = false
 
   private constructor(
     input: AnyHostOptions,
@@ -210,6 +212,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
     member.versions.onActivated = () => this.#replicas.followVersion()
     this.#balancer = new Balancer(member, this.#replicas, multiplexer)
+    this.#reclaimer = new Reclaimer({ member, catalog, propose }, this.#replicas, this.#balancer)
     this.#rereplicator = new Rereplicator({ member, catalog, propose }, this.#replicas, this.#balancer)
     this.#health = new HostHealth(member, catalog, this.#replicas)
   }
@@ -359,7 +362,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /**
    * Returns this host's replica of a group. It resolves at once if the replica is running, so call it for each request
-   * rather than keeping the node, which stops when the replica moves.
+   * rather than keeping the node, which stops when the replica moves. On a host that has been removed, replaced or shut
+   * out, it returns a node for each stored group that refuses everything except `backup({ consistency: 'local' })`.
    * @throws GroupError (`unknown`, `deleted`, `not-hosted`, `stopped`)
    * @throws RefusedError if the host has stopped, or does not know the group and cannot reach a quorum of the catalog
    */
@@ -368,9 +372,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     options: CallOptions = {},
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
     const serving = this.#servingNode(name)
-    if (serving !== null && this.#canServe()) return serving
+    if (serving !== null && this.#canServe() && !this.#isRetired()) return serving
     checkGroupName(name)
     const { tasks, reads, lifecycle } = this.#member
+    if (this.#isRetired()) return this.#retiredNode(name, options)
     const context = beginRequest(this.#member, options)
     const notStarted = (cancellation: Cancellation): Error =>
       refusalError(`The replica of group ${name} has not started`, cancellation)
@@ -379,10 +384,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     // The group may have been created or moved here just now, through another host.
     const isExpected = this.#catalog.groups.get(name)?.target.includes(this.name) ?? true
     if ((isStored || isExpected) && state !== 'stopped' && state !== 'failed') {
-      if (isStored) await tasks.until(() => this.#canServe(), context, notStarted)
+      if (isStored) await tasks.until(() => this.#canServe() || this.#isRetired(), context, notStarted)
       else await reads.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
       await tasks.race(this.#replicas.synchronize(name), context, notStarted)
     }
+    if (this.#isRetired()) return this.#retiredNode(name, options)
     const node = this.#servingNode(name)
     if (node !== null) return node
     lifecycle.assertServing()
@@ -626,10 +632,9 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const stopAfterFailure = (): void => void this.stop({ transfer: false, timeoutMs: 0 }).catch(() => {})
     events.listen('on', 'fatal', stopAfterFailure)
     // A removed host receives no further changes, and would keep serving groups that have been deleted or restored since.
-    const stopReplicas = (): void =>
-      void this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
-    events.listen('on', 'removed', stopReplicas)
-    if (lifecycle.isRemoved) stopReplicas()
+    lifecycle.onRemoved(() => this.#replicas.retire())
+    lifecycle.onShutOut(() => this.#replicas.retire())
+    if (this.#isRetired()) this.#replicas.retire()
     if (lifecycle.failure === null) {
       this.#multiplexer.start(this.#member, (request) => this.#balancer.serve(request))
       await this.#replicas.open()
@@ -697,27 +702,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       canAct && (replicas.hasChanges() || this.#catalog.moving.size > 0),
     )
     if (!canAct) return
-    if (!replicas.reconcile() && !this.#isReclaiming)
-      void this.#reclaim({ name: this.name, id: this.#member.config.id })
+    replicas.reconcile()
+    this.#reclaimer.tick()
     this.#mover.tick()
     this.#rereplicator.tick()
-  }
-
-  /** Asks the catalog to replace the replicas that this host lost with its data. After a failure, the next tick repeats it. */
-  async #reclaim(host: HostRef): Promise<void> {
-    const { tasks, config } = this.#member
-    this.#isReclaiming = true
-    this.#options.log(
-      'warn',
-      'this host has lost its data; its replicas will be replaced with copies from the other hosts',
-    )
-    await this.#propose({ type: 'reclaim', host }, tasks.backgroundContext(config.timeoutMs)).catch(() => {})
-    for (const group of this.#catalog.groups.values())
-      if (activeHosts(group).length === 0)
-        this.#options.log('error', `no host has the data of this group; ${recreateAdvice}`, {
-          group: group.name,
-        })
-    this.#isReclaiming = false
   }
 
   /** Waits until the catalog is current. The long default timeout of a move does not apply to this. */
@@ -780,6 +768,25 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       null,
       'Check `groups()`',
     )
+  }
+
+  /** Returns whether the host is running, but has been removed or shut out. */
+  #isRetired(): boolean {
+    const { lifecycle } = this.#member
+    return lifecycle.isRunning && !lifecycle.isServing
+  }
+
+  async #retiredNode(
+    name: string,
+    options: CallOptions,
+  ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
+    const { config, lifecycle, tasks } = this.#member
+    const context = requestContext(tasks, options, callOptionNames, config.timeoutMs)
+    const node = await tasks.race(this.#replicas.startForBackup(name), context, (cancellation) =>
+      refusalError(`The replica of group ${name} has not started`, cancellation),
+    )
+    if (node === null) lifecycle.assertServing()
+    return node as RaftNode<Command, Result, Query, QueryResult>
   }
 
   /** A stored group may have been deleted while this host was down, so a restarted host first tries to reach the catalog. */

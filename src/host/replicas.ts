@@ -3,16 +3,16 @@
 import { isMember } from '../core/conf-state.ts'
 import { describeCause, isRaftError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { RefusedError, VersionError } from '../node/api/errors.ts'
+import { isCorruption, RefusedError, VersionError } from '../node/api/errors.ts'
 import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
-import { Identity, isEmpty, markDeleted, readMetadata } from '../node/cluster/identity.ts'
+import { Identity, isEmpty, markCorrupt, markDeleted, readMetadata } from '../node/cluster/identity.ts'
 import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
 import { type StartedNode, startNode } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { detached } from '../node/util/async-context.ts'
 import { promiseTry, settlesWithin } from '../node/util/async.ts'
-import { type Catalog, type Group, isLost, type Replica } from './catalog.ts'
+import { type Catalog, type Group, type Replica } from './catalog.ts'
 import { groupConfig, type HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
 import type { Multiplexer } from './multiplexer.ts'
@@ -34,6 +34,14 @@ export interface LocalReplica {
   error: Error | null
 }
 
+/** A replica that the catalog lists under this host's name, and that is corrupt or belongs to an earlier id of the host. */
+export interface UnusableReplica {
+  readonly group: Group
+  readonly replica: Replica
+  /** Whether the host still has its data, as after a repair of the catalog alone. */
+  readonly isIntact: boolean
+}
+
 export class Replicas {
   readonly #callbacks: AnyHostOptions
   readonly #options: HostConfig
@@ -49,7 +57,14 @@ export class Replicas {
   readonly #changed = new Set<string>()
   #isDraining = false
   readonly #restoring = new Set<string>()
+  /** The groups that may have an {@link UnusableReplica}. */
+  readonly #unusable = new Set<string>()
+  #waitsForUnusable = true
+  /** The ids of the corrupt replicas that have been replaced, by group. Their data is kept until the group is deleted. */
+  readonly #setAside = new Map<string, readonly NodeId[]>()
   #isClosed = false
+  /** Whether the host has been removed or shut out. It then creates and deletes nothing, and starts replicas only for backups. */
+  #isRetired = false
 
   constructor(
     callbacks: AnyHostOptions,
@@ -97,9 +112,14 @@ export class Replicas {
 
   /** Starts the stored replicas. It needs no quorum of the catalog. */
   async open(): Promise<void> {
-    for (const log of this.#callbacks.storage.logs()) {
+    const stored = this.#callbacks.storage.logs().flatMap((log) => {
       const [group, id] = log.split('@') as [string, string?]
-      if (id !== undefined) this.#add(group, Number(id))
+      return id === undefined ? [] : [{ group, id: Number(id) }]
+    })
+    for (const { group, id } of stored.sort((a, b) => a.id - b.id)) {
+      const earlier = this.#replicas.get(group)
+      if (earlier !== undefined) this.#putAside(earlier)
+      this.#add(group, id)
     }
     // All hosts resume their replicas in this order, so that the members of a group are awake at the same time.
     const replicas = [...this.#replicas.values()].sort((a, b) => a.id - b.id)
@@ -123,6 +143,7 @@ export class Replicas {
       ...this.#catalog.takeChanges(),
       ...this.#catalog.groups.keys(),
       ...this.#replicas.keys(),
+      ...this.#setAside.keys(),
     ])
       this.#changed.add(name)
   }
@@ -133,33 +154,47 @@ export class Replicas {
     return this.#changed.size > 0
   }
 
-  /**
-   * Starts to synchronize as many of the changed groups as the pacer allows. Returns false if it has to wait, because the
-   * catalog still lists replicas that an earlier host with this name has lost.
-   */
-  reconcile(): boolean {
-    if (this.#hostId === null || !this.hasChanges()) return true
-    const self = { name: this.#options.name as string, id: this.#hostId }
+  /** Starts to synchronize as many of the changed groups as the pacer allows. */
+  reconcile(): void {
+    if (this.#hostId === null || !this.hasChanges()) return
     let count = this.#options.pacer.allowance
     for (const name of this.#changed) {
       if (count === 0) break
-      if (this.#catalog.groups.get(name)?.replicas.some((replica) => isLost(replica, self)) === true)
-        return false
+      if (this.#findUnusable(name) === null) this.#unusable.delete(name)
+      else this.#unusable.add(name)
       this.#changed.delete(name)
       const replica = this.#replicas.get(name)
-      if (replica?.id !== this.#assigned(name)?.id || replica?.state === 'starting')
+      if (
+        replica?.id !== this.#assigned(name)?.id ||
+        replica?.state === 'starting' ||
+        this.#setAside.has(name)
+      )
         void this.synchronize(name)
       // A replica that has found none of its peers has quiesced.
       else if (this.#unknownPeers(replica).length > 0) replica?.running?.ticker.recordActivity()
       else continue
       count--
     }
-    return true
+  }
+
+  get hasUnusable(): boolean {
+    return this.#unusable.size > 0
+  }
+
+  unusable(): readonly UnusableReplica[] {
+    for (const name of this.#unusable) if (this.#findUnusable(name) === null) this.#unusable.delete(name)
+    return Array.from(this.#unusable, (name) => this.#findUnusable(name) as UnusableReplica)
+  }
+
+  /** Lets {@link Replicas.haveSettled} ignore the unusable replicas, whose groups have no quorum to replace them. */
+  settleWithoutUnusable(): void {
+    this.#waitsForUnusable = false
   }
 
   /** Returns whether no replica is starting, or looking for the leader of a group that may still have a quorum. */
   haveSettled(): boolean {
     if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
+    if (this.hasUnusable && this.#waitsForUnusable) return false
     for (const { running } of this.#replicas.values()) {
       if (running === null || running.identity.cluster === null) continue
       const health = running.health.value
@@ -204,7 +239,7 @@ export class Replicas {
       const { name: host, clock, random, agreedVersion } = this.#options
       await this.#synchronize(name)
       const replica = this.#replicas.get(name)
-      if (replica?.id !== id || this.#isClosed)
+      if (replica?.id !== id || !this.#isInService)
         throw new RefusedError(
           'stopped',
           `Cannot restore group ${name}: it was deleted, or the host has stopped`,
@@ -235,6 +270,35 @@ export class Replicas {
     })
   }
 
+  /** Stops all replicas of a host that has been removed or shut out, and keeps their data. */
+  retire(): void {
+    if (this.#isRetired) return
+    this.#isRetired = true
+    for (const name of new Set([...this.#replicas.keys(), ...this.#operations.keys()]))
+      this.stop(name, (node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
+  }
+
+  /** On a retired host, starts a stored replica as a removed node, which refuses everything but local backups. */
+  async startForBackup(name: string): Promise<AnyNode | null> {
+    this.retire()
+    await this.#enqueue(name, async () => {
+      const replica = this.#replicas.get(name)
+      if (replica?.running === null && !this.#isClosed && !this.#isDeleted(replica))
+        await this.#start(replica, undefined)
+    })
+    const running = this.#replicas.get(name)?.running ?? null
+    if (running === null) return null
+    const { tasks, core, applier, node } = running
+    // The commit index is stored lazily, so a crash may have lost that of the last acknowledged writes. The only voter
+    // commits its whole log again once it has elected itself.
+    const { voters, votersOutgoing } = core.status().confState
+    if ([...voters, ...votersOutgoing].every((id) => id === node.id))
+      await tasks.when(
+        () => applier.index >= core.status().lastIndex || core.status().confState.voters.length !== 1,
+      )
+    return node
+  }
+
   /** Stops all replicas, and starts no more. Rejects with the first error. */
   async close(stopNode: (node: AnyNode) => Promise<void>): Promise<void> {
     this.#isClosed = true
@@ -257,11 +321,12 @@ export class Replicas {
   async #synchronize(name: string): Promise<void> {
     let replica = this.#replicas.get(name)
     try {
-      if (replica !== undefined && !this.#isClosed && this.#isObsolete(replica)) {
-        await this.#delete(replica)
+      if (replica !== undefined && this.#isInService && this.#isObsolete(replica)) {
+        await this.#discard(replica)
         replica = undefined
       }
-      if (this.#isClosed) return
+      if (this.#isInService && this.#setAside.has(name)) await this.#deleteSetAside(name)
+      if (!this.#isInService) return
       const group = this.#catalog.groups.get(name)
       const assigned = this.#assigned(name)
       if (replica === undefined && assigned !== undefined) replica = this.#add(name, assigned.id)
@@ -272,6 +337,22 @@ export class Replicas {
       this.#options.log('error', failure.message, { group: name, err: failure })
       this.#failed(replica, failure)
     }
+  }
+
+  get #isInService(): boolean {
+    return !this.#isClosed && !this.#isRetired
+  }
+
+  #findUnusable(name: string): UnusableReplica | null {
+    const group = this.#catalog.groups.get(name)
+    const replica = group?.replicas.find(
+      ({ host, state }) => host.name === this.#options.name && state !== 'leaving',
+    )
+    if (group === undefined || replica === undefined) return null
+    const local = this.#replicas.get(name)
+    const isStored = local?.id === replica.id
+    if (isStored && isCorruption(local.error)) return { group, replica, isIntact: false }
+    return replica.host.id === this.#hostId ? null : { group, replica, isIntact: isStored }
   }
 
   /** Returns the replica that the catalog has assigned to this host, unless it is leaving. */
@@ -287,9 +368,13 @@ export class Replicas {
     return replica
   }
 
+  #isDeleted(replica: LocalReplica): boolean {
+    return readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.isDeleted === true
+  }
+
   #isObsolete(replica: LocalReplica): boolean {
     const { group, id } = replica
-    if (readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.isDeleted === true) return true
+    if (this.#isDeleted(replica)) return true
     return this.#catalog.hasAssigned(id) && findReplica(this.#catalog.groups.get(group), id) === undefined
   }
 
@@ -352,6 +437,7 @@ export class Replicas {
     const node: AnyNode = RaftNode.from(started)
     replica.running = Object.assign(started, { node })
     replica.state = 'running'
+    if (this.#isRetired) return started.lifecycle.markRemoved()
     try {
       this.#callbacks.onReplicaStarted?.(group, node)
     } catch (error) {
@@ -417,17 +503,60 @@ export class Replicas {
     replica.state = 'failed'
     replica.error = error
     if (isStorageFailure(error)) this.#onStorageFailure(error)
+    if (!isCorruption(error) || !this.#isInService) return
+    this.#changed.add(replica.group)
+    // After a restart, the catalog may show that the replica is replaced before the host has read its data again.
+    this.#enqueue(replica.group, async () => {
+      if (this.#replicas.get(replica.group) === replica && replica.running === null)
+        await markCorrupt(this.#callbacks.storage.log(logName(replica)))
+    }).catch((cause: unknown) => {
+      if (isStorageFailure(cause)) this.#onStorageFailure(cause as Error)
+    })
   }
 
-  async #delete(replica: LocalReplica): Promise<void> {
+  /** Deletes a replica that the catalog no longer lists, or sets it aside if it is corrupt. */
+  async #discard(replica: LocalReplica): Promise<void> {
     const { group, id, running } = replica
     await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
+    const wasCorrupt = readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.wasCorrupt === true
+    if (wasCorrupt) {
+      this.#putAside(replica)
+      this.#options.log('info', 'set aside the corrupt replica on this host', { group, id })
+    } else await this.#delete(replica)
+    this.#replicas.delete(group)
+  }
+
+  #putAside({ group, id }: LocalReplica): void {
+    this.#setAside.set(group, [...(this.#setAside.get(group) ?? []), id])
+  }
+
+  /** Deletes the corrupt replicas of a group that has been deleted. A later group with its name has higher ids. */
+  async #deleteSetAside(group: string): Promise<void> {
+    for (const id of this.#setAside.get(group) ?? []) {
+      if (!this.#catalog.hasAssigned(id) || id >= (this.#catalog.groups.get(group)?.id ?? Infinity)) return
+      try {
+        await this.#delete({ group, id })
+      } catch (err) {
+        if (isStorageFailure(err)) this.#onStorageFailure(err as Error)
+        // The next start tries again.
+        return void this.#options.log('error', `cannot delete a corrupt replica: ${describeCause(err)}`, {
+          group,
+          err,
+        })
+      }
+      const rest = this.#setAside.get(group)?.slice(1) ?? []
+      if (rest.length > 0) this.#setAside.set(group, rest)
+      else this.#setAside.delete(group)
+    }
+  }
+
+  async #delete(replica: Pick<LocalReplica, 'group' | 'id'>): Promise<void> {
+    const { group, id } = replica
     // After a crash, the catalog replays its log and lists the replica again for a while. Without the mark, the replica would
     // start with its log but without its database, and serve an incomplete state.
     await markDeleted(this.#callbacks.storage.log(logName(replica)))
     await this.#callbacks.onReplicaDeleted?.(group, id)
     await this.#callbacks.storage.deleteLog(logName(replica))
-    this.#replicas.delete(group)
     this.#options.log('info', 'deleted the replica on this host', { group, id })
   }
 }

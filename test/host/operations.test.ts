@@ -114,7 +114,7 @@ describe('moving replicas', () => {
     cluster.machine('a').storage = new MemSharedStorage()
     const a = await cluster.start('a')
     await cluster.until(() => a.health() === 'ready')
-    expect(cluster.machine('a').logs.join()).toContain('g: no host has the data of this group')
+    expect(cluster.machine('a').logs.join()).toContain('lost or corrupt replica of group g')
     await expect(a.group('g')).rejects.toThrow(/from a backup/)
   })
 
@@ -148,8 +148,9 @@ describe('moving replicas', () => {
     for (const name of ['d', 'e']) await a.removeHost(name)
     const returned = await start()
     await cluster.until(() => returned.every((host) => host.health() === 'removed'))
-    for (const host of returned) await expect(host.group('g')).rejects.toMatchObject({ reason: 'removed' })
     await cluster.until(() => cluster.replicas('g').length === 0)
+    for (const host of returned)
+      await expect((await host.group('g')).read(null)).rejects.toMatchObject({ reason: 'removed' })
   })
 
   hostTest('does not remove a voter that a quiesced group needs for its quorum', async (cluster) => {

@@ -3,6 +3,7 @@ import { type RaftNodeOptions, seededRandom } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { SharedWal, WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
+import { concatChunks } from '../../src/node/util/chunks.ts'
 import { hostKind, MemberDirectory, nodeKind } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
@@ -235,5 +236,118 @@ describe('a node with corrupt data', () => {
     const node = await member.open()
     expect([await node.read(null), node.id === old.id]).toEqual([5, false])
     expect(readdirSync(member.directory).sort()).toEqual(['raft', 'raft.corrupt-1'])
+  })
+})
+
+describe('a host', () => {
+  const deleted: string[] = []
+  const start = (rig: Rig, name: string) =>
+    rig.host(name, (group) => void (name === 'c' && deleted.push(group)))
+  const read = async (host: TestHost, group: string) => (await host.group(group)).read(null)
+  const replicaOf = (host: TestHost, name: string) => host.replicas().find(({ group }) => group === name)
+  /** Too large for a snapshot that is stored in the log. */
+  const value = 'x'.repeat(3000)
+
+  /** Returns hosts with the groups `shared` on all, `pair` on a and c, and `solo` on c. Each has a snapshot file on c. */
+  async function bootstrap(rig: Rig) {
+    deleted.length = 0
+    const [a, b, c] = await Promise.all([start(rig, 'a'), start(rig, 'b'), start(rig, 'c')])
+    for (const [name, hosts] of Object.entries({ shared: ['a', 'b', 'c'], pair: ['a', 'c'], solo: ['c'] })) {
+      await c.createGroup(name, { hosts })
+      await (await c.group(name)).propose(value)
+      await (await c.group(name)).snapshot()
+    }
+    await rig.sleep(1000)
+    return { a, b, c }
+  }
+
+  async function expectOnlySharedReplaced(rig: Rig, a: TestHost, old: TestHost, c: TestHost) {
+    const before = a.groups()
+    const isReplaced = (): boolean => replicaOf(c, 'shared')?.state === 'running' && c.metrics().moving === 0
+    await rig.until(() => c.health() === 'ready' && isReplaced())
+    expect(replicaOf(c, 'shared')?.id).not.toBe(replicaOf(old, 'shared')?.id)
+    expect(await read(c, 'shared')).toEqual([value])
+    expect(a.groups().slice(1)).toEqual(before.slice(1))
+    expect(a.groups().map(({ hosts, isMoving }) => [hosts.join(''), isMoving])).toEqual([
+      ['abc', false],
+      ['ac', false],
+      ['c', false],
+    ])
+    expect(deleted).toEqual([])
+  }
+
+  rigTest(
+    'replaces a corrupt replica only if its group has a quorum, and keeps the data until the group is deleted',
+    async (rig) => {
+      const { a, c: old } = await bootstrap(rig)
+      rig.corrupt('c', /\.snapshot$/)
+      const corrupt = rig.files('c', /\.snapshot$/)
+      await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
+      const c = await start(rig, 'c')
+      await expectOnlySharedReplaced(rig, a, old, c)
+      for (const name of ['pair', 'solo'])
+        expect(replicaOf(c, name)).toMatchObject({ state: 'failed', error: { code: 'ERR_WAL_CORRUPT' } })
+      expect(rig.files('c')).toMatchObject(corrupt)
+      for (const { name } of a.groups()) await a.deleteGroup(name)
+      await rig.until(() => Object.keys(rig.files('c', /\.snapshot$/)).length === 0)
+      expect(deleted.sort()).toEqual(['pair', 'shared', 'shared', 'solo'])
+    },
+  )
+
+  rigTest(
+    'with a corrupt log sets it aside, and replaces the replicas of the groups that have a quorum',
+    async (rig) => {
+      const { a, c: old } = await bootstrap(rig)
+      rig.corrupt('c', /\.wal$/)
+      const corrupt = Object.values(rig.files('c'))
+      await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
+      expect(Object.values(rig.files('c', /corrupt-1/))).toEqual(corrupt)
+    },
+  )
+
+  rigTest('with a corrupt snapshot of the catalog rejoins, and keeps its replicas', async (rig) => {
+    const { a, c: old } = await bootstrap(rig)
+    const isCatalog = /\/1-\w+\.snapshot$/
+    // The catalog takes a snapshot after 10,000 entries.
+    const names = Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(128, '-'))
+    for (const name of names) await a.createGroup(name, { hosts: ['a'] })
+    for (let i = 0; i < 20; i++)
+      await Promise.all(Array.from({ length: 500 }, () => a.deleteGroup('unknown').catch(() => {})))
+    await rig.sleep(1000)
+    rig.corrupt('c', isCatalog)
+    await start(rig, 'c').then((host) => rig.until(() => host.health() === 'ready'))
+    const c = await start(rig, 'c')
+    await rig.until(() => c.health() === 'ready')
+    expect(c.hosts().find((host) => host.name === 'c')?.id).not.toBe(3)
+    expect(c.replicas().map(({ id }) => id)).toEqual(old.replicas().map(({ id }) => id))
+    for (const group of ['shared', 'pair', 'solo']) expect(await read(c, group)).toEqual([value])
+    expect(Object.keys(rig.files('c', isCatalog))).toHaveLength(1)
+    await a.moveReplica('solo', { from: 'c', to: 'b' })
+  })
+
+  rigTest('that was started once without its volume gives backups from that volume', async (rig) => {
+    const { a, c: old } = await bootstrap(rig)
+    await (await old.group('solo')).propose('last')
+    const move = (from: string, to: string): void => {
+      rig.kill('c')
+      rig.disk('c').callSync({ op: 'rename', from, to })
+      const file = rig.disk('c').callSync({ op: 'open', path: '/', mode: 'read' }) as number
+      rig.disk('c').callSync({ op: 'syncDirectory', file })
+    }
+    move('/data', '/volume')
+    await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
+    move('/data', '/empty')
+    move('/volume', '/data')
+    for (const waitMs of [0, 5000]) {
+      const c = await start(rig, 'c')
+      await rig.sleep(waitMs)
+      for (const group of ['solo', 'shared', 'pair']) {
+        const node = await c.group(group)
+        const backup = Buffer.from(await concatChunks(node.backup({ consistency: 'local' }))).toString()
+        expect(backup).toContain(JSON.stringify(group === 'solo' ? [value, 'last'] : [value]))
+        await expect(node.propose('more')).rejects.toMatchObject({ reason: 'removed' })
+      }
+      expect([c.health(), deleted]).toEqual(['removed', []])
+    }
   })
 })

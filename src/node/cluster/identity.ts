@@ -67,6 +67,8 @@ interface Metadata {
   readonly isFromBackup?: boolean | undefined
   /** Whether the deletion of this node's data has begun, so that its database may be gone. */
   readonly isDeleted?: boolean | undefined
+  /** Whether this replica's data was ever found to be corrupt, so that its host keeps it when the replica is replaced. */
+  readonly wasCorrupt?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
   /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
@@ -463,6 +465,13 @@ export async function markDeleted(storage: AsyncStorage): Promise<void> {
   const metadata = readMetadata(storage, {})
   if (metadata !== null && metadata.isDeleted !== true)
     await writeMetadata(storage, { ...metadata, isDeleted: true })
+}
+
+/** Records that the data of a stopped node is corrupt. */
+export async function markCorrupt(storage: AsyncStorage): Promise<void> {
+  const metadata = readMetadata(storage, {})
+  if (metadata !== null && metadata.wasCorrupt !== true)
+    await writeMetadata(storage, { ...metadata, wasCorrupt: true })
 }
 
 /** @throws OptionsError if the storage belongs to another node */

@@ -2,12 +2,13 @@
 
 import { isJoint } from '../../../core/conf-state.ts'
 import { catalogLog } from '../../../host/raft-host.ts'
+import { readMetadata } from '../../../node/cluster/identity.ts'
 import type { Rng } from '../../env/rng.ts'
 import { describe, describeStatus } from '../describe.ts'
 import { endFaults } from '../nemesis.ts'
 import type { World } from '../world.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
-import { logName } from './disk.ts'
+import { logName, parseLogName } from './disk.ts'
 import type { Group, GroupMember } from './groups.ts'
 import type { Operator } from './operator.ts'
 
@@ -102,14 +103,16 @@ export class Healing {
     const absent = replicas.find(({ id }) => !members.has(id))
     if (absent !== undefined)
       return `the replica of ${absent.group} on host ${number} does not join its group`
-    if (
-      !haveSameItems(
-        [...disk.logs.keys()],
-        [catalogLog, ...replicas.map(({ group, id }) => logName(group, id))],
-      )
-    )
+    const current = replicas.map(({ group, id }) => logName(group, id))
+    // A corrupt replica is kept until its group is deleted.
+    const setAside = [...disk.logs].flatMap(([log, storage]) => {
+      if (readMetadata(storage, {})?.wasCorrupt !== true || current.includes(log)) return []
+      return groups.active.includes(groups.of(parseLogName(log).group, storage) as Group) ? [log] : []
+    })
+    const catalogs = [...disk.logs.keys()].filter((log) => log.startsWith(catalogLog))
+    if (!haveSameItems([...disk.logs.keys()], [...catalogs, ...current, ...setAside]))
       return `host ${number} keeps the logs ${[...disk.logs.keys()].join(', ')}`
-    if (disk.databases.size !== replicas.length)
+    if (disk.databases.size !== replicas.length + setAside.length)
       return `host ${number} keeps the database of a deleted replica`
     // Each log has at most one snapshot with data.
     const snapshots = [...disk.logs.values()].map((log) => log.snapshot())
