@@ -44,7 +44,7 @@ export interface TestCluster<Command, Result, Query = void, QueryResult = never>
   restartNode(name: string): Promise<RaftNode<Command, Result, Query, QueryResult>>
   /**
    * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is `'learner'`, it
-   * then promotes itself.
+   * becomes a voter if the cluster needs one.
    */
   addNode(options?: {
     readonly role?: 'voter' | 'learner' | undefined

@@ -209,7 +209,7 @@ describe('a failed join', () => {
       })
     await nodes[0].barrier()
     expect(nodes[0].members()).toEqual(before)
-    await untilMembers(await duplicate.open({ name: 'd' }), 'a:voter b:voter c:voter d:voter')
+    await untilMembers(await duplicate.open({ name: 'd' }), 'a:voter b:voter c:voter d:learner')
   })
 })
 

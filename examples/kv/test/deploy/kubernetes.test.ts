@@ -131,11 +131,14 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   expect((await cluster.request(1, 'PUT', '/kv/first', 'first', { host })).status).toBe(201)
   expect((await fetch(`http://${cluster.httpAddress(1)}/kv/first`)).status).toBe(401)
   const { clusterId } = await status(1)
-  const expectVoters = async (id: number, ids: readonly number[]): Promise<void> => {
-    const { voters, ...rest } = await status(id)
-    expect((voters as string[]).toSorted()).toEqual(ids.map(containerName))
-    expect(rest).toMatchObject({ clusterId, learners: [] })
+  const hasFiveVoters = async (id: number) => ((await status(id))['voters'] as string[]).length === 5
+  const expectMembers = async (id: number, ids: readonly number[]): Promise<void> => {
+    const { voters, learners, ...rest } = await status(id)
+    expect([voters, learners].flat().toSorted()).toEqual(ids.map(containerName))
+    expect(voters).toHaveLength(5)
+    expect(rest).toMatchObject({ clusterId })
   }
+  await eventually(() => hasFiveVoters(1))
 
   const writers = [1, 3, replicas].map((id) => new Writer(cluster, id))
   const stopWriters = async (): Promise<void> => void (await Promise.all(writers.map((item) => item.stop())))
@@ -150,7 +153,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
     startPod(cluster, id)
     await cluster.ready(id)
     // The controller proceeds as soon as the pod is ready.
-    await expectVoters(id, all)
+    await expectMembers(id, all)
     await writer?.progress()
     if (writer) writer.isRestarting = false
   }
@@ -160,7 +163,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   await progress()
   startPod(cluster, maxReplicas)
   await cluster.ready(maxReplicas)
-  await expectVoters(maxReplicas, all)
+  await expectMembers(maxReplicas, all)
 
   // A rolling update starts at the highest ordinal.
   for (const id of all.toReversed()) await restart(id, terminate)
@@ -185,8 +188,9 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   await progress()
   await stopWriters()
   expect(writers.flatMap(({ failures }) => failures)).toEqual([])
+  await eventually(() => hasFiveVoters(1))
   await cluster.converged(initial)
-  for (const id of initial) await expectVoters(id, initial)
+  for (const id of initial) await expectMembers(id, initial)
   for (const key of ['first', ...writers.flatMap(({ acknowledged }) => acknowledged)])
     expect((await cluster.request(1, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
 }, 300_000)
