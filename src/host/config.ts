@@ -48,6 +48,7 @@ export function hostConfig(
     pacer: new Pacer(config.scheduler, options.limits),
     pendingBytes,
     seeds: [],
+    expectedSize: null,
     choosesId: false,
     // A group never chooses its version. It follows the catalog, whose members are all hosts.
     holdVersion: 1,

@@ -78,6 +78,8 @@ export class Multiplexer {
     const transport = this.#transport
     return {
       discover: (address, signal) => transport.discover?.(address, signal) as Promise<Uint8Array>,
+      resolve: (address) => transport.resolve?.(address) ?? Promise.resolve([address]),
+      setRevoked: (names) => transport.setRevoked?.(names),
       setPeer: (id, address, name) => transport.setPeer?.(id, address, name),
       validateAddress: (id, address) => transport.validateAddress?.(id, address),
       releasePeer: (id) => transport.releasePeer?.(id),

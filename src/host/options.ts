@@ -23,7 +23,7 @@ import { catalogConfig, hostConfig, type HostConfig, hostLogFormat } from './con
 import { defaultHostLimits } from './limits.ts'
 
 /**
- * Options of {@link RaftHost.start}. `members`, `join`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
+ * Options of {@link RaftHost.start}. `members`, `join`, `expectedSize`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
  * they do for a named node. The remaining options of `RaftNode.start` apply to every replica, except that the `snapshots`
  * policy defaults to every 2,000 entries with 200 trailing ones.
  */

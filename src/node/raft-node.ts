@@ -300,6 +300,25 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
+   * Revokes a name permanently, and removes the member that has it, if any. Each member that has applied the revocation
+   * closes its connections with that name, and refuses new ones. With one certificate per member, that excludes the
+   * holder of the certificate; with a shared certificate or a `secret`, a peer can choose another name.
+   * @throws RefusedError if the remaining voters have no active quorum (`quorum-at-risk`), or the name is this node's
+   * @throws OutcomeUnknownError if the revocation may or may not take effect. It is safe to repeat
+   *
+   * @example
+   * ```ts
+   * await node.revoke('app-3')
+   * ```
+   */
+  async revoke(name: string, options: CallOptions = noOptions): Promise<void> {
+    const context = this.#begin(options)
+    this.#node.config.assertCanChangeMembership({ revoke: name })
+    assertValid(validateChange({ revoke: name }), 'a member name', 'Pass the `name` of a node', name)
+    await this.#node.admin.revoke(name, context)
+  }
+
+  /**
    * Transfers leadership to `target`, a name or an id, by default the first voter that confirms that it is ready (thesis §3.10).
    * @returns the new leader
    * @throws RefusedError if the transfer was not started, for example because the target is restoring a snapshot

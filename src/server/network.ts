@@ -1,5 +1,8 @@
 /** Derives the options of the TCP transport from the addresses of a member and its peers. */
 
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { isIP } from 'node:net'
 import { OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import {
@@ -7,6 +10,7 @@ import {
   isAddress,
   isLoopback,
   isWildcard,
+  lookupAll,
   parseAddress,
   type PeerAddress,
 } from '../transport/tcp/address.ts'
@@ -24,7 +28,8 @@ export interface NetworkOptions {
   /**
    * The address at which the other members reach this one. If it differs from the previous start, the member updates it
    * in the cluster.
-   * @defaultValue `members[name]`, or else `listen`
+   * @defaultValue `members[name]`, or else `listen`. If that stands for all interfaces, the IP address from which this
+   * machine reaches its peers
    */
   readonly advertise?: string | undefined
   /**
@@ -33,8 +38,8 @@ export interface NetworkOptions {
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**
-   * Addresses of running members, of which one must be reachable at the first start. Without this option and `members`,
-   * a new node bootstraps a cluster of its own.
+   * Addresses of running members, of which one must be reachable at the first start. A DNS name stands for all its
+   * addresses. Without this option and `members`, a new node bootstraps a cluster of its own.
    */
   readonly join?: readonly string[] | undefined
   /**
@@ -79,10 +84,10 @@ interface Setting extends PeerAddress {
  * @throws OptionsError if an address is invalid, or peers could not reach this node
  * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without authentication
  */
-export function resolveAddresses(
+export async function resolveAddresses(
   name: string,
   options: NetworkOptions,
-): Pick<TcpOptions, 'listen' | 'advertise'> {
+): Promise<Pick<TcpOptions, 'listen' | 'advertise'>> {
   const { members = {}, join = [] } = options
   if (!isObject(members) || Array.isArray(members))
     throw new OptionsError('members', 'an object of addresses by name', members)
@@ -91,7 +96,7 @@ export function resolveAddresses(
     ...Object.entries(members).map(([member, address]) => parseReachable(`members.${member}`, address)),
     ...join.map((address, index) => parseReachable(`join[${index}]`, address)),
   ]
-  const advertise =
+  let advertise =
     options.advertise === undefined
       ? peers.find(({ option }) => option === `members.${name}`)
       : parseReachable('advertise', options.advertise)
@@ -100,6 +105,10 @@ export function resolveAddresses(
     if (peers.length === 0) return { listen: { host: '127.0.0.1', port: 0 }, advertise: undefined }
     const fix = `Pass the address at which the members can reach node ${name}`
     throw new OptionsError('listen', 'set on a node that joins a cluster', undefined, fix)
+  }
+  if (advertise === undefined && isWildcard(listen.host) && listen.port !== 0 && peers[0] !== undefined) {
+    const host = await sourceAddress(listen.host, peers[0].host)
+    if (host !== null) advertise = { ...listen, host }
   }
   if (advertise === undefined && isWildcard(listen.host))
     throw new OptionsError(
@@ -114,7 +123,12 @@ export function resolveAddresses(
   if (remote !== undefined) {
     if (options.secret === undefined && options.tls === undefined && options.insecure !== true)
       throw insecureError(`use \`${remote.option}\``, remote.host)
-    if (advertise === undefined && isLoopback(listen.host))
+    const isLocal = (hosts: readonly string[]): boolean => hosts.every(isLoopback)
+    if (
+      advertise === undefined &&
+      isLoopback(listen.host) &&
+      !(await lookupAll(remote.host).then(isLocal, () => false))
+    )
       throw new OptionsError(
         'listen',
         `an address that ${remote.host} can reach`,
@@ -123,6 +137,29 @@ export function resolveAddresses(
       )
   }
   return { listen: bare(listen), advertise: advertise && bare(advertise) }
+}
+
+/** Returns the local address of the route to a peer, or `null` if there is no route. */
+async function sourceAddress(wildcard: string, peer: string): Promise<string | null> {
+  const resolved = await lookupAll(peer).catch(() => [])
+  // The name may have no records until the first node is up. The addresses for documentation select the default route.
+  for (const target of [...resolved, '192.0.2.1', '2001:db8::1']) {
+    if (isIP(wildcard) === 4 && isIP(target) !== 4) continue
+    // Connecting a UDP socket sends nothing.
+    const socket = createSocket(isIP(target) === 4 ? 'udp4' : 'udp6')
+    try {
+      // Without `exclusive`, the workers of node:cluster would share the socket.
+      await once(socket.bind({ exclusive: true }), 'listening')
+      socket.connect(9, target)
+      await once(socket, 'connect')
+      return socket.address().address
+    } catch {
+      // There is no route to this target.
+    } finally {
+      socket.close()
+    }
+  }
+  return null
 }
 
 function parse(option: string, text: unknown, allowAnyPort: boolean): Setting {

@@ -28,7 +28,7 @@ import { TlsLoader } from './tls-files.ts'
 
 type MemberOptions = DirectoryOptions &
   NetworkOptions &
-  Pick<RaftNodeOptions<never, never, never, never>, 'logger' | 'clock' | 'onStopped'>
+  Pick<RaftNodeOptions<never, never, never, never>, 'expectedSize' | 'logger' | 'clock' | 'onStopped'>
 
 /** The options for `start`, except the storage. */
 type StartOptions<Options> = Omit<
@@ -121,8 +121,8 @@ export async function openMember<
     return await data.start({ ...kind, start })
   } catch (error) {
     // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
-    // member keeps its metadata, which its peers may have seen.
-    const isInitialMember = members !== undefined && Object.hasOwn(members, name)
+    // member keeps its metadata, which its peers may have seen, and which records whether it may still bootstrap.
+    const isInitialMember = Object.hasOwn(members ?? {}, name) || options.expectedSize !== undefined
     const hasNoState =
       opened !== null &&
       isEmpty(opened.membershipLog) &&
@@ -158,7 +158,7 @@ async function createNetwork(options: MemberOptions, cluster: string, log: Log):
         throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
     return { transport: custom, usesDefaultAddress: false }
   }
-  const addresses = resolveAddresses(name, options)
+  const addresses = await resolveAddresses(name, options)
   const advertisedPort = addresses.advertise?.port
   if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
     log(
@@ -166,8 +166,10 @@ async function createNetwork(options: MemberOptions, cluster: string, log: Log):
       `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
     )
   const tlsLoader = tls === undefined ? null : new TlsLoader(tls, cluster, name)
-  const transport = new TcpTransport(
-    withAdvanced('tcp', tcp, {
+  const transport = new TcpTransport({
+    // Nodes send snapshots in requests, so only a hostile peer would make the transport buffer a MsgSnap.
+    maxSnapshotBytes: 0,
+    ...withAdvanced('tcp', tcp, {
       ...addresses,
       cluster,
       name,
@@ -176,7 +178,7 @@ async function createNetwork(options: MemberOptions, cluster: string, log: Log):
       tls: await tlsLoader?.load(),
       onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
     }),
-  )
+  })
   return {
     transport: custom === undefined ? transport : custom(transport),
     usesDefaultAddress: listen === undefined && addresses.advertise === undefined,

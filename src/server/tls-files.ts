@@ -9,6 +9,7 @@ import { assertInteger } from '../core/validate.ts'
 import type { Log } from '../node/api/logger.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
 import { checkTls, type TcpTlsOptions, validateCertificateName } from '../transport/tcp/tls.ts'
+import { ExpiryMonitor } from './certificate-expiry.ts'
 
 /** Paths of the PEM files for mutual TLS. See docs/reference/transport.md for how to create them. */
 export interface TlsFiles {
@@ -82,18 +83,23 @@ export class TlsLoader {
   }
 
   /**
-   * Passes changed credentials to `install` until `signal` aborts. It compares contents, because file system events and
-   * modification times miss a swapped symbolic link, which is how Kubernetes updates a mounted secret.
+   * Passes changed credentials to `install` until `signal` aborts, and warns before they expire. It compares contents,
+   * because file system events and modification times miss a swapped symbolic link, which is how Kubernetes updates a mounted secret.
    */
   async watch(install: (tls: TcpTlsOptions) => void, log: Log, signal: AbortSignal): Promise<void> {
     let failures = 0
+    const expiry = new ExpiryMonitor(log)
+    expiry.setCredentials(this.#current as Contents)
+    expiry.check(Date.now())
     while (await setTimeout(this.#intervalMs, true, { signal, ref: false }).catch(() => false)) {
+      expiry.check(Date.now())
       const previous = this.#current
       try {
         const tls = await this.load()
         failures = 0
         if (tls === previous || signal.aborted) continue
         install(tls)
+        expiry.setCredentials(tls)
         const { validTo } = new X509Certificate(tls.cert)
         log('info', `reloaded the TLS files; the certificate expires on ${validTo}`)
       } catch (error) {

@@ -44,6 +44,7 @@ export class MemNetwork {
   readonly #running = new Map<NodeId, MemTransport>()
   readonly #addresses = new Map<string, MemTransport>()
   readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
+  readonly #records = new Map<string, readonly string[]>()
   readonly #isolated = new Set<NodeId | string>()
   readonly #schedule: (callback: () => void) => void
   /** See {@link MemNetworkOptions.maxQueued}. */
@@ -73,6 +74,16 @@ export class MemNetwork {
   heal(): void {
     this.#cuts.length = 0
     this.#isolated.clear()
+  }
+
+  /** Makes `name` stand for these addresses in `join`, like a DNS name with several records. */
+  setRecords(name: string, addresses: readonly string[]): void {
+    this.#records.set(name, [...addresses])
+  }
+
+  /** @internal */
+  resolve(name: string): readonly string[] {
+    return this.#records.get(name) ?? [name]
   }
 
   /** @internal */
@@ -220,6 +231,11 @@ export class MemTransport implements Transport {
     } catch {
       throw discoveryError(`The node at ${address} failed to describe its cluster`, 'Retry later', false)
     }
+  }
+
+  /** Returns the addresses from {@link MemNetwork.setRecords}, or else `address` itself. */
+  resolve(address: string): Promise<readonly string[]> {
+    return Promise.resolve(this.#network.resolve(address))
   }
 
   /** Does nothing, because the network routes messages by id. */

@@ -73,6 +73,11 @@ export interface Transport {
    */
   discover?(address: string, signal?: AbortSignal): Promise<Uint8Array>
   /**
+   * Returns the addresses of all nodes that `address` stands for, such as one for each DNS record of its host name. Nodes
+   * call it before each `discover`. Without this method, or if it rejects, they use `address` itself.
+   */
+  resolve?(address: string): Promise<readonly string[]>
+  /**
    * Sets the address of node `id`, as recorded in the cluster's configuration.
    * @param name - The member's name. A transport that authenticates names accepts `id` only under this name.
    */
@@ -84,6 +89,11 @@ export interface Transport {
    * still be sent to it.
    */
   releasePeer?(id: NodeId): void
+  /**
+   * Sets the names that the cluster has revoked. A transport that authenticates names must close their connections, and
+   * refuse new ones in both directions, including those of `discover`. It may be called before `start`.
+   */
+  setRevoked?(names: readonly string[]): void
   /** Stops the transport. The handler is not called afterward. */
   stop(): Promise<void>
 }

@@ -201,3 +201,16 @@ clusterTest('a node does not choose between two clusters', async (cluster) => {
     'belong to different clusters',
   )
 })
+
+clusterTest('a mismatch of `members` that changes the ids is remembered too', async (cluster) => {
+  await start(cluster, 3, { members: { n3: 'host-3', n4: 'host-4', n5: 'host-5' } })
+  // As over TCP, a hello does not reach a node that has another id than its sender expects.
+  cluster.intercept = (request, send) => (request.to === 3 ? Promise.reject(new Error('refused')) : send())
+  await start(cluster, 2)
+  await cluster.sleep(100)
+  await cluster.stop(3)
+  await start(cluster, 1)
+  await cluster.sleep(5000)
+  expect(cluster.node(2).status().state).toBe('starting')
+  expect(cluster.host(2).warnings).toContainEqual(expect.stringContaining('`members` must be the same'))
+})

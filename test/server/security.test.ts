@@ -1,18 +1,20 @@
 /** Secrets, certificates and their reloading through `openNode`. */
 
 import { X509Certificate } from 'node:crypto'
+import dns from 'node:dns'
 import { once } from 'node:events'
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { inspect } from 'node:util'
 import type { TlsFiles } from 'quorate/node'
-import type { TcpTlsOptions } from 'quorate/tcp'
-import { afterAll, describe, expect, test } from 'vitest'
+import { type TcpTlsOptions, TcpTransport } from 'quorate/tcp'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { ExpiryMonitor } from '../../src/server/certificate-expiry.ts'
 import { TestCa } from '../support/certificates.ts'
-import { until } from '../support/recorder.ts'
+import { Recorder, until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { Member, secret, untilMembers } from './nodes.ts'
+import { freeAddress, Member, secret, untilMembers } from './nodes.ts'
 
 const authority = new TestCa()
 const foreignCa = new TestCa('foreign CA')
@@ -77,6 +79,88 @@ describe('certificates', () => {
   ])('are rejected at startup: %s', async (_, tls, reason) => {
     await expect((await Member.create('a', { tls: tls() })).open()).rejects.toThrow(reason)
   })
+})
+
+describe('revocation', () => {
+  test('closes the open connections of a certificate, and refuses it under any id', async () => {
+    const a = await Member.create('a', { tls: writeFiles(forA) })
+    let node = await a.open()
+    const b = await Member.create('b', { join: [a.address], tls: writeFiles(forB), role: 'learner' })
+    await b.open()
+    const common = { cluster: 'quorate', listen: { port: 0 }, tls: forB }
+    const [intruder, anonymous] = [new TcpTransport({ ...common, name: 'b' }), new TcpTransport(common)]
+    onTestFinished(() => intruder.stop())
+    await intruder.start(77, new Recorder())
+    intruder.setPeer(node.id, a.address, 'a')
+    await intruder.request(node.id, new Uint8Array())
+    await anonymous.discover(a.address)
+
+    await node.revoke('b')
+    await untilMembers(node, 'a:voter')
+    for (let start = 0; start < 2; start++) {
+      await expect(intruder.request(node.id, new Uint8Array())).rejects.toThrow()
+      for (const transport of [intruder, anonymous])
+        await expect(transport.discover(a.address)).rejects.toThrow('The name b has been revoked')
+      await node.stop()
+      node = await a.open()
+    }
+    const again = await Member.create('b', { join: [a.address], tls: writeFiles(forB) })
+    await expect(again.open()).rejects.toMatchObject({ code: 'ERR_JOIN', reason: 'rejected' })
+  })
+})
+
+describe('expiry', () => {
+  test('is reported at startup', async () => {
+    const a = await Member.create('a', { tls: writeFiles(forA) })
+    await a.open()
+    expect(a.logs.warn).toEqual([
+      expect.stringContaining("this node's TLS certificate expires on"),
+      expect.stringContaining('the CA certificate CN=quorate test expires on'),
+    ])
+  })
+
+  test.each([
+    ['a certificate for a year', 365, false, 30 * 24, 35],
+    ['a short-lived certificate that has been renewed', 1, true, 4, 4],
+  ])('of %s is reported with increasing frequency', (_, days, isRenewed, noticeHours, maxWarnings) => {
+    const tls = authority.issue('URI:quorate://quorate/a', days)
+    const expiresAt = Date.parse(new X509Certificate(tls.cert).validTo)
+    const logged: [level: string, hoursLeft: number][] = []
+    let hoursLeft = 24 * days
+    const monitor = new ExpiryMonitor((level) => logged.push([level, hoursLeft]) > 0)
+    // This CA expires sooner, but has not issued the certificate.
+    const { ca } = foreignCa.issue('URI:quorate://quorate/a')
+    for (let i = 0; i <= Number(isRenewed); i++) monitor.setCredentials({ ...tls, ca })
+    for (; hoursLeft >= 0; hoursLeft--) monitor.check(expiresAt - hoursLeft * 3_600_000)
+    expect([logged[0], ...logged.slice(-2)]).toEqual([
+      ['warn', noticeHours],
+      ['warn', 1],
+      ['error', 0],
+    ])
+    expect(logged.length).toBeLessThanOrEqual(maxWarnings)
+  })
+})
+
+test('replicas with identical options bootstrap through one DNS name, over TLS', async () => {
+  const port = (await freeAddress()).split(':')[1]
+  const records = [1, 2, 3].map((last) => ({ address: `127.0.0.${last}`, family: 4 }))
+  const real = dns.lookup as (...args: unknown[]) => void
+  const lookup = (host: string, options: unknown, done: (error: null, found: unknown) => void) =>
+    host === 'app.test' ? done(null, records) : real(host, options, done)
+  const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never)
+  onTestFinished(() => spy.mockRestore())
+  const open = async (name: string, listen: string) => {
+    const tls = writeFiles(issue(name))
+    return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open()
+  }
+  const node = await open('a', `127.0.0.1:${port}`)
+  await open('b', `127.0.0.2:${port}`)
+  await open('c', `127.0.0.3:${port}`)
+  await node.propose(1)
+  await untilMembers(node, 'a:voter b:voter c:voter')
+  const late = await open('d', `0.0.0.0:${(await freeAddress()).split(':')[1]}`)
+  expect(await late.read(null)).toBe(1)
+  expect(late.members().find(({ name }) => name === 'd')?.address).toMatch(/^127\.0\.0\.1:/)
 })
 
 describe('reloading', () => {

@@ -70,6 +70,8 @@ export class Host {
   handler!: Required<TransportHandler>
   /** The addresses that the node has passed to its transport. */
   peers = new Map<NodeId, string>()
+  /** The revoked names that the node has passed to its transport. */
+  revoked: readonly string[] = []
   /** The fingerprint of the last message that the node sent. */
   fingerprint = 0
   node!: TestNode
@@ -141,6 +143,10 @@ export class TestCluster {
     send: () => Promise<Uint8Array>,
   ) => Promise<Uint8Array> = (_, send) => send()
 
+  /** Answers the DNS query of the node on host `from`. */
+  resolve = (name: string, _from: NodeId): Promise<readonly string[]> =>
+    Promise.resolve(this.network.resolve(name))
+
   readonly #hosts = new Map<NodeId, Host>()
   readonly #conditions = new Set<() => boolean>()
   readonly #random: () => number
@@ -182,6 +188,7 @@ export class TestCluster {
     host.clock = this.time.createClock()
     host.transport = new MemTransport(this.network, isNamed ? { address } : {})
     host.peers = new Map()
+    host.revoked = []
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
     host.node = await RaftNode.start({
@@ -344,6 +351,8 @@ export class TestCluster {
     return {
       advertisedAddress: transport.advertisedAddress,
       discover: (address, signal) => transport.discover(address, signal),
+      resolve: (address) => this.resolve(address, from),
+      setRevoked: (names) => void (host.revoked = names),
       start(self, handler) {
         host.handler = handler as Host['handler']
         const { handleRequest } = host.handler

@@ -115,8 +115,17 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * node bootstraps a cluster alone.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
-  /** With `name`: the addresses of one or more running members, through which a new node joins. */
+  /**
+   * With `name`: the addresses of one or more running members, through which a new node joins. A DNS name stands for all its
+   * addresses, which may include this node's, and is resolved again at each attempt.
+   */
   readonly join?: readonly string[] | undefined
+  /**
+   * With `join`, instead of `members`: the number of nodes that bootstrap the cluster as its voters if none is running. They
+   * do so once `join` resolves to exactly that many nodes, all respond, none has ever held data or seen a running cluster,
+   * and all see the same nodes. Until then the node is `starting`, and logs what it is waiting for.
+   */
+  readonly expectedSize?: number | undefined
   /**
    * With `name`: whether the node may become a voter. A `'learner'` is never promoted automatically.
    * @defaultValue 'voter'
@@ -276,6 +285,7 @@ export interface ResolvedNodeOptions extends Defined<
     | 'name'
     | 'members'
     | 'join'
+    | 'expectedSize'
     | 'autopilot'
     | 'stateMachine'
     | 'storage'
@@ -290,6 +300,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
+  /** `null` unless the node may bootstrap a cluster of that size. */
+  readonly expectedSize: number | null
   /** Whether the node has chosen its own id, and may choose another for as long as it is not part of a cluster. */
   readonly choosesId: boolean
   /** `null` if it is turned off, or the node was started with an `id`. */
@@ -322,6 +334,7 @@ const defaults = () => ({
   name: null,
   members: null,
   join: null,
+  expectedSize: null,
   role: 'voter' as const,
   autopilot: {},
   joinTimeoutMs: 30_000,
@@ -463,7 +476,7 @@ function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
   if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
   assertNodeId(id)
-  for (const option of ['members', 'join', 'role'] as const)
+  for (const option of ['members', 'join', 'expectedSize', 'role'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
   if (input.autopilot !== undefined && input.autopilot !== false)
     throw new OptionsError('autopilot', 'omitted without `name`', input.autopilot)
@@ -490,6 +503,15 @@ function resolveName(name: string, input: AnyOptions): Placement {
     throw new OptionsError('members', 'an object with a different address for each name', members)
   if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
     throw new OptionsError('join', 'an array of addresses', join)
+  if (input.expectedSize !== undefined) {
+    assertInteger('expectedSize', input.expectedSize, 1)
+    if (join.length === 0 || Object.keys(members).length > 0 || role === 'learner')
+      throw new OptionsError(
+        'expectedSize',
+        'used only with `join`, and without `members` or `role: "learner"`',
+        input.expectedSize,
+      )
+  }
   const initialMembers: InitialMember[] = Object.keys(members)
     .sort()
     .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))

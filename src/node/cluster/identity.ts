@@ -71,8 +71,30 @@ interface Metadata {
   readonly wasCorrupt?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
+  /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps by `expectedSize`. */
+  readonly hasSeenCluster?: boolean | undefined
+  readonly ballot?: Ballot | undefined
   /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
   readonly mismatches?: readonly Mismatch[] | undefined
+}
+
+/** A node that may become an initial member by `expectedSize`. */
+export interface Nominee extends InitialMember {
+  readonly name: string
+  readonly storageId: number
+}
+
+/** The durable state of such a node, which votes at most once per round. See `formation/candidacy.ts`. */
+export interface Ballot {
+  readonly round: number
+  readonly vote: Vote | null
+}
+
+export interface Vote {
+  readonly cluster: Cluster
+  /** The round of each of its initial members. */
+  readonly rounds: readonly number[]
+  readonly phase: 'voted' | 'prepared' | 'withdrawn'
 }
 
 interface Mismatch {
@@ -93,6 +115,8 @@ export interface Hello {
   readonly initialState: string | null
   /** The latest version of the application with which the sender would bootstrap a cluster. The default is 1. */
   readonly version?: number | undefined
+  /** Whether the sender knows of an initial member that disagrees, so that it must not count toward a majority. */
+  readonly hasMismatch?: boolean
   /** The term of the sender's last entry. */
   readonly lastTerm: Term
   /** What the sender's cluster has recorded about the recipient. */
@@ -144,6 +168,7 @@ export class Identity {
   static async open(options: Options): Promise<Identity> {
     const { id, name, storage, random } = options
     let metadata = readMetadata(storage, name === null ? { id } : { name })
+    const hadSeenCluster = hasSeenCluster(metadata)
     // A named node may take another id for as long as it is not part of a cluster.
     if (metadata?.node !== id) metadata = null
     if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy, name)
@@ -163,7 +188,14 @@ export class Identity {
       )
     if (metadata === null) {
       const storageId = randomId(random)
-      metadata = { node: id, name, storageId, stateId: storageId, cluster: null }
+      metadata = {
+        node: id,
+        name,
+        storageId,
+        stateId: storageId,
+        cluster: null,
+        hasSeenCluster: hadSeenCluster,
+      }
       await writeMetadata(storage, metadata)
     }
     return new Identity(options, metadata)
@@ -198,6 +230,26 @@ export class Identity {
     return this.#write(() => this.cluster && { cluster: { ...this.cluster, version } })
   }
 
+  get storageId(): number {
+    return this.#metadata.storageId
+  }
+
+  get hasSeenCluster(): boolean {
+    return hasSeenCluster(this.#metadata)
+  }
+
+  markClusterSeen(): Promise<void> {
+    return this.#write(() => (this.hasSeenCluster ? null : { hasSeenCluster: true }))
+  }
+
+  get ballot(): Ballot {
+    return this.#metadata.ballot ?? { round: 0, vote: null }
+  }
+
+  setBallot(ballot: Ballot): Promise<void> {
+    return this.#write(() => ({ ballot }))
+  }
+
   get stateId(): number {
     return this.#metadata.stateId
   }
@@ -228,7 +280,8 @@ export class Identity {
       cluster: this.cluster,
       bootstrap: this.#options.initialMembers,
       initialState: this.#initialState,
-      version: this.#initialVersion(),
+      version: this.initialVersion,
+      ...(this.#mismatches().length > 0 && { hasMismatch: true }),
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
     }
@@ -282,6 +335,18 @@ export class Identity {
     // The record of a mismatch may not have been written yet.
     if (hello !== undefined && this.#compareOrigin(peer, hello).type !== 'mismatch') this.#hellos.delete(peer)
     return this.#mismatches().find((known) => known.peer === peer)?.message ?? null
+  }
+
+  /**
+   * Compares the `members` option of an initial member with this node's, and returns the mismatch, if any. A hello cannot
+   * reveal it if the two options give that member different ids.
+   */
+  async compareMembers(peer: NodeId, theirs: readonly InitialMember[]): Promise<string | null> {
+    const ours = { initialMembers: this.#options.initialMembers ?? [], initialState: null }
+    const verdict = compareOrigins(peer, ours, { ...ours, initialMembers: theirs })
+    if (verdict.type !== 'mismatch') return null
+    await this.#recordAgreement(peer, verdict)
+    return verdict.message
   }
 
   /** Returns the peers that a node without a cluster should contact. */
@@ -389,27 +454,24 @@ export class Identity {
     const initialMembers: InitialMemberRecord[] = []
     for (const initial of configured) {
       const hello = this.#hellos.get(initial.id)
-      const { cluster = null, bootstrap = null, storageId = null } = hello ?? {}
+      const { cluster = null, bootstrap = null, storageId = null, hasMismatch = false } = hello ?? {}
       if (cluster !== null || (hello && this.#compareOrigin(initial.id, hello).type === 'mismatch'))
         return null
       if (initial.id === self) initialMembers.push({ storageId: this.#metadata.storageId, ...initial })
-      else initialMembers.push({ storageId: bootstrap === null ? null : storageId, ...initial })
+      else
+        initialMembers.push({ storageId: bootstrap === null || hasMismatch ? null : storageId, ...initial })
     }
     const started = initialMembers.filter(({ storageId }) => storageId !== null)
     const versions = started.map(({ id }) =>
-      id === self ? this.#initialVersion() : (this.#hellos.get(id)?.version ?? 1),
+      id === self ? this.initialVersion : (this.#hellos.get(id)?.version ?? 1),
     )
     return 2 * started.length > initialMembers.length
-      ? {
-          id: digest(0, initialMembers),
-          initialMembers,
-          initialState: this.#initialState,
-          version: Math.min(...versions),
-        }
+      ? newCluster(initialMembers, this.#initialState, Math.min(...versions))
       : null
   }
 
-  #initialVersion(): number {
+  /** The latest version of the application with which this node would bootstrap a cluster. */
+  get initialVersion(): number {
     const { version, holdVersion, agreedVersion } = this.#options
     return Math.max(agreedVersion(), Math.min(version, holdVersion))
   }
@@ -497,6 +559,26 @@ export function readMetadata(
   throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
 }
 
+export function newCluster(
+  initialMembers: Cluster['initialMembers'],
+  initialState: string | null,
+  version: number,
+): Cluster {
+  return { id: digest(0, initialMembers), initialMembers, initialState, version }
+}
+
+/** Returns whether a storage has been part of a cluster, or its node has learned that one exists. */
+export function hasSeenCluster(metadata: Metadata | null): boolean {
+  if (metadata === null) return false
+  // Only a member, or a node that replaces one, restores a snapshot.
+  return (
+    metadata.isRestoring === true ||
+    metadata.hasSeenCluster === true ||
+    metadata.cluster !== null ||
+    metadata.wipeReportedBy !== undefined
+  )
+}
+
 export function isEmpty(storage: AsyncStorage): boolean {
   return storage.lastIndex() === 0 && storage.hardState() === null
 }
@@ -558,7 +640,7 @@ type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonl
 
 /** Each initial member starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
 function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
-  const name = [...theirs.initialMembers, ...ours.initialMembers].find(({ id }) => id === peer)?.name
+  const name = [...ours.initialMembers, ...theirs.initialMembers].find(({ id }) => id === peer)?.name
   if (!haveSameMembers(ours.initialMembers, theirs.initialMembers))
     return mismatch(
       `node ${name ?? peer} has the initial members ${formatInitialMembers(theirs.initialMembers)}, but this node has ${formatInitialMembers(ours.initialMembers)}; ` +
@@ -620,7 +702,7 @@ export function isCluster(value: unknown): boolean {
   )
 }
 
-function isInitialMembers(value: unknown): boolean {
+export function isInitialMembers(value: unknown): boolean {
   if (!Array.isArray(value) || value.length === 0) return false
   let previous = 0
   return value.every((initial: unknown) => {

@@ -3,6 +3,7 @@
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { Health } from '../api/health.ts'
+import { isMemberList, type Member } from '../api/members.ts'
 import type { Fields } from './request-envelope.ts'
 
 export interface MemberReport {
@@ -19,6 +20,8 @@ export interface MemberReport {
   readonly version: number
   /** The same, limited by the member's `holdVersion`. */
   readonly allowedVersion: number
+  /** The voters in its applied configuration, from which a lagging member learns of a new leader. */
+  readonly voters: readonly Member[]
 }
 
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
@@ -31,6 +34,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   isAwaitingVote: (value) => typeof value === 'boolean',
   version: isUint,
   allowedVersion: isUint,
+  voters: isMemberList,
 }
 
 /** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */

@@ -8,12 +8,14 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import { emptyMembership, type Membership, membersOf } from '../state/membership.ts'
+import type { Revocations } from './revocations.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'transport' | 'addressOf' | 'electionTimeoutMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly core: Pick<CoreHandle, 'leader'>
+  readonly revocations: Pick<Revocations, 'add'>
 }
 
 /** The number of election timeouts without a leader after which a quorum is presumed lost. It allows for two split votes. */
@@ -62,6 +64,7 @@ export class Peers {
   update(membership: Membership): Membership {
     const before = this.#membership
     this.#membership = membership
+    this.#parts.revocations.add(membership.revoked)
     for (const id of memberIds(before.confState))
       if (!isMember(membership.confState, id)) this.#options.transport.releasePeer?.(id)
     for (const id of memberIds(membership.confState))

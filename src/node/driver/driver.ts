@@ -103,12 +103,12 @@ export class Driver {
   }
 
   #receive(message: TransportMessage): void {
-    const { formation, applier, ticker, peers } = this.#parts
+    const { formation, strangers, applier, ticker, peers } = this.#parts
     const { type, from, fingerprint } = message
     // In these types `from` is the originator, which the transport has not authenticated.
     const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
     if (!formation.isSameCluster(from, fingerprint)) return isRelayed ? undefined : formation.greet(from)
-    if (isRelayed && !isMember(applier.membership.confState, from)) return
+    if (!(isRelayed ? isMember(applier.membership.confState, from) : strangers.accepts(from))) return
     // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return
     // The leader resends the entries after a later heartbeat.

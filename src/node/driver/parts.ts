@@ -8,7 +8,10 @@ import type { Identity } from '../cluster/identity.ts'
 import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
 import { Reports } from '../cluster/reports.ts'
+import { Revocations } from '../cluster/revocations.ts'
 import { RpcClient } from '../cluster/rpc.ts'
+import { Strangers } from '../cluster/strangers.ts'
+import { Candidacy } from '../formation/candidacy.ts'
 import { Formation } from '../formation/formation.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
@@ -36,7 +39,9 @@ export interface Parts {
   readonly writes: WriteQueue
   readonly applier: Applier
   readonly identity: Identity
+  readonly revocations: Revocations
   readonly peers: Peers
+  readonly strangers: Strangers
   readonly ticker: Ticker
   readonly rpc: RpcClient
   readonly reports: Reports
@@ -50,6 +55,8 @@ export interface Parts {
   readonly succession: Succession
   readonly snapshots: Snapshots
   readonly formation: Formation
+  /** `null` unless the node may bootstrap a cluster of an expected size. */
+  readonly candidacy: Candidacy | null
   /** The parts that have work whenever the timer fires. */
   readonly periodic: readonly { onTimer(): void }[]
 }
@@ -79,10 +86,12 @@ export function createParts(
   const writes = new WriteQueue(config)
   const applier = new Applier(config, incarnation, identity)
 
-  const peers = new Peers(config, { lifecycle, core })
+  const revocations = new Revocations(config, { lifecycle, applier })
+  const peers = new Peers(config, { lifecycle, core, revocations })
   const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
   const rpc = new RpcClient(config, { tasks, identity, peers })
   const reports = new Reports(config, { lifecycle, core, applier, rpc })
+  const strangers = new Strangers(config, { lifecycle, core, applier, peers, reports })
   const health = new HealthCheck(config, { lifecycle, events, core, writes, applier, peers, reports })
   const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
 
@@ -134,6 +143,7 @@ export function createParts(
     proposals,
   })
   const formation = new Formation(config, {
+    strangers,
     lifecycle,
     events,
     tasks,
@@ -145,6 +155,8 @@ export function createParts(
     proposals,
     snapshots,
   })
+  const candidacy =
+    config.expectedSize === null ? null : new Candidacy(config, { lifecycle, tasks, identity, formation })
 
   return {
     lifecycle,
@@ -169,6 +181,9 @@ export function createParts(
     succession,
     snapshots,
     formation,
+    candidacy,
+    revocations,
+    strangers,
     periodic: [peers, reports, health, monitor, checksums, versions, succession, proposals, formation],
   }
 }

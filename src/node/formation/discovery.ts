@@ -4,24 +4,26 @@ import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import { JoinError, withoutFix } from '../api/errors.ts'
-import { isMemberList, type Member } from '../api/members.ts'
-import { type Cluster, type Identity, isCluster } from '../cluster/identity.ts'
+import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
+import { type Cluster, type Identity, isCluster, isInitialMembers } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
 import { decodeResponse, encodeResponse, type Fields } from '../cluster/request-envelope.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { membersOf } from '../state/membership.ts'
-import { promiseTry } from '../util/async.ts'
+import { promiseTry, settlesWithin } from '../util/async.ts'
+import { type Candidate, isCandidate } from './candidate.ts'
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'membership'>
   readonly identity: Pick<Identity, 'cluster'>
   readonly peers: Pick<Peers, 'activeLeader'>
+  readonly candidacy: { readonly self: Candidate | null } | null
 }
 
-/** The response to `Transport.discover`, if the node is a running member. Otherwise the response is `null`. */
+/** The response to `Transport.discover`, if the node is a running member. */
 export interface Description {
   readonly id: NodeId
   readonly leader: NodeId | null
@@ -29,17 +31,32 @@ export interface Description {
   readonly members: readonly Member[]
 }
 
+/** The response of any other node. */
+interface NonMember {
+  readonly advertised: string | null
+  /** Its `members` option, if it is waiting for the other initial members. */
+  readonly initialMembers: readonly InitialMember[] | null
+  /** Its state, if it may bootstrap a cluster of an expected size. */
+  readonly candidate: Candidate | null
+}
+
 export interface Discovery {
   /** The responses of running members, those that know a leader first. */
   readonly responses: readonly (Description & { readonly address: string })[]
-  /** Describes the other addresses. */
+  readonly nonMembers: readonly (NonMember & { readonly address: string })[]
+  /** Describes the addresses that have neither a running member nor a candidate. */
+  readonly obstacles: readonly string[]
+  /** Describes the addresses without a running member. */
   readonly problems: string
   /** Whether any node responded, even one that is not a member yet. */
   readonly isReachable: boolean
 }
 
 /** Returns this node's response to `Transport.discover`. */
-export function describeCluster({ id, transport }: Config<'id' | 'transport'>, parts: Parts): Uint8Array {
+export function describeCluster(
+  { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
+  parts: Parts,
+): Uint8Array {
   const {
     lifecycle,
     applier: { membership },
@@ -54,11 +71,18 @@ export function describeCluster({ id, transport }: Config<'id' | 'transport'>, p
   const description =
     isRunning && cluster !== null && members.length > 0
       ? { id, leader: peers.activeLeader, cluster, members }
-      : null
-  return encodeResponse(description satisfies Description | null)
+      : {
+          advertised: transport.advertisedAddress ?? null,
+          initialMembers: cluster === null ? initialMembers : null,
+          candidate: parts.candidacy?.self ?? null,
+        }
+  return encodeResponse(description satisfies Description | NonMember)
 }
 
-/** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
+/**
+ * Asks each node that the seeds resolve to for its description.
+ * @throws JoinError if a peer rejects this node permanently, and no other peer responds
+ */
 export async function discover(
   {
     transport,
@@ -69,53 +93,71 @@ export async function discover(
   accepts: (description: Description) => boolean = () => true,
 ): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
+  const nonMembers: Discovery['nonMembers'][number][] = []
   const problems: string[] = []
+  const obstacles: string[] = []
   const rejections: { readonly problem: string; readonly error: unknown }[] = []
   let isReachable = false as boolean
+  const timeoutMs = Math.max(2000, 3 * electionTimeoutMs)
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
-    const cancel = clock.setTimer(Math.max(2000, 3 * electionTimeoutMs), () =>
-      controller.abort(new Error('timed out')),
-    )
+    const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
+    const explain = (problem: string): string =>
+      problem.includes(address) ? problem : `${address}: ${problem}`
     try {
       const bytes = await promiseTry(
         () => transport.discover?.(address, controller.signal) as Promise<Uint8Array>,
       )
-      const description = decodeResponse(bytes, address, isDescription) as Description | null
-      const isSelf = description === null && address === transport.advertisedAddress
-      if (description !== null && !accepts(description))
-        problems.push(`${address} belongs to another cluster`)
-      else if (description !== null) responses.push({ ...description, address })
-      else if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
+      const description = decodeResponse(bytes, address, isDescription) as Description | NonMember
+      // This node may be among the addresses, under any name.
+      const isSelf = 'advertised' in description && description.advertised === transport.advertisedAddress
       isReachable ||= !isSelf
+      if (!('advertised' in description)) {
+        if (accepts(description)) responses.push({ ...description, address })
+        else problems.push(`${address} belongs to another cluster`)
+        return
+      }
+      nonMembers.push({ ...description, address })
+      if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
+      if (description.candidate === null)
+        obstacles.push(`${address} has held data, has seen a running cluster, or has no \`expectedSize\``)
     } catch (error) {
-      const problem = withoutFix(error)
-      problems.push(problem.includes(address) ? problem : `${address}: ${problem}`)
+      for (const list of [problems, obstacles]) list.push(explain(withoutFix(error)))
       if ((error as { readonly isPermanent?: unknown } | null)?.isPermanent === true)
-        rejections.push({
-          problem: describeCause(error).includes(address)
-            ? describeCause(error)
-            : `${address}: ${describeCause(error)}`,
-          error,
-        })
+        rejections.push({ problem: explain(describeCause(error)), error })
     } finally {
       cancel()
     }
   }
-  await Promise.all(seeds.map(ask))
+  const askAll = async (seed: string): Promise<void> => {
+    let addresses: readonly string[] = []
+    // After a failure, `discover` reports why the name cannot be resolved.
+    if (transport.resolve !== undefined) {
+      const resolved = promiseTry(async () => (addresses = (await transport.resolve?.(seed)) ?? []))
+      await settlesWithin(clock, timeoutMs, resolved)
+    }
+    await Promise.all((addresses.length > 0 ? addresses : [seed]).map(ask))
+  }
+  await Promise.all(seeds.map(askAll))
   const [rejection] = rejections
   if (rejection !== undefined && !isReachable)
     throw new JoinError('rejected', rejection.problem, rejection.error)
   responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null))
   return {
     responses,
+    nonMembers,
+    obstacles: obstacles.sort(),
     problems: problems.sort().join('; ') || "the only address is this node's own",
     isReachable,
   }
 }
 
 function isDescription(value: unknown): boolean {
-  if (value === null) return true
-  const { id, leader, cluster, members } = (value ?? {}) as Fields
+  const { id, leader, cluster, members, advertised, initialMembers, candidate } = (value ?? {}) as Fields
+  if (advertised !== undefined)
+    return (
+      (initialMembers === null || isInitialMembers(initialMembers)) &&
+      (candidate === null || isCandidate(candidate))
+    )
   return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members)
 }

@@ -6,14 +6,21 @@
  * `cluster/identity.ts`. A named node first asks the leader to add it, in `operations/join.ts`.
  */
 
-import { memberIds } from '../../core/conf-state.ts'
+import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertVersion, RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
-import { type Cluster, type Hello, type Identity, replicatedState } from '../cluster/identity.ts'
+import {
+  type Cluster,
+  type Hello,
+  type Identity,
+  isSameCluster,
+  replicatedState,
+} from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
+import type { Strangers } from '../cluster/strangers.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
@@ -33,6 +40,7 @@ type Options = Config<
   | 'phrases'
   | 'storage'
   | 'initialMembers'
+  | 'expectedSize'
   | 'watchesPeers'
   | 'version'
   | 'replicatesInitialState'
@@ -50,9 +58,13 @@ interface Parts {
   readonly identity: Identity
   readonly peers: Peers
   readonly rpc: RpcClient
+  readonly strangers: Pick<Strangers, 'accepts'>
   readonly proposals: Pick<Proposals, 'propose'>
   readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load'>
 }
+
+/** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
+const maxGreetedPeers = 1024
 
 export class Formation {
   readonly #options: Options
@@ -78,14 +90,15 @@ export class Formation {
 
   /** Activates a node that has a cluster, or that can bootstrap one alone. Any other waits for its peers. */
   async open(): Promise<void> {
-    const { name, clock, storage, initialMembers } = this.#options
+    const { name, clock, storage, initialMembers, expectedSize } = this.#options
     const { applier, identity, peers } = this.#parts
     assertVersion(identity.version, this.#options.version)
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#activate(null)
     // A named node that joins gets its state from the leader, so its initial state does not matter.
-    const mayBootstrapWithPeers = initialMembers === null ? name === null : initialMembers.length > 1
+    const mayBootstrapWithPeers =
+      initialMembers === null ? name === null || expectedSize !== null : initialMembers.length > 1
     if (mayBootstrapWithPeers) identity.setInitialState(await this.#describeInitialState())
     const cluster = identity.decide(clock.now())
     if (cluster !== null) return this.#activate(cluster)
@@ -99,6 +112,16 @@ export class Formation {
     const cluster = identity.decide(this.#options.clock.now())
     if (cluster !== null) void tasks.spawn(this.#activate(cluster))
     else for (const peer of identity.contacts()) this.greet(peer)
+  }
+
+  /** Activates the node as an initial member of a cluster on which its candidates have agreed. */
+  bootstrap(cluster: Cluster): void {
+    if (this.#isWaiting) void this.#parts.tasks.spawn(this.#activate(cluster))
+  }
+
+  /** Sets the explanation of timeouts until the node is active. */
+  setWaitingReason(reason: string): void {
+    this.#conflict = reason
   }
 
   /** Returns whether a message or request with this fingerprint comes from the same cluster, and not from a former member. */
@@ -121,8 +144,10 @@ export class Formation {
   /** Exchanges hellos with a peer, unless that was done just now. */
   greet(peer: NodeId): void {
     const { id, clock } = this.#options
-    const { lifecycle, tasks } = this.#parts
-    const isDue = peer !== id && clock.now() >= (this.#nextHelloAt.get(peer) ?? -Infinity)
+    const { lifecycle, tasks, applier } = this.#parts
+    for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
+    const hasRoom = this.#nextHelloAt.size < maxGreetedPeers || isMember(applier.membership.confState, peer)
+    const isDue = peer !== id && !this.#nextHelloAt.has(peer) && hasRoom
     if (lifecycle.isStarted && isDue) void tasks.spawn(this.#exchangeHellos(peer))
   }
 
@@ -188,6 +213,9 @@ export class Formation {
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
     const { id, name, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, core, applier, identity, proposals } = this.#parts
+    // A stranger could otherwise change the cluster's id, or tell this node that it has been removed.
+    const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
+    if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
     const verdict = await identity.receive(peer, hello, applier.membership)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
     if (verdict.type === 'removed') lifecycle.markRemoved()

@@ -106,6 +106,16 @@ export class Admin {
     }
   }
 
+  /** Revokes a name, and removes the member that has it. */
+  async revoke(name: string, context: RequestContext): Promise<void> {
+    const { applier } = this.#parts
+    await this.changeMembership({ revoke: name }, null, context).catch((error: unknown) => {
+      // If the leader had that name, this node has closed the connection on which the response would have arrived.
+      if (!applier.membership.revoked.has(name)) throw error
+      return this.changeMembership({ revoke: name }, null, context)
+    })
+  }
+
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
@@ -189,11 +199,17 @@ export class Admin {
       this.#assertLeader()
       // The requester's removal may be among the changes that were applied just now.
       this.#assertNotRemoved(requester)
+      // The requester would be disconnected before it learned the outcome.
+      if ('revoke' in change && findMember(applier.membership, change.revoke)?.id === requester)
+        throw this.#refusal(
+          'invalid-conf-change',
+          `Node ${change.revoke} cannot revoke itself; call \`revoke\` on another member`,
+        )
       this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
       await this.#runSteps(planChange(change, applier.membership), context)
       const result = { confState: applier.membership.confState, index: applier.index }
       // This includes a change without steps, which may be the retry of one whose outcome was unknown.
-      if ('remove' in change || 'replace' in change || 'evict' in change)
+      if ('remove' in change || 'replace' in change || 'evict' in change || 'revoke' in change)
         await this.#awaitVoters(result, context)
       return result
     } finally {

@@ -16,11 +16,13 @@ import type { ResolvedNodeOptions } from '../api/options.ts'
 import {
   type Cluster,
   formatClusterId,
+  hasSeenCluster,
   haveSameMembers,
   isSameCluster,
   readMetadata,
 } from '../cluster/identity.ts'
 import type { Parts } from '../driver/parts.ts'
+import type { Candidacy } from '../formation/candidacy.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
@@ -44,6 +46,9 @@ export async function assignId(
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined)
     return { initialMembers, id: metadata.node }
+  // The other candidates may have voted for a set with this id.
+  if (metadata !== null && metadata.node >= minRandomId && isCandidate(options))
+    return { initialMembers, id: metadata.node }
   const initial = initialMembers?.find((candidate) => candidate.name === name)
   // Once a node has seen a running cluster, it must not bootstrap another while that one is unreachable.
   const mustJoin =
@@ -59,6 +64,34 @@ export async function assignId(
     if ((await discover(options)).responses.every(isExpected)) return { initialMembers, id: initial.id }
   }
   return { initialMembers: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
+}
+
+/** Returns whether the node may bootstrap a cluster of an expected size. */
+export function isCandidate({ name, storage, expectedSize }: ResolvedNodeOptions): boolean {
+  return name !== null && expectedSize !== null && !hasSeenCluster(readMetadata(storage, { name }))
+}
+
+/**
+ * Waits until a candidate has bootstrapped a cluster or found one, and joins it in that case. There is no timeout, because
+ * `start` has resolved, and the other replicas may take any time to appear.
+ */
+export async function bootstrapOrJoin(
+  options: NodeConfig,
+  parts: Parts,
+  candidacy: Candidacy,
+): Promise<void> {
+  const { lifecycle, tasks } = parts
+  try {
+    let outcome: Awaited<ReturnType<Candidacy['advance']>> = 'wait'
+    while (outcome === 'wait') {
+      await tasks.sleep(options.electionTimeoutMs / 4)
+      outcome = lifecycle.isRunning ? await candidacy.advance() : 'done'
+    }
+    if (outcome === 'join') await joinCluster({ ...options, joinTimeoutMs: Infinity }, parts)
+    await tasks.when(() => lifecycle.isActive)
+  } catch (error) {
+    if (lifecycle.isRunning) lifecycle.fail(error)
+  }
 }
 
 /** Returns the cluster in the storage if this node is its only member although the options name peers, or else `null`. */
@@ -106,6 +139,7 @@ export async function joinCluster(
   for (;;) {
     const { responses, problems, isReachable } = await discover(options, accepts)
     const [response] = responses
+    if (response !== undefined && lifecycle.isRunning) await tasks.spawn(identity.markClusterSeen())
     const other = responses.find(({ cluster }) => !isSameCluster(cluster, response?.cluster ?? cluster))
     if (other !== undefined)
       throw new JoinError(
@@ -227,12 +261,19 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
 function handleDiscovery(
   options: ResolvedNodeOptions,
   parts: Parts,
-  { responses, problems }: Discovery,
+  { responses, nonMembers, problems }: Discovery,
   isFirst: boolean,
 ): void {
   const { identity, lifecycle, formation, peers } = parts
   const { cluster } = identity
   if (cluster === null) {
+    for (const { advertised, initialMembers } of nonMembers) {
+      const peer = options.initialMembers?.find(({ address }) => address === advertised)?.id
+      if (peer === undefined || initialMembers === null) continue
+      const report = (mismatch: string | null): void =>
+        void (mismatch !== null && formation.reportMismatch(peer, mismatch))
+      void parts.tasks.spawn(identity.compareMembers(peer, initialMembers).then(report))
+    }
     const running = responses.find(
       (response) => !haveSameMembers(response.cluster.initialMembers, options.initialMembers ?? []),
     )

@@ -88,7 +88,9 @@ export async function restoreBackup(
   }
   const reader = new ChunkReader(data)
   const state = await readHeader(position, reader, false)
-  state.membership = { ...membership, confIndex: position.index }
+  // The certificates of revoked names are as valid as before.
+  const revoked = new Set([...state.membership.revoked].filter((other) => other !== (name ?? String(id))))
+  state.membership = { ...membership, confIndex: position.index, revoked }
   async function* snapshot(): AsyncGenerator<Uint8Array> {
     yield encodeHeader(state)
     yield* reader.rest()

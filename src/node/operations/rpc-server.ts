@@ -18,7 +18,16 @@ import type { Admin } from './admin.ts'
 type Options = Config<'id' | 'kind'>
 type Parts = Pick<
   AllParts,
-  'lifecycle' | 'tasks' | 'applier' | 'peers' | 'formation' | 'snapshots' | 'succession' | 'reports'
+  | 'revocations'
+  | 'strangers'
+  | 'lifecycle'
+  | 'tasks'
+  | 'applier'
+  | 'peers'
+  | 'formation'
+  | 'snapshots'
+  | 'succession'
+  | 'reports'
 >
 
 export class RpcServer {
@@ -50,6 +59,8 @@ export class RpcServer {
   ): Promise<RpcResponses[RpcRequest['type']]> {
     const { lifecycle, tasks, applier, peers, formation, snapshots, succession, reports } = this.#parts
     const { kind } = this.#options
+    if (this.#parts.revocations.has(peerName))
+      throw new RefusedError('removed', `The name ${peerName} has been revoked`)
     // These requests come from nodes that are not part of the cluster yet.
     if ((request.type === 'hello' || request.type === 'join') && request.kind !== kind)
       throw new RefusedError('invalid-conf-change', `A ${request.kind} cannot join a cluster of ${kind}s`)
@@ -62,6 +73,9 @@ export class RpcServer {
       return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
     }
     formation.authorize(peer, fingerprint)
+    // A leader that has just left asks whether its successors have applied that. The request changes nothing.
+    if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))
+      throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known as a member`)
     // These requests come from a leader, which a lagging node may not know as a member yet.
     if (request.type === 'snapshot') {
       const message = await snapshots.receive(peer, request, payloads)

@@ -13,7 +13,9 @@ import { Autopilot } from './autopilot.ts'
 import {
   assertNoOtherCluster,
   assignId,
+  bootstrapOrJoin,
   completeStartup,
+  isCandidate,
   joinCluster,
   soleMemberCluster,
   watchPeers,
@@ -75,7 +77,8 @@ export async function startMember(
   createTicker?: CreateTicker,
 ): Promise<StartedNode> {
   const unassigned = rejoin === null ? given : { ...given, storage: rejoin.storage, initialMembers: null }
-  const config = { ...unassigned, ...(await assignId(unassigned)) }
+  const expectedSize = rejoin === null && isCandidate(unassigned) ? unassigned.expectedSize : null
+  const config = { ...unassigned, ...(await assignId(unassigned)), expectedSize }
   // The database of an on-disk state machine belongs to the old log. It is ignored until the leader's snapshot replaces it.
   if (rejoin !== null) await (await Identity.open(config)).setRestoring(true)
   const isNew = rejoin === null && config.storage.lastIndex() === 0
@@ -86,10 +89,13 @@ export async function startMember(
   const node = await startNode({ ...config, onStopped }, createTicker)
   onStarted(node)
   const autopilot = new Autopilot(config, node, node.admin)
+  let waiting: Promise<void> | null = null
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
     if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
+    else if (node.candidacy !== null && (await node.candidacy.advance()) !== 'join')
+      waiting = bootstrapOrJoin(config, node, node.candidacy)
     else if (config.name !== null && config.initialMembers === null && node.identity.cluster === null)
       await joinCluster(
         { ...config, seeds: [...new Set([...config.seeds, ...(rejoin?.seeds ?? [])])] },
@@ -105,7 +111,8 @@ export async function startMember(
   hasStarted = true
   void completeStartup(config, node, node.admin, autopilot)
   void autopilot.run()
-  if (config.name !== null) void watchPeers(config, node)
+  if (waiting !== null) void waiting.then(() => watchPeers(config, node))
+  else if (config.name !== null) void watchPeers(config, node)
   // An empty list of peers may come from a missing environment variable or DNS record.
   if (
     isNew &&

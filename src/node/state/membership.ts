@@ -33,6 +33,8 @@ export type MembershipChange<Reference = NodeId | string> =
   | { readonly update: Reference; readonly address: string }
   /** Removes a member. Its id can never be added again. */
   | { readonly remove: Reference }
+  /** Revokes a name permanently, and removes the member that has it, if any. See {@link RaftNode.revoke}. */
+  | { readonly revoke: string }
   /** Replaces the configuration through joint consensus (thesis §4.3). */
   | {
       readonly replace: {
@@ -66,6 +68,7 @@ interface ChangeContext {
   readonly names?: Addresses
   /** The member that the change evicts. */
   readonly evicted?: NodeId
+  readonly revoked?: readonly string[]
 }
 
 /** Beyond this number, the oldest evicted member is removed for good. Every node must use the same value. */
@@ -84,6 +87,8 @@ export interface Membership {
   readonly evicted: ReadonlyMap<NodeId, string>
   /** All other former members. Absence from `confState` is not enough, since a node may have been added after this index. */
   readonly removed: ReadonlySet<NodeId>
+  /** The names that may never connect or be added again. */
+  readonly revoked: ReadonlySet<string>
 }
 
 export const emptyMembership: Membership = {
@@ -94,6 +99,7 @@ export const emptyMembership: Membership = {
   storageIds: new Map(),
   evicted: new Map(),
   removed: new Set(),
+  revoked: new Set(),
 }
 
 /** Returns the membership at index 1. */
@@ -130,7 +136,7 @@ export function encodeMembership(membership: Membership): string {
 
 export function decodeMembership(json: string): Membership {
   const parsed = JSON.parse(json) as Membership
-  const { addresses, names, storageIds, evicted, removed } = parsed
+  const { addresses, names, storageIds, evicted, removed, revoked } = parsed
   return {
     ...parsed,
     addresses: new Map(addresses),
@@ -138,6 +144,7 @@ export function decodeMembership(json: string): Membership {
     storageIds: new Map(storageIds),
     evicted: new Map(evicted),
     removed: new Set(removed),
+    revoked: new Set(revoked),
   }
 }
 
@@ -149,7 +156,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
   const confState = changeConfig(before.confState, change).config
   const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
   const context = decodeContext(change?.context ?? null)
-  const { addresses = {}, names = {} } = context
+  const { addresses = {}, names = {}, revoked = [] } = context
   const evicted = evictedAfter(before, stepsOf(change), context)
   const isKept = (id: NodeId): boolean => isMember(confState, id) || evicted.has(id)
   const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
@@ -161,16 +168,22 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
     evicted,
     removed: new Set(former.filter((id) => !isKept(id))),
+    revoked: new Set([...before.revoked, ...revoked]),
   }
 }
 
-/** An eviction ends when the id is added or removed, or when another node takes the name. */
+/** Returns the names that a configuration change revokes. */
+export function revokedBy({ change }: ConfChangeEntry): readonly string[] {
+  return decodeContext(change?.context ?? null).revoked ?? []
+}
+
+/** An eviction ends when the id is added or removed, or when another node takes the name, or the name is revoked. */
 function evictedAfter(
   before: Membership,
   changes: readonly ConfChangeSingle[],
-  { names = {}, evicted: id = 0 }: ChangeContext,
+  { names = {}, evicted: id = 0, revoked = [] }: ChangeContext,
 ): Membership['evicted'] {
-  const taken = Object.values(names)
+  const taken = [...Object.values(names), ...revoked]
   const evicted = [...before.evicted].filter(
     ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.includes(name),
   )
@@ -189,8 +202,15 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
 function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
-    const { addresses = {}, names = {}, evicted = 0 } = JSON.parse(decodeText(context)) as ChangeContext
-    return isAddresses(addresses) && isAddresses(names) ? { addresses, names, evicted } : {}
+    const {
+      addresses = {},
+      names = {},
+      evicted = 0,
+      revoked = [],
+    } = JSON.parse(decodeText(context)) as ChangeContext
+    return isAddresses(addresses) && isAddresses(names) && revoked.every(isMemberName)
+      ? { addresses, names, evicted, revoked }
+      : {}
   } catch {
     return {}
   }
@@ -201,6 +221,7 @@ const changeProperties = {
   promote: ['promote'],
   update: ['update', 'address'],
   remove: ['remove'],
+  revoke: ['revoke'],
   replace: ['replace', 'addresses'],
 }
 
@@ -208,7 +229,7 @@ const changeProperties = {
 export function validateChange(value: unknown): string | null {
   if (!isObject(value)) return 'it is not an object'
   const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
-  if (kind === undefined) return 'it has none of add, promote, update, remove and replace'
+  if (kind === undefined) return 'it has none of add, promote, update, remove, revoke and replace'
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
   const {
@@ -224,6 +245,7 @@ export function validateChange(value: unknown): string | null {
     return isNodeId(target)
       ? null
       : '`add` is not a node id (a named node adds itself when it starts with `join`)'
+  if (kind === 'revoke') return isMemberName(target) ? null : '`revoke` is not a name'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
   if (!isObject(target)) return '`replace` is not an object'
@@ -297,6 +319,9 @@ export function planChange(change: ResolvedChange, membership: Membership): read
   const name = 'name' in change ? change.name : null
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
     const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
+    const added = name ?? membership.names.get(nodeId) ?? String(nodeId)
+    if (membership.revoked.has(added))
+      throw new RefusedError('invalid-conf-change', `The name ${added} has been revoked`)
     // The old node may still be running with its old log and votes.
     if (type !== 'RemoveNode' && isBarred)
       throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
@@ -309,6 +334,7 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   if ('add' in change) return stepsToAdd(change, membership)
   if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
   if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
+  if ('revoke' in change) return stepsToRevoke(change.revoke, membership)
   if ('replace' in change) return stepsToReplace(change, membership)
   if ('evict' in change) return stepsToEvict(change, membership)
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
@@ -359,6 +385,18 @@ function stepsToUpdate(id: NodeId, address: string, { confState, addresses }: Me
   return addresses.get(id) === address
     ? []
     : [step(changesOf('UpdateNode', [id]), { addresses: { [id]: address } })]
+}
+
+/** One entry both removes and revokes, so the node cannot rejoin in between. */
+function stepsToRevoke(name: string, membership: Membership): readonly Step[] {
+  if (membership.revoked.has(name)) return []
+  const member = findMember(membership, name)
+  // An entry without changes would mean leaving a joint configuration. Updating a voter has no effect.
+  const changes =
+    member === undefined
+      ? changesOf('UpdateNode', membership.confState.voters.slice(0, 1))
+      : changesOf('RemoveNode', [member.id])
+  return [step(changes, { revoked: [name] })]
 }
 
 function stepsToReplace(

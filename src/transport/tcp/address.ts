@@ -1,6 +1,6 @@
 /** Parses addresses, and resolves node ids to addresses and host names to IP addresses. */
 
-import dns, { type LookupOptions } from 'node:dns'
+import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 import { describeValue, OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
@@ -36,6 +36,8 @@ export class AddressBook {
   readonly #fromMembership = new Map<NodeId, PeerAddress>()
   readonly #advertised = new Map<NodeId, PeerAddress>()
   readonly #names = new Map<NodeId, string>()
+  /** The peers that have left the cluster. Their addresses and names still apply. */
+  readonly #released = new Set<NodeId>()
   /** Failed dials per peer since its membership address last changed. */
   readonly #dialFailures = new Map<NodeId, number>()
 
@@ -74,6 +76,15 @@ export class AddressBook {
     return this.#fromMembership.has(id) || this.#tryFindConfigured(id) !== undefined
   }
 
+  /** Returns whether the node is known and has not been released. */
+  isCurrent(id: NodeId): boolean {
+    return this.isKnown(id) && !this.#released.has(id)
+  }
+
+  release(id: NodeId): void {
+    this.#released.add(id)
+  }
+
   nameOf(id: NodeId): string | undefined {
     return this.#names.get(id)
   }
@@ -98,6 +109,7 @@ export class AddressBook {
 
   /** Sets the membership address. Setting the same address again keeps any fallback that is in use. */
   set(id: NodeId, address: PeerAddress): void {
+    this.#released.delete(id)
     const previous = this.#fromMembership.get(id)
     if (previous?.host === address.host && previous.port === address.port) return
     this.#fromMembership.set(id, address)
@@ -125,6 +137,7 @@ export class AddressBook {
       this.#fromMembership,
       this.#advertised,
       this.#names,
+      this.#released,
       this.#dialFailures,
     ])
       map.delete(id)
@@ -229,6 +242,16 @@ export const lookup: LookupFunction = (host, options, done) => {
   entry.inFlight = true
   if (!entry.isSlow) startLookup(entry)
   else if (slowQueue.push(entry) === 1) startLookup(entry)
+}
+
+/** Resolves with the IP addresses in all A and AAAA records of a host. */
+export function lookupAll(host: string): Promise<readonly string[]> {
+  return new Promise((resolve, reject) =>
+    lookup(host, { all: true }, (error, records) => {
+      if (error !== null) reject(error)
+      else resolve([...new Set((records as LookupAddress[]).map(({ address }) => address))])
+    }),
+  )
 }
 
 function startLookup(entry: HostEntry): void {

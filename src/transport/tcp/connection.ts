@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { FrameBatch, type FrameLimits, FrameReader, FrameType } from './framing.ts'
 import { connectionError, type TransportError } from './errors.ts'
 
-/** Callbacks of a {@link Connection}. Its methods never invoke them synchronously. */
+/** Callbacks of a {@link Connection}. Except for `abort`, its methods never invoke them synchronously. */
 export interface ConnectionCallbacks {
   /** Receives every frame except pings and pongs. */
   onFrame(type: number, payload: Buffer): void
@@ -98,6 +98,11 @@ export class Connection {
     return this.#batch.bytes + this.#socket.writableLength
   }
 
+  /** The bytes of an incomplete frame that have arrived. */
+  get partialBytes(): number {
+    return this.#reader.partialBytes
+  }
+
   /** The latest round-trip time, or `null` before the first pong. */
   get rttMs(): number | null {
     return this.#rttMs
@@ -113,6 +118,11 @@ export class Connection {
   /** Closes the connection and discards queued frames. */
   close(): void {
     if (this.#markClosed()) this.#socket.destroy()
+  }
+
+  /** Fails the connection on behalf of someone other than its owner, whose callbacks receive the error. */
+  abort(error: TransportError): void {
+    if (!this.#isClosed) this.#failProtocol(error)
   }
 
   /** Flushes queued frames, then closes the connection. */

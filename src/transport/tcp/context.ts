@@ -3,6 +3,7 @@ import { describeCause } from '../../core/errors.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
 import type { ResolvedTcpOptions } from './options.ts'
+import { ConnectionRegistry } from './registry.ts'
 import type { Credentials } from './tls.ts'
 import { TransportError } from './errors.ts'
 
@@ -16,6 +17,7 @@ const maxReports = 64
 export class TransportContext {
   readonly options: ResolvedTcpOptions
   readonly addresses: AddressBook
+  readonly registry: ConnectionRegistry
   /** The current credentials; `setTls` replaces them. */
   credentials: Credentials | null
   self: NodeId = 0
@@ -29,6 +31,7 @@ export class TransportContext {
   constructor(options: ResolvedTcpOptions) {
     this.options = options
     this.addresses = new AddressBook(options.peers)
+    this.registry = new ConnectionRegistry(this.addresses, options.maxMessageBytes)
     this.credentials = options.credentials
   }
 

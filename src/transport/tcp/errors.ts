@@ -46,6 +46,13 @@ export function handshakeError(problem: string, fix: string, cause?: unknown): T
   return new TransportError('ERR_TRANSPORT_HANDSHAKE', problem, fix, { cause })
 }
 
+export function revokedError(name: string): TransportError {
+  return handshakeError(
+    `The name ${name} has been revoked`,
+    'Start that node with an empty directory, under a new name and with a certificate for that name',
+  )
+}
+
 export function requestError(problem: string, mayHaveArrived: boolean): TransportError {
   const fix = mayHaveArrived
     ? 'The request may have taken effect; retry only if it is idempotent'

@@ -107,6 +107,11 @@ export class FrameReader {
     return this.#partialBytes === 0 ? 0 : this.#expectedBytes
   }
 
+  /** The bytes of that frame that have arrived. */
+  get partialBytes(): number {
+    return this.#partialBytes
+  }
+
   /** Stops delivering frames, including buffered ones. */
   close(): void {
     this.#isClosed = true

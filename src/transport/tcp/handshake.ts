@@ -21,9 +21,9 @@ import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
-import { connectionError, handshakeError, type TransportError } from './errors.ts'
+import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
-import { sameCredentialsFix, validateCertificateName } from './tls.ts'
+import { certificateNames, sameCredentialsFix, validateCertificateName } from './tls.ts'
 
 interface VersionRange {
   readonly min: number
@@ -358,8 +358,8 @@ function validateRoute({ options, self, name }: TransportContext, hello: Hello):
 }
 
 /**
- * Returns an error unless the peer's certificate covers the name that it claims, and the name may use the id. A
- * peer with an unknown id may be joining, so it is accepted under any name that it can prove.
+ * Returns an error unless the peer's certificate covers the name that it claims, and the name is not revoked
+ * and may use the id. A peer with an unknown id may be joining, so it is accepted under any name that it can prove.
  */
 export function validateIdentity(
   context: TransportContext,
@@ -367,7 +367,12 @@ export function validateIdentity(
   name: string,
   altNames: string | null,
 ): TransportError | null {
-  const error = altNames === null ? null : validateCertificateName(altNames, context.options.cluster, name)
+  const { options, registry } = context
+  // A peer that discovers may omit its name, which must not hide a revoked certificate.
+  const names = name === '' ? certificateNames(altNames ?? '', options.cluster) : [name]
+  const revoked = names.find((candidate) => registry.isRevoked(candidate))
+  if (revoked !== undefined) return revokedError(revoked)
+  const error = altNames === null ? null : validateCertificateName(altNames, options.cluster, name)
   if (error !== null || id === null) return error
   const expected = context.expectedName(id) ?? name
   if (name === expected) return null

@@ -297,9 +297,6 @@ function keyOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress}|${remotePort}`
 }
 
-/** Limit across all peers. Without TLS, a client can claim any number of node ids. */
-const maxInboundConnections = 1024
-
 interface InboundConnection {
   readonly peer: NodeId
   readonly name: string
@@ -320,7 +317,7 @@ export class InboundConnections {
     this.#statsFor = statsFor
   }
 
-  /** Returns a rejection if the dialer has been superseded or the connection limit is reached. */
+  /** Returns a rejection if the dialer has been superseded. */
   checkAdmission({ from, incarnation }: Hello): Rejection | null {
     for (const inbound of this.#connections)
       if (inbound.peer === from && inbound.incarnation > incarnation)
@@ -329,12 +326,6 @@ export class InboundConnections {
           `A newer incarnation of node ${from} is connected`,
           'Stop the older process; node ids must be unique',
         )
-    if (this.#connections.size >= maxInboundConnections)
-      return rejection(
-        'busy',
-        `The limit of ${maxInboundConnections} inbound connections is reached`,
-        'Check that only nodes of this cluster connect to this port',
-      )
     return null
   }
 
@@ -368,6 +359,10 @@ export class InboundConnections {
     )
     const inbound: InboundConnection = { peer, name, stream, incarnation, connection }
     this.#connections.add(inbound)
+    this.#context.registry.add(
+      { peer, name, type: isSnapshot ? 'inbound-snapshot' : 'inbound', connection },
+      socket,
+    )
   }
 
   /** Closes the connections that were accepted for `peer` under another name. */
@@ -391,8 +386,8 @@ export class InboundConnections {
   }
 }
 
-/** The requests that the handler is processing, by peer. They outlive the connection that delivered them. */
-type ActiveRequests = Map<NodeId, { count: number; bytes: number }>
+/** The requests that the handler is processing, by peer or for all strangers. They outlive their connections. */
+type ActiveRequests = Map<NodeId | 'strangers', { count: number; bytes: number }>
 
 /** Per peer. Further requests are rejected without calling the handler. */
 const maxConcurrentRequests = 4096
@@ -466,26 +461,30 @@ class MessageReceiver {
 
   async #handleRequest(payload: Buffer): Promise<void> {
     if (payload.length < 4) return
-    const { handler, options } = this.#context
+    const { handler, options, addresses, registry } = this.#context
     let response: Uint8Array | null = null
     // Bound the memory that a peer's requests can hold.
-    const active = this.#activeRequests.get(this.#peer) ?? { count: 0, bytes: 0 }
+    const owner = addresses.isCurrent(this.#peer) ? this.#peer : 'strangers'
+    const maxBytes = Math.min(
+      options.maxQueueBytes,
+      owner === 'strangers' ? registry.maxStrangerBytes : Infinity,
+    )
+    const active = this.#activeRequests.get(owner) ?? { count: 0, bytes: 0 }
     const request = payload.subarray(4)
-    const hasCapacity =
-      active.count < maxConcurrentRequests && active.bytes + request.length <= options.maxQueueBytes
+    const hasCapacity = active.count < maxConcurrentRequests && active.bytes + request.length <= maxBytes
     let status: number = ResponseStatus.rejected
     if (handler?.handleRequest !== undefined && hasCapacity) {
       status = ResponseStatus.failed
       active.count++
       active.bytes += request.length
-      this.#activeRequests.set(this.#peer, active)
+      this.#activeRequests.set(owner, active)
       try {
         response = await handler.handleRequest(this.#peer, request, this.#peerName)
       } catch {
         // The peer learns only that the request failed; the error may contain private details.
       }
       active.bytes -= request.length
-      if (--active.count === 0) this.#activeRequests.delete(this.#peer)
+      if (--active.count === 0) this.#activeRequests.delete(owner)
     }
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(

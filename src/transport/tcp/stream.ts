@@ -206,6 +206,7 @@ export class Stream {
     const connection = new Connection(socket, connectionOptions, callbacks, batch, head)
     this.#reportedUnreachable = false
     this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation, peerName: name }
+    this.#context.registry.add({ peer: this.#peer, name, type: 'outbound', connection }, socket)
   }
 
   #onClose(error: TransportError): void {

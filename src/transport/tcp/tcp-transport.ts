@@ -9,6 +9,7 @@ import {
   formatAddress,
   isAddress,
   isWildcard,
+  lookupAll,
   maxUnknownPeers,
   parseAddress,
   type PeerAddress,
@@ -160,6 +161,17 @@ export class TcpTransport implements Transport {
     return discover(this.#context, target, [this.#stopping.signal, ...(signal === undefined ? [] : [signal])])
   }
 
+  /**
+   * Returns one address for each A and AAAA record of the host in `address`, or `address` itself if there is only one.
+   * Certificates identify members rather than hosts, so they are verified in the same way at each address.
+   * @throws the error of `dns.lookup`, if the host has never been resolved
+   */
+  async resolve(address: string): Promise<readonly string[]> {
+    const { host, port } = parseAddress(address)
+    const hosts = await lookupAll(host)
+    return hosts.length > 1 ? hosts.map((ip) => formatAddress({ host: ip, port })) : [address]
+  }
+
   /** Closes all connections, allowing up to 200 ms for queued messages to be written. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
@@ -182,6 +194,7 @@ export class TcpTransport implements Transport {
     const before = peer?.status().address
     addresses.set(id, { host: address.host, port: address.port })
     if (name !== undefined) addresses.setName(id, name)
+    this.#context.registry.update(id)
     if (!this.#isRunning() || id === self) return
     const expectedName = this.#context.expectedName(id)
     if (expectedName !== undefined) {
@@ -202,13 +215,21 @@ export class TcpTransport implements Transport {
   /** Deletes the address of node `id` and closes the connections to it. Inbound ones are still accepted. */
   removePeer(id: NodeId): void {
     this.#context.addresses.remove(id)
+    this.#context.registry.update(id)
     void this.#peers.get(id)?.stop(connectionError(`Node ${id} was removed`, 'No action is needed'))
     this.#peers.delete(id)
   }
 
-  /** Stops reconnecting to node `id`, except when there is a message to send. */
+  /** Stops reconnecting to node `id`, except when there is a message to send. It shares the limits of unknown peers from now on. */
   releasePeer(id: NodeId): void {
+    this.#context.addresses.release(id)
+    this.#context.registry.update(id)
     this.#peers.get(id)?.release()
+  }
+
+  /** Closes the connections of these names, and refuses new ones. Only with one certificate per member can a peer not choose another name. */
+  setRevoked(names: readonly string[]): void {
+    this.#context.registry.setRevoked(names)
   }
 
   /**

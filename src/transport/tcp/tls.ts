@@ -77,10 +77,7 @@ export function checkTls(tls: TcpTlsOptions): void {
     // Node accepts a key of another type than the certificate, and ignores invalid CA certificates.
     if (!new X509Certificate(tls.cert).checkPrivateKey(createPrivateKey(tls.key)))
       throw new Error('key values mismatch')
-    for (const pem of [tls.ca]
-      .flat()
-      .flatMap((part) => String(part).match(/-----BEGIN(?:(?!-----BEGIN)[^])*/g) ?? ['']))
-      void new X509Certificate(pem)
+    for (const pem of [tls.ca].flat().flatMap(splitPem)) void new X509Certificate(pem)
   } catch (cause) {
     throw new OptionsError(
       'tls',
@@ -89,6 +86,11 @@ export function checkTls(tls: TcpTlsOptions): void {
       'Check that `key` matches `cert` and that no file is corrupted',
     )
   }
+}
+
+/** Returns the blocks of a PEM file, or one empty string if it has none. */
+export function splitPem(file: string | Buffer): string[] {
+  return String(file).match(/-----BEGIN(?:(?!-----BEGIN)[^])*/g) ?? ['']
 }
 
 export function certificateOptions({ ca, cert, key }: TcpTlsOptions): SecureContextOptions {
@@ -210,6 +212,12 @@ export function validateCertificateName(
     `Expected a certificate for ${expected}, got one for ${uris.length === 0 ? 'no URI' : uris.join(', ').slice(0, 200)}`,
     `Issue the node a certificate with the subject alternative name URI:${expected}`,
   )
+}
+
+/** Returns the member names of a cluster that `altNames` identifies. */
+export function certificateNames(altNames: string, cluster: string): string[] {
+  const prefix = certificateName(cluster, '')
+  return parseUris(altNames).flatMap((uri) => (uri.startsWith(prefix) ? uri.slice(prefix.length) : []))
 }
 
 /**

@@ -15,12 +15,13 @@ test('the listener survives arbitrary frames', () => fuzzListener(200))
 test('the dialer survives arbitrary frames', () => fuzzDialer(150))
 
 test('reconnecting does not reset the limit on active requests', async () => {
-  const node = await startNode(1, { maxMessageBytes: 1024, maxQueueBytes: 4096 })
+  const peers = new Map([2, 3].map((id) => [id, local(1)]))
+  const node = await startNode(1, { peers, maxMessageBytes: 1024, maxQueueBytes: 4096 })
   const responders: (() => void)[] = []
   node.recorder.handleRequest = (_, request) =>
     new Promise((resolve) => void responders.push(() => resolve(request)))
   const sendRequests = async (term: number, from = 2): Promise<void> => {
-    const client = await connectAsPeer(node, { from })
+    const client = await connectAsPeer(node, { from, name: String(from) })
     for (let i = 0; i < 5; i++) client.write(frame(FrameType.request, new Uint8Array(1024)))
     client.write(lastFrame(term, from))
     await until(() => node.recorder.heartbeatTerms.includes(term), 'the requests')
@@ -33,6 +34,36 @@ test('reconnecting does not reset the limit on active requests', async () => {
   responders[0]!()
   await sendRequests(4)
   expect(responders).toHaveLength(9)
+  // Peers that are not configured share one limit.
+  await sendRequests(5, 100)
+  await sendRequests(6, 101)
+  expect(responders).toHaveLength(13)
+})
+
+const mib = 2 ** 20
+const partialFrame = frame(FrameType.request, new Uint8Array(mib)).subarray(0, 0.9 * mib)
+
+test.each([
+  ['incomplete frames', 10, 2, { data: partialFrame }],
+  ['incomplete snapshots', 5, 1, { data: partialFrame, stream: 'snapshot' }],
+  ['ids under one name', 5, 1, { name: 'removed' }],
+  ['connections', 140, 128, {}],
+] as const)('strangers share a limit on %s', async (_, count, limit, attack) => {
+  const { data = Buffer.alloc(0), ...hello } = attack as { readonly data?: Buffer }
+  const timeouts = { frameTimeoutMs: 60_000, pingIntervalMs: 60_000 }
+  const node = await startNode(1, { peers: new Map([[2, local(1)]]), maxMessageBytes: mib, ...timeouts })
+  const member = await connectAsPeer(node)
+  const last = lastFrame(7)
+  member.write(last.subarray(0, 12))
+  let open = count
+  for (let from = 100; from < 100 + count; from++) {
+    const { socket } = await connectAsPeer(node, { from, name: String(from), ...hello })
+    socket.once('close', () => open--).write(data)
+  }
+  await until(() => open <= limit, 'the connections to be closed')
+  member.write(last.subarray(12))
+  await until(() => node.recorder.heartbeatTerms.includes(7), 'the message of the member')
+  expect(open).toBe(limit)
 })
 
 test('limits the rate of distinct error reports for each peer', async () => {

@@ -38,6 +38,8 @@ export class FaultInjector {
         return response
       },
       discover: (...args) => inner.discover?.(...args) ?? missing('discover'),
+      resolve: (address) => inner.resolve?.(address) ?? missing('resolve'),
+      setRevoked: (names) => inner.setRevoked?.(names),
       setPeer: (...args) => inner.setPeer?.(...args),
       validateAddress: (...args) => inner.validateAddress?.(...args),
       releasePeer: (id) => inner.releasePeer?.(id),

@@ -1,0 +1,56 @@
+/** The revoked names that this node enforces. They are replicated with the membership, and are permanent. */
+
+import type { Config } from '../runtime/config.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Applier } from '../state/applier.ts'
+import { revokedBy } from '../state/membership.ts'
+
+type Options = Config<'storage' | 'transport' | 'watchesPeers'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly applier: Pick<Applier, 'index' | 'membership'>
+}
+
+const pageBytes = 1024 * 1024
+
+export class Revocations {
+  readonly #options: Options
+  readonly #parts: Parts
+  #names: readonly string[] = []
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    if (options.watchesPeers) parts.lifecycle.onActive(() => this.#load())
+  }
+
+  has(name: string | undefined): boolean {
+    return name !== undefined && this.#names.includes(name)
+  }
+
+  /** Enforces the revocations in a membership that has been applied or restored. */
+  add(names: Iterable<string>): void {
+    const all = [...new Set([...this.#names, ...names])]
+    if (all.length === this.#names.length) return
+    this.#names = all
+    this.#options.transport.setRevoked?.(all)
+  }
+
+  /**
+   * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that one of them
+   * revokes could connect until then, so they are read ahead. The stored commit index covers each change that was applied.
+   */
+  #load(): void {
+    const { storage } = this.#options
+    const { index, membership } = this.#parts.applier
+    this.add(membership.revoked)
+    const end = (storage.hardState()?.commit ?? 0) + 1
+    for (let next = index + 1; next < end;) {
+      const page = storage.entries(next, end, pageBytes)
+      if (typeof page === 'string') return
+      for (const entry of page) if (entry.type !== 'EntryNormal') this.add(revokedBy(entry))
+      next += page.length
+    }
+  }
+}

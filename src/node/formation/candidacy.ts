@@ -1,0 +1,203 @@
+/**
+ * Bootstraps a cluster whose members are not known in advance (docs/internals/adr/0022-expected-size.md).
+ *
+ * A candidate is a node with `expectedSize` that has never held data or seen a running cluster. It publishes its state in
+ * its description, and polls those of the others. Agreeing on a set is not enough: A may see that A, B and C agree and
+ * start, while a new DNS answer makes C agree with D and E. Each candidate therefore stores a vote for one set, and keeps it
+ * until that set has become a cluster or provably never will:
+ *
+ * 1. It votes for a set once all its members see exactly that set.
+ * 2. It is prepared once all of them have voted for it.
+ * 3. The set becomes a cluster once a majority is prepared.
+ *
+ * Step 3 lets the others give up a set whose member has disappeared. They cannot know whether it saw all votes, but if half
+ * of the set withdraws, and so never prepares, it cannot have bootstrapped.
+ */
+
+import { withoutFix } from '../api/errors.ts'
+import {
+  type Ballot,
+  type Cluster,
+  type Identity,
+  newCluster,
+  type Nominee,
+  type Vote,
+} from '../cluster/identity.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Candidate } from './candidate.ts'
+import { discover, type Discovery } from './discovery.ts'
+import type { Formation } from './formation.ts'
+
+type Options = Config<
+  'id' | 'name' | 'kind' | 'expectedSize' | 'seeds' | 'transport' | 'clock' | 'log' | 'electionTimeoutMs'
+>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly identity: Identity
+  readonly formation: Pick<Formation, 'bootstrap' | 'setWaitingReason'>
+}
+
+/** A new ballot, the cluster to start, or the reason to wait. */
+type Step = Ballot | Cluster | string
+
+/** The election timeouts after which a candidate withdraws its vote for a set that has not voted unanimously. */
+const voteTimeouts = 5
+
+export class Candidacy {
+  readonly #options: Options
+  readonly #parts: Parts
+  #sees: readonly number[] | null = null
+  /** The time of the last change of the ballot, or of the start. */
+  #changedAt: number
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    this.#changedAt = options.clock.now()
+  }
+
+  /** This node's description, for as long as it may bootstrap a cluster. */
+  get self(): Candidate | null {
+    const { id, name, kind, transport } = this.#options
+    const { ballot, storageId, initialState, initialVersion: version, hasSeenCluster } = this.#parts.identity
+    if (hasSeenCluster || name === null) return null
+    const address = transport.advertisedAddress ?? null
+    return { id, name, address, storageId, kind, initialState, version, sees: this.#sees, ...ballot }
+  }
+
+  /** Polls the peers once, and takes the next step. Resolves with `join` if a cluster without this node is running. */
+  async advance(): Promise<'wait' | 'join' | 'done'> {
+    const { seeds, clock, log, electionTimeoutMs } = this.#options
+    const { lifecycle, tasks, identity, formation } = this.#parts
+    // DNS may no longer list the members of the set.
+    const nominees =
+      identity.ballot.vote?.cluster.initialMembers.flatMap(({ address }) => address ?? []) ?? []
+    const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees] }).catch(withoutFix)
+    const { self } = this
+    if (!lifecycle.isRunning || self === null) return 'done'
+    const running = typeof found === 'string' ? [] : found.responses.map(({ cluster }) => cluster)
+    const own = running.find((cluster) => positionOf(self, cluster) >= 0)
+    if (own === undefined && running.length > 0) {
+      formation.setWaitingReason('this node is joining a running cluster')
+      return tasks.spawn(identity.markClusterSeen()).then(() => 'join')
+    }
+    const step = own ?? (typeof found === 'string' ? found : this.#nextStep(self, found))
+    if (typeof step === 'string') {
+      const reason = `waiting to bootstrap a cluster of ${this.#options.expectedSize}: ${step}`
+      formation.setWaitingReason(reason)
+      if (clock.now() - this.#changedAt >= 2 * electionTimeoutMs) log('warn', reason)
+    } else if ('round' in step) {
+      await tasks.spawn(identity.setBallot(step))
+      this.#changedAt = clock.now()
+    } else {
+      formation.bootstrap(step)
+      return 'done'
+    }
+    return 'wait'
+  }
+
+  #nextStep(self: Candidate, found: Discovery): Step {
+    // A node that has several addresses responds more than once.
+    const candidates = found.nonMembers.flatMap(({ candidate }) => candidate ?? [])
+    const byNode = new Map(candidates.map((one) => [`${one.storageId} ${one.address}`, one]))
+    const isListed = byNode.delete(`${self.storageId} ${self.address}`)
+    const others = [...byNode.values()]
+    this.#sees = null
+    if (self.vote !== null) return this.#resolveVote(self, self.vote, others)
+    // A peer that has voted waits for this node's vote, whatever DNS says by now.
+    for (const { vote } of others)
+      if (vote?.cluster.initialState === self.initialState && roundOf(self, vote) === self.round)
+        return { round: self.round, vote: { ...vote, phase: 'voted' } }
+    const problem = this.#checkSet(self, others, isListed, found.obstacles)
+    if (problem !== null) return problem
+    const all = [self, ...others].sort((a, b) => a.id - b.id)
+    const sees = all.map(({ storageId }) => storageId)
+    this.#sees = sees
+    const dissenter = others.find((other) => other.sees?.join() !== sees.join())
+    if (dissenter !== undefined) return `node ${dissenter.name} does not see the same nodes: ${namesOf(all)}`
+    const members = all.map(({ id, name, address, storageId }) => ({ id, name, address, storageId }))
+    const cluster = newCluster(members, self.initialState, Math.min(...all.map(({ version }) => version)))
+    return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }
+  }
+
+  /** Returns why these nodes cannot be the initial members, or `null` if they can. */
+  #checkSet(
+    self: Candidate,
+    others: readonly Candidate[],
+    isListed: boolean,
+    obstacles: readonly string[],
+  ): string | null {
+    const { seeds, expectedSize } = this.#options
+    const all = [self, ...others]
+    if (obstacles.length > 0) return obstacles.join('; ')
+    if (!isListed) return `this node is not among the addresses of ${seeds.join(', ')}`
+    if (all.length !== expectedSize) return `found ${all.length} at ${seeds.join(', ')}: ${namesOf(all)}`
+    for (const other of others) {
+      if (other.kind !== self.kind) return `node ${other.name} is a ${other.kind}, not a ${self.kind}`
+      if (other.initialState !== self.initialState)
+        return `the initial state of node ${other.name} (checksum ${other.initialState}) differs from that of this node (${self.initialState})`
+      if (all.some((one) => one !== other && (one.name === other.name || one.id === other.id)))
+        return `another node has the name or the id of node ${other.name} at ${other.address}`
+    }
+    return null
+  }
+
+  #resolveVote(self: Candidate, vote: Vote, others: readonly Candidate[]): Step {
+    const { clock, electionTimeoutMs } = this.#options
+    const { round } = self
+    const members = vote.cluster.initialMembers
+    const present = [self, ...others].filter((one) => roundOf(one, vote) !== undefined)
+    const isOurs = (one: Candidate): boolean => setOf(one.vote) === setOf(vote)
+    const withPhase = (...phases: Vote['phase'][]) =>
+      members.filter(({ storageId }) =>
+        present.some(
+          (one) =>
+            one.storageId === storageId && isOurs(one) && phases.includes(one.vote?.phase as Vote['phase']),
+        ),
+      )
+    const [prepared, voted] = [withPhase('prepared'), withPhase('voted', 'prepared', 'withdrawn')]
+    if (2 * prepared.length > members.length) return vote.cluster
+    // A candidate votes once per round, and starts another only when the set of its vote can never become a cluster.
+    const hasLeft = (one: Candidate): boolean =>
+      one.round > (roundOf(one, vote) as number) ||
+      (one.round === roundOf(one, vote) && one.vote !== null && !isOurs(one))
+    if (present.some(hasLeft) || 2 * withPhase('withdrawn').length >= members.length)
+      return { round: round + 1, vote: null }
+    if (vote.phase === 'voted') {
+      if (prepared.length > 0 || voted.length === members.length)
+        return { round, vote: { ...vote, phase: 'prepared' } }
+      // A candidate that withdrew alone could no longer help a majority to prepare.
+      if (
+        clock.now() - this.#changedAt >= voteTimeouts * electionTimeoutMs &&
+        2 * voted.length >= members.length
+      )
+        return { round, vote: { ...vote, phase: 'withdrawn' } }
+    }
+    const missing = members.filter((member) => !voted.includes(member))
+    return `${namesOf(members)} have agreed, and ${namesOf(missing) || 'a majority'} must confirm that`
+  }
+}
+
+function positionOf({ id, storageId }: Nominee, { initialMembers }: Cluster): number {
+  return initialMembers.findIndex((member) => member.id === id && member.storageId === storageId)
+}
+
+/** Returns the round in which a node is part of a vote's set, if it is. */
+function roundOf(node: Nominee, { cluster, rounds }: Vote): number | undefined {
+  return rounds[positionOf(node, cluster)]
+}
+
+function setOf(vote: Vote | null): string {
+  return JSON.stringify([vote?.cluster, vote?.rounds])
+}
+
+function namesOf(nodes: readonly { readonly name?: string | undefined }[]): string {
+  return nodes
+    .map(({ name }) => name)
+    .sort()
+    .join(', ')
+}

@@ -1,0 +1,31 @@
+/** What a node that waits to bootstrap a cluster of an expected size tells its peers. See `candidacy.ts`. */
+
+import { isUint } from '../../core/validate.ts'
+import { isMemberList } from '../api/members.ts'
+import { type Ballot, isCluster, type Nominee } from '../cluster/identity.ts'
+import type { Fields } from '../cluster/request-envelope.ts'
+
+export interface Candidate extends Nominee, Ballot {
+  readonly kind: string
+  /** The checksum of its state machine. */
+  readonly initialState: string | null
+  /** The latest version of the application with which it would bootstrap the cluster. */
+  readonly version: number
+  /** The sorted storage ids of the nodes that it has found, if those are the expected number of candidates. */
+  readonly sees: readonly number[] | null
+}
+
+export function isCandidate(value: unknown): boolean {
+  const { storageId, round, vote, kind, initialState, version, sees } = (value ?? {}) as Fields
+  const { cluster, rounds } = (vote ?? {}) as Fields
+  return (
+    isMemberList([value]) &&
+    isUint(storageId) &&
+    isUint(round) &&
+    isUint(version) &&
+    typeof kind === 'string' &&
+    (initialState === null || typeof initialState === 'string') &&
+    (sees === null || (Array.isArray(sees) && sees.every(isUint))) &&
+    (vote === null || (isCluster(cluster) && Array.isArray(rounds) && rounds.every(isUint)))
+  )
+}

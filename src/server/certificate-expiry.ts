@@ -1,0 +1,75 @@
+/** Warns before a member's certificate, or a CA that it depends on, expires. */
+
+import { X509Certificate } from 'node:crypto'
+import type { Log } from '../node/api/logger.ts'
+import { splitPem, type TcpTlsOptions } from '../transport/tcp/tls.ts'
+
+const hourMs = 3_600_000
+const dayMs = 24 * hourMs
+
+interface Watched {
+  readonly label: string
+  readonly expiresAt: number
+  /** The time of the next warning. */
+  warnAt: number
+}
+
+/** Open connections outlive a certificate, so without a warning its expiry shows only at the next restart or network failure. */
+export class ExpiryMonitor {
+  readonly #log: Log
+  #watched: readonly Watched[] | null = null
+
+  constructor(log: Log) {
+    this.#log = log
+  }
+
+  setCredentials(tls: TcpTlsOptions): void {
+    const isRenewed = this.#watched !== null
+    this.#watched = chainOf(tls).map((certificate, position) => {
+      const expiresAt = Date.parse(certificate.validTo)
+      const lifetimeMs = expiresAt - Date.parse(certificate.validFrom)
+      // Automatic renewal usually leaves a third of the lifetime. Until one has been seen, an operator may need some days.
+      const noticeMs = Math.max(Math.min(lifetimeMs / 5, 30 * dayMs), isRenewed ? 0 : 7 * dayMs)
+      const label =
+        position === 0
+          ? "this node's TLS certificate"
+          : `the CA certificate ${certificate.subject.replaceAll('\n', ', ')}`
+      return { label, expiresAt, warnAt: expiresAt - noticeMs }
+    })
+  }
+
+  /** Warns once a day, and up to once an hour as the expiry approaches. After it, logs an error each hour. */
+  check(now: number): void {
+    for (const watched of this.#watched ?? []) {
+      if (now < watched.warnAt) continue
+      const leftMs = watched.expiresAt - now
+      watched.warnAt = now + Math.min(dayMs, Math.max(hourMs, leftMs / 2))
+      const expiresAt = new Date(watched.expiresAt).toISOString()
+      const what =
+        leftMs > 0
+          ? `expires on ${expiresAt}, after which new connections fail`
+          : `expired on ${expiresAt}, so new connections fail`
+      this.#log(leftMs > 0 ? 'warn' : 'error', `${watched.label} ${what}; replace the TLS files`, {
+        expiresAt,
+      })
+    }
+  }
+}
+
+/** Returns the certificate and its issuers. Other CAs, such as an old one that remains after a rotation, do not matter. */
+function chainOf({ ca, cert }: TcpTlsOptions): readonly X509Certificate[] {
+  const [own, ...others] = [cert, ca]
+    .flat()
+    .flatMap(splitPem)
+    .filter((pem) => pem.startsWith('-----BEGIN CERTIFICATE'))
+    .map((pem) => new X509Certificate(pem))
+  others.sort((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))
+  const chain: X509Certificate[] = []
+  let next = own
+  while (next !== undefined && !chain.includes(next)) {
+    const subject = next
+    chain.push(subject)
+    next = others.find((issuer) => subject.checkIssued(issuer) && subject.verify(issuer.publicKey))
+  }
+  return chain
+}

@@ -1,0 +1,125 @@
+import { expect, test } from 'vitest'
+import { clusterTest, ListMachine, type NodeOptions, TestCluster } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+
+const placement = { join: ['app'], expectedSize: 3 }
+
+function start(cluster: TestCluster, host: number, options: NodeOptions = {}) {
+  return cluster.start(host, { name: `n${host}`, ...placement, ...options })
+}
+
+const addressesOf = (hosts: readonly number[]): string[] => hosts.map((host) => `host-${host}`)
+
+function publish(cluster: TestCluster, hosts: readonly number[]): void {
+  cluster.resolve = (name) => Promise.resolve(name === 'app' ? addressesOf(hosts) : [name])
+}
+
+function clusterIds(cluster: TestCluster): unknown[] {
+  return [...new Set(cluster.ids.flatMap((host) => cluster.node(host).status().clusterId ?? []))]
+}
+
+function phaseOf(cluster: TestCluster, host: number): string | undefined {
+  return /"phase":"(\w+)"/.exec(Buffer.from(cluster.host(host).storage.metadata() ?? []).toString())?.[1]
+}
+
+async function expectOneCluster(cluster: TestCluster): Promise<void> {
+  await cluster.until(() => cluster.ids.every((host) => cluster.node(host).health() === 'ready'))
+  expect(clusterIds(cluster)).toHaveLength(1)
+}
+
+clusterTest('identical replicas bootstrap, and later ones join', async (cluster) => {
+  // Node 2 has two addresses.
+  publish(cluster, [1, 2, 2, 3])
+  for (const host of [1, 2, 3]) await start(cluster, host)
+  await cluster.node(1).propose('a')
+  publish(cluster, [2, 3, 4, 9])
+  await start(cluster, 4)
+  cluster.wipe(1)
+  await start(cluster, 1)
+  await cluster.restart(2, { name: 'n2', ...placement })
+  await expectOneCluster(cluster)
+  expect(await cluster.converged()).toEqual(['a'])
+})
+
+clusterTest('a node that is waiting joins a cluster that appears', async (cluster) => {
+  await start(cluster, 2)
+  await (await cluster.start(1, { name: 'n1' })).propose('a')
+  publish(cluster, [1, 2])
+  expect(await cluster.converged()).toEqual(['a'])
+})
+
+const machine = () => Object.assign(new ListMachine(), { items: [1] })
+for (const [title, listed, started, third, reason] of [
+  ['too few nodes', [1, 2], [1, 2], {}, 'found 2 at app: n1, n2'],
+  ['too many nodes', [1, 2, 3, 4], [1, 2, 3, 4], {}, 'found 4 at app'],
+  ['an address that does not respond', [1, 2, 3, 4], [1, 2, 3], {}, 'No node is reachable at host-4'],
+  ['a name that omits this node', [2, 3], [1, 2, 3], {}, 'this node is not among the addresses'],
+  ['another expected size', [1, 2, 3], [1, 2, 3], { expectedSize: 5 }, 'n3 does not see the same nodes'],
+  ['a duplicate name', [1, 2, 3], [1, 2, 3], { name: 'n2' }, 'another node has the name'],
+  ['another initial state', [1, 2, 3], [1, 2, 3], { machine }, 'the initial state of node n3'],
+] as const)
+  clusterTest(`the nodes wait, and say why: ${title}`, async (cluster) => {
+    publish(cluster, listed)
+    for (const host of started) await start(cluster, host, host === 3 ? third : {})
+    await expect(cluster.node(1).propose('a', { timeoutMs: 2000 })).rejects.toThrow(reason)
+    expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining(reason))
+    expect(clusterIds(cluster)).toEqual([])
+  })
+
+clusterTest('nodes that have seen a running cluster never bootstrap another', async (cluster) => {
+  publish(cluster, [1, 2, 3])
+  for (const host of [1, 2, 3]) await start(cluster, host)
+  await expectOneCluster(cluster)
+  for (const host of [1, 2]) cluster.wipe(host)
+  await cluster.sleep(1000)
+  await expect(start(cluster, 1, { joinTimeoutMs: 500 })).rejects.toMatchObject({ reason: 'timeout' })
+  cluster.wipe(3)
+  start(cluster, 1).catch(() => {})
+  for (const host of [2, 3]) await start(cluster, host)
+  await expect(cluster.node(2).propose('a')).rejects.toThrow(
+    'host-1 has held data, has seen a running cluster',
+  )
+})
+
+test.each(['replaced', 'restarted', 'drawn into another set'])(
+  'one cluster forms if a node is %s at any point of the agreement',
+  async (event) => {
+    const phases = new Set<string | undefined>()
+    for (let delayMs = 0; delayMs < 240; delayMs += 24)
+      await new TestCluster(delayMs + 1).run(async (cluster) => {
+        publish(cluster, [1, 2, 3])
+        for (const host of [1, 2, 3]) await start(cluster, host)
+        await cluster.sleep(delayMs)
+        const phase = phaseOf(cluster, 3)
+        phases.add(phase)
+        if (event === 'replaced') {
+          cluster.crash(3)
+          publish(cluster, [1, 2, 4])
+          await start(cluster, 4)
+        } else if (event === 'restarted') await cluster.restart(3, { name: 'n3', ...placement })
+        else {
+          cluster.crash(3)
+          for (const [a, b] of [1, 2].flatMap((a) => [3, 4, 5].map((b) => [a, b])))
+            cluster.network.cut(`host-${b}`, `host-${a}`)
+          cluster.resolve = (name, from) =>
+            Promise.resolve(name === 'app' ? addressesOf(from < 3 ? [1, 2, 3] : [3, 4, 5]) : [name])
+          const starts = Promise.all([3, 4, 5].map((host) => start(cluster, host)))
+          await cluster.sleep(1500)
+          expect(clusterIds(cluster).length).toBeLessThanOrEqual(1)
+          cluster.network.heal()
+          await starts
+        }
+        await expectOneCluster(cluster)
+      })
+    expect(phases).toEqual(new Set([undefined, 'voted', 'prepared']))
+  },
+  60_000,
+)
+
+hostTest('hosts bootstrap by expected size', async (cluster) => {
+  cluster.options = { members: undefined, ...placement }
+  cluster.network.setRecords('app', ['a', 'b', 'c'])
+  const [a] = await cluster.bootstrap(['g'])
+  await (await a.group('g')).propose('x')
+  expect(a.hosts().map(({ role }) => role)).toEqual(['voter', 'voter', 'voter'])
+})
