@@ -13,7 +13,7 @@ export class GroupError extends RaftError {
    *   `startGroup`, and the `cause` of `stopped` otherwise.
    * - `unknown-host`: a host is not a member of the cluster.
    * - `moving`: the host is still removing an earlier replica of the group.
-   * - `host-in-use`: the host has a replica that the request requires it not to have.
+   * - `host-in-use`: the host has a replica that the request requires it not to have, or one that `leave` cannot move.
    */
   readonly reason:
     | 'exists'
