@@ -1,6 +1,7 @@
 /** The checks of the catalog: the invariants of Raft for its log, and the equality of all its copies. */
 
 import { decodeText } from '../../../codec/bytes.ts'
+import { isMember } from '../../../core/conf-state.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { Entry, LogIndex, NodeId } from '../../../core/types.ts'
 import { Catalog, type CatalogCommand } from '../../../host/catalog.ts'
@@ -98,6 +99,8 @@ interface Catalogs {
   readonly world: World
   readonly app: Application
   readonly catalogs: CatalogHistory[]
+  /** The id with which each host has last started, by number. */
+  readonly hostIds: Map<number, NodeId>
 }
 
 /** The catalog's node in one process. */
@@ -118,6 +121,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     this.#label = `the catalog of host ${host}`
     this.#catalog = catalog
     this.#log = log
+    owner.hostIds.set(host, id)
     const apply = catalog.apply.bind(catalog)
     catalog.apply = (...args: [CatalogCommand]) => {
       const copy = structuredClone(args)
@@ -138,6 +142,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     const history = this.#storedHistory as CatalogHistory
     history.system.applied(this.#label, entry, state)
     history.applied(this.#label, state, this.#catalog, this.#repeat)
+    this.#checkPlacement(state)
     this.#repeat = null
     const { confIndex, confState } = state.membership
     if (confIndex === entry.index) history.configured(this.id, confIndex, confState)
@@ -150,6 +155,18 @@ export class ObservedCatalog implements StateObserver<SystemState> {
       this.#owner.world.cover(
         this.history === null ? 'catalog restored at a start' : 'catalog snapshot installed',
       )
+  }
+
+  /** Only a host that has come back under a new id may leave replicas behind. */
+  #checkPlacement({ index, membership }: SystemState): void {
+    const ids = [...this.#owner.hostIds.values()]
+    for (const { name, replicas } of this.#catalog.groups.values())
+      for (const { host } of replicas)
+        if (!isMember(membership.confState, host.id) && ids.includes(host.id))
+          this.#owner.world.violated(
+            'GroupLifecycle',
+            `at index ${index}, ${name} has a replica on ${host.name}, which has been removed`,
+          )
   }
 
   get #storedHistory(): CatalogHistory | null {

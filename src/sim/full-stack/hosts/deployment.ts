@@ -33,6 +33,7 @@ export class HostDeployment {
   readonly wire: Wire
   readonly groups: Groups
   readonly catalogs: CatalogHistory[] = []
+  readonly hostIds: Map<number, NodeId> = new Map()
   readonly all: HostComputer[] = []
 
   constructor(world: World, app: Application) {
