@@ -131,6 +131,7 @@ export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
 export type {
   ApplyContext,
   VersionContext,
+  ClusterTime,
   Awaitable,
   Codec,
   DurableStateMachine,

@@ -5,7 +5,7 @@ export interface Lock {
   readonly owner: string
   /** The fencing token: the log index of the grant, so a later grant always has a higher one. */
   readonly token: number
-  /** In milliseconds since the epoch, by the leader's clock. */
+  /** In the cluster's elapsed time, in milliseconds. No wall clock affects it. */
   readonly expiresAt: number
 }
 
@@ -19,33 +19,33 @@ export type Command =
 export type Query = { readonly name: string } | { readonly expiredBy: number }
 
 /** With `held`, the details tell the caller how long to wait. */
-export type Rejection = CommandRejectedError<'held' | 'not-holder', Pick<Lock, 'owner' | 'expiresAt'>>
+export type Rejection = CommandRejectedError<'held' | 'not-holder', { owner: string; remainingMs: number }>
 
 /** Every command returns the locks that it has changed. Time comes only from the log, so all replicas agree on expiry. */
 export class LockTable implements StateMachine<Command, Lock[], Query, Lock[]> {
   #locks = new Map<string, Lock>()
 
-  apply(command: Command, { index, timestamp }: ApplyContext): Lock[] {
-    if (command.type === 'expire') return this.#delete(this.query({ expiredBy: timestamp }))
+  apply(command: Command, { index, elapsed }: ApplyContext): Lock[] {
+    if (command.type === 'expire') return this.#delete(this.query({ expiredBy: elapsed }))
     const { name } = command
     const stored = this.#locks.get(name)
-    const held = stored !== undefined && stored.expiresAt > timestamp ? stored : undefined
+    const held = stored !== undefined && stored.expiresAt > elapsed ? stored : undefined
     if (command.type === 'acquire') {
       const { owner, ttlMs } = command
       if (held !== undefined && held.owner !== owner)
         throw new CommandRejectedError('held', {
           message: `Lock ${name} is held by ${held.owner}`,
-          details: { owner: held.owner, expiresAt: held.expiresAt },
+          details: { owner: held.owner, remainingMs: held.expiresAt - elapsed },
         }) satisfies Rejection
       // The holder keeps its token, so that a client can retry after losing a response.
-      return this.#store({ name, owner, token: held?.token ?? index, expiresAt: timestamp + ttlMs })
+      return this.#store({ name, owner, token: held?.token ?? index, expiresAt: elapsed + ttlMs })
     }
     if (held?.token !== command.token)
       throw new CommandRejectedError('not-holder', {
         message: `Token ${command.token} does not hold lock ${name}`,
       }) satisfies Rejection
     if (command.type === 'release') return this.#delete([held])
-    return this.#store({ ...held, expiresAt: timestamp + command.ttlMs })
+    return this.#store({ ...held, expiresAt: elapsed + command.ttlMs })
   }
 
   query(query: Query): Lock[] {

@@ -23,7 +23,7 @@ const node = await openNode({
 node.whileLeader(async ({ signal, term }) => {
   app.log.info({ term }, 'started the expiry job')
   for await (const _ of setInterval(250, null, { signal })) {
-    const due = await node.read({ expiredBy: Date.now() }, { consistency: 'local', signal })
+    const due = await node.read({ expiredBy: node.time().elapsed }, { consistency: 'local', signal })
     if (due.length === 0) continue
     const { result } = await node.propose({ type: 'expire' }, { signal })
     for (const lock of result) app.log.info({ lock, term }, 'a lock expired')

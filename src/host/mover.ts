@@ -138,7 +138,7 @@ export class Mover {
     leaving.sort((a, b) => Number(peers.isActive(a)) - Number(peers.isActive(b)))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
     // A follower that has not applied the removal may still need the vote of a replica that is about to be deleted.
-    const request = { type: 'readyToLead', index: applier.index } as const
+    const request = { type: 'readyToLead', elapsed: 0, index: applier.index } as const
     const followers = applier.membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
     await Promise.allSettled(followers.map((id) => rpc.request(id, request, 2 * electionTimeoutMs)))
     await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)

@@ -267,7 +267,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     })
     host = new RaftHost<Command, Result, Query, QueryResult>(
       input,
-      { ...resolved.replica, maxMessageBytes, agreedVersion: () => member.applier.version },
+      {
+        ...resolved.replica,
+        maxMessageBytes,
+        agreedVersion: () => member.applier.version,
+        agreedTime: member.agreedTime,
+      },
       catalog,
       member,
       multiplexer,

@@ -33,6 +33,7 @@ import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
 import { standalone } from './runtime/config.ts'
 import type { RequestContext } from './runtime/waiters.ts'
+import type { ClusterTime } from './api/state-machine.ts'
 import { encodeBackup } from './snapshots/backup-format.ts'
 import type { Applied } from './state/applier.ts'
 import type { RequestId, SessionId } from './state/envelope.ts'
@@ -194,7 +195,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
   /** Opens a client session, which applies each command exactly once (thesis §6.3). */
   async openSession(options: CallOptions = noOptions): Promise<Session<Command, Result>> {
-    const { index: id } = await this.#node.proposals.propose({ type: 'openSession' }, this.#begin(options))
+    const { result } = await this.#node.proposals.propose({ type: 'openSession' }, this.#begin(options))
+    const id = result as number
     const client = new SessionClient(this.#node.config, this.#node, id)
     const close = async (closeOptions: CallOptions = noOptions): Promise<void> =>
       client.close(this.#begin(closeOptions))
@@ -363,6 +365,14 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     if (typeof task !== 'function')
       throw unexpectedArgumentError('task', 'a function', 'Pass a function', task)
     return this.#node.leaderTasks.add(task)
+  }
+
+  /**
+   * Returns this node's estimate of the time that a command would get now. Use it to compare with a deadline in the state,
+   * for example to decide when to propose an expiry. Only the time that `apply` receives is the same on every node.
+   */
+  time(): ClusterTime {
+    return this.#node.timekeeper.now()
   }
 
   /**

@@ -115,29 +115,6 @@ describe('apply', () => {
     expect(await outcomeOf(node.read(null, { timeoutMs: 50 }))).toBe('timeout')
   })
 
-  clusterTest(
-    'timestamps come from the leader and never decrease, even after a snapshot',
-    async (cluster) => {
-      const machine = () => {
-        const list = new ListMachine()
-        list.apply = (_, context) => list.items.push(context?.timestamp)
-        return list
-      }
-      await cluster.bootstrap(3, { machine })
-      const { clock } = cluster.host(1)
-      clock.wallOffsetMs = 3_600_000
-      const before = clock.wallTime()
-      await cluster.node(2).propose('a')
-      await cluster.converged()
-      for (const id of cluster.ids) await cluster.node(id).snapshot()
-      await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
-      await cluster.node(2).propose('b')
-      const [first = 0, second] = (await cluster.converged()) as number[]
-      expect(first - before).toSatisfy((delay: number) => delay >= 0 && delay < 50)
-      expect(second).toBe(first)
-    },
-  )
-
   clusterTest('a state machine that modifies a byte command does not modify the log', async (cluster) => {
     const machine = () => {
       const list = new ListMachine()

@@ -81,7 +81,9 @@ clusterTest('any truncation or changed byte is refused, and the storage stays em
     backup.with(i, (backup[i] as number) ^ 1),
   ])
   for (const bytes of [...damaged, Uint8Array.of(...backup, 0)])
-    expect(await rejectionOf(restoreBackup(storage, { backup: bytes }))).toMatchObject({ code: 'ERR_BACKUP' })
+    expect(
+      await rejectionOf(restoreBackup(storage, { backup: bytes, clock: cluster.host(1).clock })),
+    ).toMatchObject({ code: 'ERR_BACKUP' })
   expect(storage.lastIndex()).toBe(0)
   await expect(restore(cluster, 2, backup.subarray(0, -1))).rejects.toThrow('truncated')
   expect(cluster.host(2).snapshotFiles).toEqual([])

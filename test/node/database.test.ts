@@ -1,4 +1,5 @@
 import { describe, expect } from 'vitest'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { deferred } from '../../src/node/util/async.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
@@ -86,6 +87,28 @@ clusterTest('a new member receives a snapshot made on demand, which is then dele
   expect(await cluster.converged()).toHaveLength(21)
 })
 
+for (const crashAt of ['before', 'after'])
+  clusterTest(
+    `a recovery skips ahead despite a crash ${crashAt} its snapshot is written`,
+    async (cluster) => {
+      const { leader, machine } = await bootstrapOnDisk(cluster, 3, 4)
+      await fill(leader, 6)
+      for (const id of cluster.ids) await cluster.stop(id)
+      const storage = await cluster.openStorage(1)
+      await recoverCluster(storage, { acceptDataLoss: true, clock: cluster.host(1).clock })
+      await storage.close()
+      const started = cluster.start(1)
+      if (crashAt === 'after') await started
+      else await cluster.until(() => machine(1).calls.includes('snapshot'))
+      const node = await cluster.restart(1)
+      expect((await node.propose(6)).index).toBeGreaterThan(1e15)
+      await node.snapshot()
+      await cluster.restart(1)
+      await cluster.join(4)
+      expect(await cluster.converged()).toEqual(range(7))
+    },
+  )
+
 clusterTest('a restore that a crash interrupts is repeated', async (cluster) => {
   const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   await fill(leader, 5)
@@ -149,7 +172,7 @@ describe('start refuses a database that', () => {
   clusterTest('is ahead of its log', async (cluster) => {
     const { leader, disk } = await bootstrapOnDisk(cluster, 1)
     await leader.snapshot()
-    disk(1).synced.records.set('applied', Uint8Array.of(100, 2, 0))
+    disk(1).synced.records.set('applied', Uint8Array.of(100, 2, 0, 0))
     await expectMismatch(cluster, 1, 'entry 100 of term 2, which is not in the log')
   })
 

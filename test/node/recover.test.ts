@@ -9,7 +9,12 @@ async function recover(cluster: TestCluster, id: NodeId): Promise<TestNode> {
   await cluster.stop(id)
   for (const other of cluster.ids) cluster.crash(other)
   const storage = await cluster.openStorage(id)
-  await recoverCluster(storage, { id, acceptDataLoss: true, random: () => 0.5 })
+  await recoverCluster(storage, {
+    id,
+    acceptDataLoss: true,
+    random: () => 0.5,
+    clock: cluster.time.createClock(),
+  })
   await storage.close()
   const node = await cluster.start(id)
   await node.barrier()
@@ -40,8 +45,6 @@ clusterTest('old members that return stay separate, and both sides report it', a
   await survivor.propose('recovered')
   const { term } = survivor.status()
   for (const id of [2, 3]) await cluster.start(id)
-  // Their term overtakes that of the recovered cluster.
-  for (const id of [2, 3, 2, 3]) await cluster.node(2).transferLeadership(id)
   await fill(cluster.node(2), 30)
   await cluster.sleep(1000)
   expect(await cluster.converged([1, 4, 5])).toEqual(['common', 'recovered'])
@@ -55,7 +58,7 @@ clusterTest('two survivors that are both recovered form separate clusters', asyn
   await cluster.bootstrap(3)
   await cluster.stop(2)
   const storage = await cluster.openStorage(2)
-  await recoverCluster(storage, { id: 2, acceptDataLoss: true })
+  await recoverCluster(storage, { id: 2, acceptDataLoss: true, clock: cluster.time.createClock() })
   await storage.close()
   const first = await recover(cluster, 1)
   expect((await cluster.start(2)).status().clusterId).not.toBe(first.status().clusterId)
@@ -90,7 +93,8 @@ clusterTest('an interrupted recovery can be repeated', async (cluster) => {
   await cluster.stop(1)
   const storage = await cluster.openStorage(1)
   storage.write = () => Promise.reject(new Error('interrupted'))
-  await expect(recoverCluster(storage, { id: 1, acceptDataLoss: true })).rejects.toThrow('interrupted')
+  const clock = cluster.time.createClock()
+  await expect(recoverCluster(storage, { id: 1, acceptDataLoss: true, clock })).rejects.toThrow('interrupted')
   await cluster.restart(1)
   await recover(cluster, 1)
   await recover(cluster, 1)

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
+import { internals } from '../../src/node/api/internals.ts'
 import { IdempotencyKeys } from '../../src/node/state/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts'
 import { SessionTable } from '../../src/node/state/session-table.ts'
@@ -89,7 +90,7 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
 test('a session caches its last 1,000 results', () => {
   const changes: RecordChanges = new Map()
   const original = new SessionTable([], changes)
-  original.open(1)
+  original.open(0, 0)
   for (const i of range(1001)) execute(original, 1, i + 1, first)
   expect(new Map(stored(changes))).toEqual(new Map(original.records()))
   const copy = new SessionTable(stored(changes), null)
@@ -101,10 +102,10 @@ test('a session caches its last 1,000 results', () => {
 test('the least recently used session is evicted, in the same order after a restart', () => {
   const changes: RecordChanges = new Map()
   const original = new SessionTable([], changes)
-  for (const i of range(10_000)) original.open(i + 1)
+  for (const i of range(10_000)) original.open(i, 0)
   execute(original, 1, 1, first)
   for (const sessions of [new SessionTable(stored(changes), null), original]) {
-    sessions.open(++lastIndex)
+    sessions.open(++lastIndex, 0)
     expect([1, 2, 3].map((id) => execute(sessions, id, 1, second))).toEqual([first, 'session-expired', 'new'])
   }
 })
@@ -152,29 +153,30 @@ describe('Session', () => {
 })
 
 describe('idempotency keys', () => {
-  clusterTest('deduplicate across nodes and restarts, for 24 hours', async (cluster) => {
-    await cluster.bootstrap(3)
+  const retention = (keyRetentionMs: number): object => ({ [internals]: { limits: { keyRetentionMs } } })
+
+  clusterTest('deduplicate across nodes and restarts, until they expire', async (cluster) => {
+    await cluster.bootstrap(3, retention(2000))
     const propose = async (id: number, command = 'a') =>
       (await cluster.node(id).propose(command, { idempotencyKey: 'key' })).result
     expect(await Promise.all([1, 2, 3].map((id) => propose(id)))).toEqual([1, 1, 1])
     for (const id of cluster.ids) await cluster.node(id).snapshot()
     await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
     await cluster.elect(1)
-    cluster.host(1).clock.wallOffsetMs = 23.9 * 3_600_000
+    await cluster.sleep(1500)
     expect(await propose(2)).toBe(1)
     expect(await outcomeOf(propose(2, 'b'))).toBe('idempotency-key-reused')
-    cluster.host(1).clock.wallOffsetMs = 24.1 * 3_600_000
+    await cluster.sleep(600)
     expect(await propose(2)).toBe(2)
   })
 
   clusterTest('the node does not repeat a command whose key may have been evicted', async (cluster) => {
-    const leader = await cluster.bootstrap(3)
+    const leader = await cluster.bootstrap(3, retention(20))
     const gate = deferred()
     const { machine } = cluster.host(2)
     machine.apply = (command) => gate.promise.then(() => machine.items.push(command))
     const proposal = cluster.node(2).propose('a', { idempotencyKey: 'key' })
     await cluster.sleep(50)
-    for (const id of [1, 3]) cluster.host(id).clock.wallOffsetMs = 25 * 3_600_000
     await leader.transferLeadership(3)
     await cluster.sleep(50)
     gate.resolve()

@@ -166,6 +166,7 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   removed: true,
   clusterMismatch: true,
   stateMismatch: true,
+  clockChanged: true,
   fatal: true,
 }
 

@@ -4,8 +4,8 @@ import { type Command, LockTable } from '../lock-table.ts'
 function create() {
   const table = new LockTable()
   let index = 0
-  const at = (timestamp: number, command: Command) =>
-    table.apply(command, { index: ++index, term: 1, timestamp, version: 1 })
+  const at = (elapsed: number, command: Command) =>
+    table.apply(command, { index: ++index, term: 1, timestamp: 0, elapsed, version: 1 })
   return { table, at }
 }
 
@@ -17,7 +17,7 @@ test('grants a lock to another owner only once it has expired, with a higher tok
   const { at } = create()
   expect(at(0, acquire('ann'))).toEqual([{ name, owner: 'ann', token: 1, expiresAt: 100 }])
   expect(() => at(99, acquire('bob'))).toThrow(
-    rejection({ reason: 'held', details: { owner: 'ann', expiresAt: 100 } }),
+    rejection({ reason: 'held', details: { owner: 'ann', remainingMs: 1 } }),
   )
   expect(at(100, acquire('bob'))).toEqual([{ name, owner: 'bob', token: 3, expiresAt: 200 }])
 })

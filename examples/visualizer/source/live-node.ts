@@ -336,8 +336,8 @@ function registerNames(contextBase64: string): void {
 
 /** Describes a command of examples/kv that was proposed without a session. Returns `null` for other data. */
 function describeCommand(data: Uint8Array): Pick<Slot, 'text' | 'write'> | null {
-  // The entry starts with a 6-byte timestamp and the proposer's tag (docs/reference/wire-format.md).
-  const bytes = skipVarint(skipVarint(data.subarray(6)))
+  // The entry starts with 12 bytes of time and the proposer's tag (docs/reference/wire-format.md).
+  const bytes = skipVarint(skipVarint(data.subarray(12)))
   const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
   if (kind !== 0 || type === undefined || type > 3 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow

@@ -62,6 +62,11 @@ export interface NodeEvents {
     readonly checksum: string
     readonly peerChecksum: string
   }
+  /**
+   * This machine's wall clock no longer agrees with a majority of the voters, or agrees again. `offsetMs` is how far it is
+   * ahead of them, or `null` if no majority agrees.
+   */
+  clockChanged: { readonly agrees: boolean; readonly offsetMs: number | null }
   /** The node stopped because of an unrecoverable error. */
   fatal: { readonly error: Error }
 }
@@ -248,5 +253,6 @@ const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
   removed: true,
   clusterMismatch: true,
   stateMismatch: true,
+  clockChanged: true,
   fatal: true,
 }

@@ -11,15 +11,24 @@ export interface VersionContext {
   readonly version: number
 }
 
-/** Describes the entry being applied. It is the same on every node. */
-export interface ApplyContext extends VersionContext {
-  readonly index: LogIndex
-  readonly term: Term
+/** The time of a cluster, in whole milliseconds. Neither value ever decreases from one command to the next. */
+export interface ClusterTime {
   /**
-   * The leader's wall-clock time when it appended the entry, in milliseconds since the epoch. It never decreases: if a
-   * leader's clock is behind, the timestamp stays at its previous value until that clock has caught up.
+   * The time since the epoch, for dates. It follows the majority of the voters' clocks: a minority of wrong clocks changes
+   * it by at most one second. It jumps ahead when that majority does, and only a restore sets it back.
    */
   readonly timestamp: number
+  /**
+   * The time for which the cluster has run, for leases and timeouts. It is measured with monotonic clocks, so no wall clock
+   * affects it. It never advances faster than real time, and stands still while all members are down.
+   */
+  readonly elapsed: number
+}
+
+/** Describes the entry being applied, with the time at which the leader appended it. It is the same on every node. */
+export interface ApplyContext extends ClusterTime, VersionContext {
+  readonly index: LogIndex
+  readonly term: Term
 }
 
 /** Serialized state: a single buffer, or chunks that are read sequentially. */

@@ -22,6 +22,12 @@ export interface MemberReport {
   readonly allowedVersion: number
   /** The voters in its applied configuration, from which a lagging member learns of a new leader. */
   readonly voters: readonly Member[]
+  /** The member's own wall clock. */
+  readonly wallTime: number
+  /** How far that clock is ahead of the agreed time, or `null` if the member sees no agreement. */
+  readonly clockOffsetMs: number | null
+  /** The member's estimate of the cluster's elapsed time, as of `applied`. */
+  readonly elapsed: number
 }
 
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
@@ -35,6 +41,9 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   version: isUint,
   allowedVersion: isUint,
   voters: isMemberList,
+  wallTime: Number.isFinite,
+  clockOffsetMs: (value) => value === null || Number.isFinite(value),
+  elapsed: isUint,
 }
 
 /** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */

@@ -61,8 +61,8 @@ export type RpcRequest =
   /** Responds once the recipient has applied `index`. */
   | { readonly type: 'applied'; readonly index: LogIndex }
   | { readonly type: 'report'; readonly report: MemberReport }
-  /** Responds once the recipient has applied `index` and could take over as leader. */
-  | { readonly type: 'readyToLead'; readonly index: LogIndex }
+  /** Responds once the recipient has applied `index` and could take over as leader. `elapsed` is the sender's. */
+  | { readonly type: 'readyToLead'; readonly index: LogIndex; readonly elapsed: number }
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
   | {
       readonly type: 'changeMembership'
@@ -117,7 +117,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
   },
   applied: { request: ({ index }) => isUint(index), response: isNull },
   report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
-  readyToLead: { request: ({ index }) => isUint(index), response: isNull },
+  readyToLead: { request: ({ index, elapsed }) => isUint(index) && isUint(elapsed), response: isNull },
   transferLeadership: {
     request: ({ target, timeoutMs }) => (target === null || isNodeId(target)) && isTimeout(timeoutMs),
     response: isNodeId,

@@ -4,6 +4,7 @@ import { describeCause } from '../../core/errors.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import { EventQueue } from '../api/events.ts'
 import { HealthCheck } from '../cluster/health-check.ts'
+import { AgreedClock } from '../cluster/agreed-clock.ts'
 import type { Identity } from '../cluster/identity.ts'
 import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
@@ -12,6 +13,7 @@ import { Revocations } from '../cluster/revocations.ts'
 import { RpcClient } from '../cluster/rpc.ts'
 import { Strangers } from '../cluster/strangers.ts'
 import { Candidacy } from '../formation/candidacy.ts'
+import { Timekeeper } from '../cluster/timekeeper.ts'
 import { Formation } from '../formation/formation.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
@@ -19,7 +21,7 @@ import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
 import { Succession } from '../requests/succession.ts'
 import { Versions } from '../requests/versions.ts'
-import type { NodeConfig } from '../runtime/config.ts'
+import type { AgreedTime, NodeConfig } from '../runtime/config.ts'
 import { CoreHandle } from '../runtime/core-handle.ts'
 import { Lifecycle } from '../runtime/lifecycle.ts'
 import { Loop } from '../runtime/loop.ts'
@@ -47,6 +49,8 @@ export interface Parts {
   readonly reports: Reports
   readonly health: HealthCheck
   readonly monitor: Monitor
+  readonly agreedTime: AgreedTime
+  readonly timekeeper: Timekeeper
   readonly proposals: Proposals
   readonly reads: Reads
   readonly leaderTasks: LeaderTasks
@@ -94,6 +98,8 @@ export function createParts(
   const strangers = new Strangers(config, { lifecycle, core, applier, peers, reports })
   const health = new HealthCheck(config, { lifecycle, events, core, writes, applier, peers, reports })
   const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
+  const agreedTime = config.agreedTime ?? new AgreedClock(config, { events, applier, reports })
+  const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
 
   const proposals = new Proposals(config, incarnation, {
     lifecycle,
@@ -104,6 +110,7 @@ export function createParts(
     applier,
     peers,
     rpc,
+    timekeeper,
   })
   const reads = new Reads(config, { lifecycle, tasks, core, ticker, applier })
   const leaderTasks = new LeaderTasks(config, { lifecycle, tasks, core, applier })
@@ -127,6 +134,7 @@ export function createParts(
     applier,
     peers,
     rpc,
+    timekeeper,
     reads,
   })
 
@@ -173,6 +181,8 @@ export function createParts(
     reports,
     health,
     monitor,
+    agreedTime,
+    timekeeper,
     proposals,
     reads,
     leaderTasks,

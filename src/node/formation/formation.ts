@@ -30,6 +30,7 @@ import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'
 import { initialMembership } from '../state/membership.ts'
 import { promiseTry } from '../util/async.ts'
+import { completeRecovery } from './complete-recovery.ts'
 
 type Options = Config<
   | 'id'
@@ -39,6 +40,7 @@ type Options = Config<
   | 'log'
   | 'phrases'
   | 'storage'
+  | 'limits'
   | 'initialMembers'
   | 'expectedSize'
   | 'watchesPeers'
@@ -60,7 +62,7 @@ interface Parts {
   readonly rpc: RpcClient
   readonly strangers: Pick<Strangers, 'accepts'>
   readonly proposals: Pick<Proposals, 'propose'>
-  readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load'>
+  readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
 }
 
 /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
@@ -239,6 +241,7 @@ export class Formation {
     const voters = identity.membersToBootstrap
     if (voters !== null) await this.#bootstrap(voters)
     await snapshots.load()
+    await completeRecovery(this.#options, applier, snapshots)
     if (lifecycle.hasStopped()) return
     peers.update(applier.membership)
     this.#conflict = null

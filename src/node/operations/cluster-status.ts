@@ -18,6 +18,8 @@ export interface MemberStatus extends Member {
   readonly lagEntries: number | null
   /** The latest version of the application that it supported when it last reported, or `null` if that is unknown. */
   readonly version: number | null
+  /** How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority agrees. */
+  readonly clockOffsetMs: number | null
 }
 
 /** The result of {@link RaftNode.clusterStatus}. */
@@ -49,8 +51,17 @@ export function clusterStatusOf({ core, applier, peers, reports, versions }: Par
     const isAlive = reports.isAlive(member.id)
     // A live member's own figure is used, because its applied index is older than this node's commit index.
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
+    const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
     const health = isAlive ? (report?.health ?? null) : null
-    return { ...member, isAlive, silenceMs, health, lagEntries, version: report?.version ?? null }
+    return {
+      ...member,
+      isAlive,
+      silenceMs,
+      health,
+      lagEntries,
+      clockOffsetMs,
+      version: report?.version ?? null,
+    }
   })
   const tolerance = (voters: readonly NodeId[]): number =>
     members.filter(({ id, health }) => voters.includes(id) && workingHealth.includes(health)).length -

@@ -6,8 +6,13 @@ import { assertNodeId, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/identity.ts'
-import { systemRandom } from '../util/clock.ts'
+import { encodeEnvelope } from '../state/envelope.ts'
+import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
 import { finalConfState } from './join.ts'
+import { skipAhead } from './skip-ahead.ts'
+
+/** Three configuration changes and the entry that skips ahead. */
+const maxAddedEntries = 4
 
 /** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
 export interface LogSummary {
@@ -36,14 +41,20 @@ export interface RecoveryOptions {
    * @defaultValue `crypto.getRandomValues`
    */
   readonly random?: Random | undefined
+  /**
+   * The source of the current time, for tests and simulations.
+   * @defaultValue `Date.now`
+   */
+  readonly clock?: Clock | undefined
 }
 
 /**
  * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot be restored,
  * and only on the node with the most up-to-date log. Then start the node, and let empty nodes join or add them under new ids.
  *
- * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return. If
- * the call is interrupted, repeat it.
+ * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return.
+ * Terms and indexes skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. For a
+ * `RawNode`, only the term does. If the call is interrupted, repeat it.
  *
  * @returns the previous configuration
  * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
@@ -53,10 +64,11 @@ export async function recoverCluster(
   storage: AsyncStorage | Storage,
   options: RecoveryOptions,
 ): Promise<ConfState> {
-  const { acceptDataLoss, random } = withDefaults(options, () => ({
+  const { acceptDataLoss, random, clock } = withDefaults(options, () => ({
     id: null,
     acceptDataLoss: false,
     random: systemRandom,
+    clock: systemClock,
   }))
   if (!acceptDataLoss)
     throw new OptionsError(
@@ -82,19 +94,28 @@ export async function recoverCluster(
       'Use inspectLog to choose another node',
       before,
     )
-  const term = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage)) + 1
-  const entries = changesTo(id, before, { term, index: storage.lastIndex() })
-  const hardState = { term, vote: null, commit: storage.lastIndex() + entries.length }
+  const lastIndex = storage.lastIndex()
+  const lastTerm = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage))
+  // The storage of a RawNode has no identity, and its entries have no envelope.
+  const isRaftNode = metadata !== null && metadata.cluster !== null
+  const { term, index } = await skipAhead({ index: lastIndex + maxAddedEntries, term: lastTerm }, clock)
+  const entries = changesTo(id, before, { term, index: lastIndex })
+  // Indexes are consecutive, so only a snapshot can skip some. That needs the state machine, and is left to the next start.
+  if (isRaftNode) {
+    const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'skipTo', index } })
+    entries.push({ type: 'EntryNormal', term, index: lastIndex + entries.length + 1, data })
+  }
+  const hardState = { term, vote: null, commit: lastIndex + entries.length }
   const writer = toAsyncStorage(storage)
   // The identity changes first. After a crash in the opposite order, the node would be the only voter in its log but still
-  // be accepted by the old members, and could overwrite their committed entries. The storage of a RawNode has no identity.
-  if (metadata !== null && metadata.cluster !== null) await renewIdentity(writer, metadata, random)
+  // be accepted by the old members, and could overwrite their committed entries.
+  if (isRaftNode) await renewIdentity(writer, metadata, random)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before
 }
 
 /** Returns the entries that replace the configuration through joint consensus (thesis §4.3). */
-function changesTo(survivor: NodeId, before: ConfState, last: EntryId): readonly Entry[] {
+function changesTo(survivor: NodeId, before: ConfState, last: EntryId): Entry[] {
   const changes = memberIds(before).map((nodeId): ConfChangeSingle => ({
     type: nodeId === survivor ? 'AddNode' : 'RemoveNode',
     nodeId,

@@ -11,6 +11,7 @@ import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
 import { ChunkReader, type Chunks, concatChunks } from '../util/chunks.ts'
 import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
+import { skipAhead } from './skip-ahead.ts'
 
 /** Options of {@link restoreBackup}. */
 export interface RestoreOptions {
@@ -35,20 +36,12 @@ export interface RestoreOptions {
   readonly clock?: Clock | undefined
 }
 
-// The new cluster starts above any index or term that the old one can have reached. The old cluster kept running after the
-// backup, and handed out its indexes as session ids and its terms as fencing tokens. If the new one continued from the backup,
-// it would hand out the same numbers again, and a resource would accept writes from a holder of an old token. The margin
-// covers clock errors.
-const marginMs = 1e6
-const maxEntriesPerMs = 1e3
-const maxTermsPerMs = 1
-
 /**
  * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
  * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
  *
- * Indexes and terms skip far ahead, the more the older the backup is, so fencing tokens keep increasing. If the call fails or
- * is interrupted, repeat it.
+ * Indexes and terms skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. Timestamps
+ * continue from the present, and elapsed time from the backup. If the call fails or is interrupted, repeat it.
  *
  * @returns a description of the backup
  * @throws BackupError if the backup is truncated or corrupt
@@ -80,17 +73,14 @@ export async function restoreBackup(
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
   const { info, data } = await decodeBackup(chunks)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
-  const ageMs = marginMs + Math.max(0, Math.ceil(clock.wallTime() - info.createdAt))
-  const position = {
-    index: info.index + ageMs * maxEntriesPerMs,
-    term: info.term + ageMs * maxTermsPerMs,
-    confState: membership.confState,
-  }
+  const position = { ...(await skipAhead(info, clock)), confState: membership.confState }
   const reader = new ChunkReader(data)
   const state = await readHeader(position, reader, false)
   // The certificates of revoked names are as valid as before.
   const revoked = new Set([...state.membership.revoked].filter((other) => other !== (name ?? String(id))))
   state.membership = { ...membership, confIndex: position.index, revoked }
+  // This is the only way back for a timestamp that a majority of wrong clocks has moved into the future.
+  state.timestamp = 0
   async function* snapshot(): AsyncGenerator<Uint8Array> {
     yield encodeHeader(state)
     yield* reader.rest()

@@ -18,6 +18,7 @@ import {
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient, RpcResponses } from '../cluster/rpc.ts'
+import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
@@ -32,7 +33,7 @@ import {
 } from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applied, Applier, Completion } from '../state/applier.ts'
-import { decodeEnvelope, encodeEnvelope, type Operation, setTimestamp } from '../state/envelope.ts'
+import { decodeEnvelope, encodeEnvelope, hasTime, type Operation, setTime } from '../state/envelope.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
 interface Submission {
@@ -82,6 +83,7 @@ interface Parts {
   readonly applier: Pick<Applier, 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
+  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'stamp'>
 }
 
 /** Keeps the response small if every command of a batch is undecodable. */
@@ -167,14 +169,14 @@ export class Proposals {
   /** Submits one batch of the queued proposals, if a leader can take it now. Part of each pass. */
   submit(raw: CoreRequests): void {
     const { id, clock, tickMs, forward } = this.#options
-    const { lifecycle, tasks, core, writes, applier, peers } = this.#parts
+    const { lifecycle, tasks, core, writes, applier, peers, timekeeper } = this.#parts
     if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
     const { leader, term } = core.status()
     if (leader === null) return
     if (leader === id) {
       // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
       const isWriting = (writes.age ?? Infinity) < tickMs
-      if (isWriting || applier.term < term || !applier.isInitialized) return
+      if (isWriting || applier.term < term || !applier.isInitialized || !timekeeper.isReady()) return
     } else if (!forward) {
       const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
       for (const proposal of this.#queue) this.#refuse(proposal, error)
@@ -311,14 +313,14 @@ export class Proposals {
    * @throws RefusedError if nothing was appended
    */
   #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): LogIndex {
-    const { id, clock, maxPendingEntries } = this.#options
-    const { core, peers } = this.#parts
+    const { id, maxPendingEntries } = this.#options
+    const { core, peers, timekeeper } = this.#parts
     this.#assertLeader(term)
     if (this.isPaused)
       throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
     const { lastIndex, applied } = core.status()
-    const timestamp = clock.wallTime()
-    for (const data of entries) setTimestamp(data, timestamp)
+    if (entries.some((data) => hasTime(decodeEnvelope(data).operation)))
+      setTime(entries, timekeeper.stamp(term))
     const pending = lastIndex - applied
     const isFull = pending > 0 && pending + entries.length > maxPendingEntries
     const { index, dropped } = isFull
@@ -335,15 +337,15 @@ export class Proposals {
 
   #assertLeader(term: Term): void {
     const { id } = this.#options
-    const { core, applier, peers } = this.#parts
+    const { core, applier, peers, timekeeper } = this.#parts
     const { role, leader, term: currentTerm } = core.status()
     // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it concludes that
     // the submission is lost and submits the commands again. If a delayed copy of the first request were still appended,
     // by this node after its re-election, the commands would be applied twice.
     //
     // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
-    // has been removed from the cluster.
-    if (role !== 'leader' || currentTerm !== term || applier.term < term)
+    // has been removed from the cluster, or the time of the last command.
+    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady())
       throw new RefusedError(
         'not-leader',
         `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
@@ -413,7 +415,7 @@ export class Proposals {
   }
 
   #requeue(proposal: Proposal): void {
-    // The log and messages in flight may still refer to the bytes, and the next leader sets its own timestamp in them.
+    // The log and messages in flight may still refer to the bytes, and the next leader sets its own time in them.
     proposal.data = proposal.data.slice()
     proposal.submission = null
     this.#queue.add(proposal)

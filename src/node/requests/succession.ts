@@ -4,6 +4,7 @@ import type { LogIndex, NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
+import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -24,6 +25,7 @@ interface Parts {
   readonly applier: Pick<Applier, 'index' | 'stalledMs'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
+  readonly timekeeper: Pick<Timekeeper, 'elapsed' | 'learn'>
   readonly reads: Pick<Reads, 'barrier'>
 }
 
@@ -57,13 +59,13 @@ export class Succession {
    */
   async findTransferee(targets: readonly NodeId[] | null): Promise<NodeId | null> {
     const { id: self, electionTimeoutMs } = this.#options
-    const { core, ticker, applier, rpc } = this.#parts
+    const { core, ticker, applier, rpc, timekeeper } = this.#parts
     ticker.recordActivity()
     const { confState, progress } = core.status()
     const candidates = progress
       .filter(({ id }) => id !== self && (targets?.includes(id) ?? true) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
-    const request = { type: 'readyToLead', index: applier.index } as const
+    const request = { type: 'readyToLead', index: applier.index, elapsed: timekeeper.elapsed() } as const
     const responses = candidates.map(({ id }) =>
       rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
     )
@@ -83,10 +85,11 @@ export class Succession {
    * Resolves once this node has applied `index` and could take over.
    * @throws RefusedError if it cannot
    */
-  async confirmReady(index: LogIndex): Promise<void> {
+  async confirmReady(index: LogIndex, elapsed: number): Promise<void> {
     const { id, electionTimeoutMs, assertCanLead } = this.#options
-    const { lifecycle, writes, applier, peers } = this.#parts
+    const { lifecycle, writes, applier, peers, timekeeper } = this.#parts
     await this.confirmApplied(index)
+    timekeeper.learn(index, elapsed)
     assertCanLead()
     lifecycle.assertServing()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)

@@ -49,6 +49,18 @@ interface Environment {
   /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */
   readonly canEvict: (member: Member) => boolean | Promise<boolean>
   readonly phrases: Phrases
+  /** The agreed time of another node in this process, or `null` if the node compares clocks with its own peers. */
+  readonly agreedTime: AgreedTime | null
+}
+
+/** The wall time on which a majority of the voters' clocks agree, in milliseconds since the epoch. */
+export interface AgreedTime {
+  /** Continues from the latest agreement by monotonic time. Returns `null` if there has been none since the start. */
+  now(): number | null
+  /** Returns whether there has been an agreement, or callers have waited long enough for one. Asks the voters if not. */
+  isReady(): boolean
+  /** Returns the earliest time that any known clock shows. */
+  earliest(): number
 }
 
 /** The parts of log and error messages that depend on what the node is used for. */
@@ -79,6 +91,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     watchesPeers: true,
     agreedVersion: () => 1,
     replicatesInitialState: false,
+    agreedTime: null,
     addressOf: ({ address }) => address,
     assertCanLead() {},
     assertCanChangeMembership() {},

@@ -6,7 +6,7 @@
 
 import { describeCause, invariant, isRaftError } from '../../core/errors.ts'
 import type { MsgSnap } from '../../core/messages.ts'
-import type { NodeId, Snapshot } from '../../core/types.ts'
+import type { LogIndex, NodeId, Snapshot } from '../../core/types.ts'
 import { RefusedError, StateMismatchError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { Identity } from '../cluster/identity.ts'
@@ -111,6 +111,19 @@ export class Snapshots {
       else await this.#restore(snapshot)
     }
     await this.#snapshotter.prune()
+  }
+
+  /** Replaces the log, all of which must be applied, with a snapshot of the same state at a later index. */
+  async skipTo(index: LogIndex): Promise<void> {
+    const { applier } = this.#parts
+    // An on-disk state machine is copied too. Its stored index stays behind the log until its next commit, and after a
+    // crash before then, a marker would leave nothing to restore it from.
+    const snapshot = { ...(await this.#snapshotter.takeCopy()), index }
+    const hardState = { term: snapshot.term, vote: null, commit: index }
+    await this.#options.storage.write({ hardState, entries: [], snapshot, mustSync: true })
+    applier.skipTo(index)
+    this.#snapshotter.adopt(snapshot)
+    await this.#snapshotter.deleteObsolete()
   }
 
   // Taking.

@@ -18,6 +18,7 @@ import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Codecs } from '../api/options.ts'
 import {
   type AnyStateMachine,
+  type ClusterTime,
   isDurable,
   type SnapshotBytes,
   type SnapshotView,
@@ -31,7 +32,9 @@ import {
   type ChecksumReport,
   type CommandOperation,
   decodeEnvelope,
+  elapsedOf,
   type Envelope,
+  hasTime,
   timestampOf,
 } from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
@@ -51,6 +54,14 @@ export interface Applied<Result> {
   readonly result: Result
   readonly index: LogIndex
   readonly term: Term
+}
+
+/** The time of the last applied command. */
+export interface AppliedTime extends ClusterTime {
+  /** The term of the last entry that was applied or restored together with it. */
+  readonly term: Term
+  /** The monotonic time at which this node applied or restored it. */
+  readonly at: number
 }
 
 /** The outcome of an entry that this node proposed. */
@@ -96,6 +107,8 @@ export class Applier {
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
   #published: Pick<SystemState, 'index' | 'term' | 'membership' | 'version' | 'awaitsInitialState'> =
     new SystemState()
+  #time: AppliedTime
+  #hasUnpublishedTime = false
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
   readonly #queue: (readonly Entry[])[] = []
   #offset = 0
@@ -122,6 +135,7 @@ export class Applier {
     this.#limits = limits
     this.#observer = config.observe?.(config)
     this.#state = new SystemState([], false, limits)
+    this.#time = { timestamp: 0, elapsed: 0, term: 0, at: clock.now() }
   }
 
   /** The index of the last applied entry. */
@@ -150,6 +164,11 @@ export class Applier {
   /** Whether the entries that start a cluster are applied: its initial state and its first version. Requests wait for that. */
   get isInitialized(): boolean {
     return !this.awaitsInitialState && this.version >= this.#identity.version
+  }
+
+  /** It is a new object whenever a command has been applied or the state has been replaced. */
+  get time(): AppliedTime {
+    return this.#time
   }
 
   /** Whether committed entries are waiting to be applied. */
@@ -317,6 +336,13 @@ export class Applier {
     this.#publish(state)
   }
 
+  /** Continues at a later index with the same state. The caller writes a snapshot at that index to the log. */
+  skipTo(index: LogIndex): void {
+    this.#assertIdle()
+    this.#state.index = index
+    this.#publish(this.#state)
+  }
+
   /**
    * Replaces all replicated state with a snapshot. After a failure the applier stays paused until a later call succeeds.
    * @throws StateMachineError if the state machine fails
@@ -364,7 +390,10 @@ export class Applier {
   }
 
   #publish(state: SystemState): void {
-    const { index, term, membership, version, awaitsInitialState } = state
+    const { index, term, membership, version, awaitsInitialState, timestamp, elapsed } = state
+    if (this.#hasUnpublishedTime || state !== this.#state)
+      this.#time = { timestamp, elapsed, term, at: this.#clock.now() }
+    this.#hasUnpublishedTime = false
     if (state !== this.#state) this.#observer?.loaded(state)
     this.#state = state
     this.#published = { index, term, membership, version, awaitsInitialState }
@@ -456,16 +485,22 @@ export class Applier {
     } catch (cause) {
       throw new StateMachineError('apply', cause, { index, term })
     }
-    // A new leader's clock may be behind that of the previous one.
-    state.timestamp = Math.max(state.timestamp, timestampOf(data))
     const { incarnation, operation } = envelope
+    if (hasTime(operation)) {
+      state.timestamp = Math.max(state.timestamp, timestampOf(data))
+      state.elapsed = Math.max(state.elapsed, elapsedOf(data))
+      this.#hasUnpublishedTime = true
+    }
     const proposal = incarnation === this.#incarnation ? envelope.proposal : null
     let pending: Promise<void> | undefined
+    let result: unknown
     switch (operation.type) {
       case 'command':
         return this.#applyCommand(operation, proposal, batch)
       case 'openSession':
-        state.sessions.open(index)
+        result = state.sessions.open(index, incarnation)
+        break
+      case 'skipTo':
         break
       case 'closeSession':
         state.sessions.close(operation.session)
@@ -488,7 +523,7 @@ export class Applier {
         if (state.awaitsInitialState) pending = this.#restoreInitialState(operation.state)
         break
     }
-    if (proposal !== null) batch.completions.push({ proposal, outcome: { result: undefined, index, term } })
+    if (proposal !== null) batch.completions.push({ proposal, outcome: { result, index, term } })
     return pending
   }
 
@@ -501,10 +536,12 @@ export class Applier {
   async #activateVersion(target: number): Promise<void> {
     await this.#requireVersion(target)
     const state = this.#state
-    const { index, term, timestamp } = state
+    const { index, term, timestamp, elapsed } = state
     while (state.version < target) {
       const version = ++state.version
-      await callStateMachine('migrate', () => this.#machine.migrate?.({ index, term, timestamp, version }))
+      await callStateMachine('migrate', () =>
+        this.#machine.migrate?.({ index, term, timestamp, elapsed, version }),
+      )
     }
   }
 
@@ -525,7 +562,7 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): Promise<void> | undefined {
-    const { index, term, timestamp, version, sessions, keys } = this.#state
+    const { index, term, timestamp, elapsed, version, sessions, keys } = this.#state
     const { requestId, idempotencyKey, command, version: required = 1 } = operation
     // Every node skips the command, so the outcome does not depend on whether its code knows it.
     if (required > version) {
@@ -536,7 +573,7 @@ export class Applier {
     }
     let cached: ReturnType<typeof sessions.lookUp | typeof keys.lookUp> = 'new'
     if (requestId !== null) cached = sessions.lookUp(requestId, index)
-    else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, timestamp)
+    else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, elapsed)
     if (cached !== 'new') {
       if (proposal === null) return undefined
       const outcome =
@@ -546,7 +583,13 @@ export class Applier {
     }
     let value: unknown
     try {
-      value = this.#machine.apply(this.#codecs.command.decode(command), { index, term, timestamp, version })
+      value = this.#machine.apply(this.#codecs.command.decode(command), {
+        index,
+        term,
+        timestamp,
+        elapsed,
+        version,
+      })
     } catch (error) {
       return this.#commandThrew(error, operation, proposal, batch)
     }
@@ -584,10 +627,9 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): void {
-    const { index, timestamp, sessions, keys } = this.#state
+    const { index, elapsed, sessions, keys } = this.#state
     if (requestId !== null) sessions.store(requestId, packResult(result))
-    else if (idempotencyKey !== null)
-      keys.store(idempotencyKey, command, packResult(result), index, timestamp)
+    else if (idempotencyKey !== null) keys.store(idempotencyKey, command, packResult(result), index, elapsed)
     if (proposal !== null) batch.completions.push({ proposal, outcome: this.#outcome(result) })
   }
 

@@ -2,9 +2,10 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { ClusterTime } from '../api/state-machine.ts'
 import { createAllocator } from '../util/slab.ts'
 
-/** Identifies a client session. It is the log index of the entry that opened the session. */
+/** Identifies a client session. It is a random positive integer, unique across clusters, restores and recoveries. */
 export type SessionId = number
 
 /** Identifies a command within a client session, so that retries are deduplicated (thesis §6.3). */
@@ -43,6 +44,8 @@ export type Operation =
   | { readonly type: 'closeSession'; readonly session: SessionId }
   /** Binds a member to its storage, so that a wiped disk can be detected (thesis §3.8). */
   | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
+  /** Ends the log of a recovered node, which continues at `index` when it starts. */
+  | { readonly type: 'skipTo'; readonly index: LogIndex }
   | { readonly type: 'requestChecksums' }
   | ChecksumReport
   /** Raises the version in effect, unless the membership has changed since `confIndex`. */
@@ -72,24 +75,50 @@ const kinds = {
   versioned: 16,
   activateVersion: 17,
   initialState: 18,
+  skipTo: 24,
 } as const
 
-/** An entry starts with a big-endian timestamp of fixed size, so that the leader can fill it in without a copy. */
-const noTimestamp = new Uint8Array(6)
+/** An entry starts with two big-endian times of fixed size, so that the leader can fill them in without a copy. */
+const timeSize = 6
+const noTime = /* @__PURE__ */ new Uint8Array(2 * timeSize)
 
-/** Sets the timestamp of an encoded envelope, in milliseconds since the epoch. */
-export function setTimestamp(data: Uint8Array, timestamp: number): void {
-  let rest = Math.max(0, Math.floor(timestamp))
-  for (let i = noTimestamp.length - 1; i >= 0; i--) {
+/**
+ * Returns whether an operation sets the cluster's time. Only those that the state machine sees do, so that a member with a
+ * wrong clock does not set it while it is the only voter and admits the others.
+ */
+export function hasTime({ type }: Operation): boolean {
+  return type === 'command' || type === 'activateVersion'
+}
+
+/** Sets the time of encoded envelopes, rounded down to milliseconds. */
+export function setTime(entries: readonly Uint8Array[], { timestamp, elapsed }: ClusterTime): void {
+  const [first] = entries
+  if (first === undefined) return
+  writeTime(first, 0, timestamp)
+  writeTime(first, timeSize, elapsed)
+  for (const data of entries) for (let i = 0; i < noTime.length; i++) data[i] = first[i] as number
+}
+
+export function timestampOf(data: Uint8Array): number {
+  return readTime(data, 0)
+}
+
+export function elapsedOf(data: Uint8Array): number {
+  return readTime(data, timeSize)
+}
+
+function writeTime(data: Uint8Array, offset: number, ms: number): void {
+  let rest = Math.max(0, Math.floor(ms))
+  for (let i = offset + timeSize - 1; i >= offset; i--) {
     data[i] = rest % 256
     rest = Math.floor(rest / 256)
   }
 }
 
-export function timestampOf(data: Uint8Array): number {
-  let timestamp = 0
-  for (let i = 0; i < noTimestamp.length; i++) timestamp = timestamp * 256 + (data[i] as number)
-  return timestamp
+function readTime(data: Uint8Array, offset: number): number {
+  let ms = 0
+  for (let i = offset; i < offset + timeSize; i++) ms = ms * 256 + (data[i] as number)
+  return ms
 }
 
 const allocate = /* @__PURE__ */ createAllocator()
@@ -99,7 +128,7 @@ const header = /* @__PURE__ */ new ByteWriter()
 
 export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
   header.clear()
-  header.raw(noTimestamp).uvarint(incarnation).uvarint(proposal)
+  header.raw(noTime).uvarint(incarnation).uvarint(proposal)
   switch (operation.type) {
     case 'openSession':
       return header.byte(kinds.openSession).view().slice()
@@ -107,6 +136,8 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
       return header.byte(kinds.closeSession).uvarint(operation.session).view().slice()
     case 'admit':
       return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
+    case 'skipTo':
+      return header.byte(kinds.skipTo).uvarint(operation.index).view().slice()
     case 'requestChecksums':
       return header.byte(kinds.requestChecksums).view().slice()
     case 'reportChecksum': {
@@ -144,7 +175,7 @@ function withPayload(payload: Uint8Array): Uint8Array {
 /** @throws RangeError if `data` is malformed or from a later version */
 export function decodeEnvelope(data: Uint8Array): Envelope {
   const reader = new ByteReader(data, RangeError)
-  for (let i = 0; i < noTimestamp.length; i++) reader.byte()
+  for (let i = 0; i < noTime.length; i++) reader.byte()
   return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
 }
 
@@ -180,6 +211,8 @@ function readOperation(reader: ByteReader): Operation {
       return { type: 'closeSession', session: reader.uvarint() }
     case kinds.admit:
       return { type: 'admit', node: reader.uvarint(), storageId: reader.uvarint() }
+    case kinds.skipTo:
+      return { type: 'skipTo', index: reader.uvarint() }
     case kinds.requestChecksums:
       return { type: 'requestChecksums' }
     case kinds.reportChecksum:

@@ -9,8 +9,8 @@ import { type RecordChanges, recordsOfType, type StateRecord } from './records.t
 interface StoredKey {
   readonly key: string
   readonly index: LogIndex
-  readonly timestamp: number
-  /** The timestamp, the key, the checksum of the command, and the result. */
+  readonly elapsed: number
+  /** The elapsed time, the key, the checksum of the command, and the result. */
   readonly record: Uint8Array
   /** The next newer key. Finding the oldest entry of a Map takes linear time after many deletions. */
   next: StoredKey | null
@@ -41,8 +41,8 @@ export class IdempotencyKeys {
   }
 
   /** Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command. */
-  lookUp(key: string, command: Uint8Array, timestamp: number): Uint8Array | 'new' | 'key-reused' {
-    this.#evict(timestamp)
+  lookUp(key: string, command: Uint8Array, elapsed: number): Uint8Array | 'new' | 'key-reused' {
+    this.#evict(elapsed)
     const stored = this.#keys.get(key)
     if (stored === undefined) return 'new'
     const reader = new ByteReader(stored.record, RangeError)
@@ -51,17 +51,17 @@ export class IdempotencyKeys {
     return reader.uvarint() === crc32(command) ? reader.rest() : 'key-reused'
   }
 
-  store(key: string, command: Uint8Array, result: Uint8Array, index: LogIndex, timestamp: number): void {
-    const writer = new ByteWriter().uvarint(timestamp).text(key).uvarint(crc32(command)).raw(result)
+  store(key: string, command: Uint8Array, result: Uint8Array, index: LogIndex, elapsed: number): void {
+    const writer = new ByteWriter().uvarint(elapsed).text(key).uvarint(crc32(command)).raw(result)
     const record = writer.view().slice()
     this.#add(index, record)
     this.#changes?.set(`key/${index}`, record)
-    this.#evict(timestamp)
+    this.#evict(elapsed)
   }
 
   #add(index: LogIndex, record: Uint8Array): void {
     const reader = new ByteReader(record, RangeError)
-    const stored = { timestamp: reader.uvarint(), key: reader.text(), index, record, next: null }
+    const stored = { elapsed: reader.uvarint(), key: reader.text(), index, record, next: null }
     this.#keys.set(stored.key, stored)
     this.#bytes += record.length
     if (this.#oldest === null) this.#oldest = stored
@@ -72,9 +72,8 @@ export class IdempotencyKeys {
   #evict(now: number): void {
     const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
     while (this.#oldest !== null) {
-      const { key, index, timestamp, record, next } = this.#oldest
-      if (now - timestamp <= keyRetentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxKeyBytes)
-        return
+      const { key, index, elapsed, record, next } = this.#oldest
+      if (now - elapsed <= keyRetentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxKeyBytes) return
       this.#keys.delete(key)
       this.#bytes -= record.length
       this.#changes?.set(`key/${index}`, null)

@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
+import { idRange } from '../util/clock.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
@@ -45,12 +46,22 @@ export class SessionTable {
     }
   }
 
-  /** Opens a session, and evicts the least recently used one if there are too many. */
-  open(id: SessionId): void {
-    this.#touch({ id, lastUsed: id, acknowledged: 0, results: new Map() })
-    if (this.#sessions.size <= this.#limits.maxSessions) return
+  /**
+   * Opens a session for the entry at `index`, and evicts the least recently used one if there are too many.
+   *
+   * The index alone would not do as an id. A cluster that is created again, or restored under a wrong clock, repeats its
+   * indexes. A client of the old cluster would then share a session with a new one, and get that client's cached results
+   * for commands that were never applied. A random number alone would not do either, because a second copy of the entry
+   * could reopen a session that has been closed.
+   * @param incarnation - the random id of the proposer's process
+   */
+  open(index: LogIndex, incarnation: number): SessionId {
+    let id = 1 + (((incarnation % idRange) + (index % idRange)) % idRange)
+    while (this.#sessions.has(id)) id++
+    this.#touch({ id, lastUsed: index, acknowledged: 0, results: new Map() })
     const [oldest = 0] = this.#sessions.keys()
-    this.close(oldest)
+    if (this.#sessions.size > this.#limits.maxSessions) this.close(oldest)
+    return id
   }
 
   close(id: SessionId): void {

@@ -12,8 +12,9 @@ export class SystemState {
   /** The position of the last applied entry. */
   index: LogIndex = 0
   term: Term = 0
-  /** The highest timestamp of any applied entry. */
+  /** The time of the last applied command. The timestamp is 0 before the first one, and after a restore. */
   timestamp = 0
+  elapsed = 0
   membership: Membership = emptyMembership
   /** The version of the application in effect. */
   version = 1
@@ -43,6 +44,7 @@ export class SystemState {
       this.index = reader.uvarint()
       this.term = reader.uvarint()
       this.timestamp = reader.uvarint()
+      this.elapsed = reader.uvarint()
     }
     this.#storedMembership = this.membership
     this.#storedVersion = this.version
@@ -70,6 +72,7 @@ export class SystemState {
   }
 
   #encodeApplied(): Uint8Array {
-    return new ByteWriter(24).uvarint(this.index).uvarint(this.term).uvarint(this.timestamp).view()
+    const { index, term, timestamp, elapsed } = this
+    return new ByteWriter(32).uvarint(index).uvarint(term).uvarint(timestamp).uvarint(elapsed).view()
   }
 }

@@ -62,14 +62,21 @@ export class Ledger {
   readonly #entries = new Map<number, EntryRecord>()
   /** For each committed index, the term of the entry and the term in which it was committed. */
   readonly #committed: { readonly term: Term; readonly committedIn: Term }[] = []
-  /** The index of the bootstrap snapshot. `#committed` starts after it. */
-  readonly #start: LogIndex
+  /** The position of the first snapshot. `#committed` starts after it. */
+  #start: LogIndex
+  #startTerm: Term = 1
   readonly #leaders = new Map<Term, NodeId>()
   /** The highest term that has had a leader. */
   lastLeaderTerm: Term = 0
 
   constructor(start: LogIndex) {
     this.#start = start
+  }
+
+  /** Starts an empty ledger at the position to which a recovery skips. */
+  skipTo(index: LogIndex, term: Term): void {
+    this.#start = index
+    this.#startTerm = term
   }
 
   /** The highest index committed on any node. */
@@ -79,7 +86,7 @@ export class Ledger {
 
   /** Returns the term of the entry committed at `index`, or null if there is none. */
   committedTerm(index: LogIndex): Term | null {
-    if (index === this.#start) return 1
+    if (index === this.#start) return this.#startTerm
     return this.#committed[index - this.#start - 1]?.term ?? null
   }
 
@@ -101,7 +108,7 @@ export class Ledger {
 
   /** Records an entry. Returns an error message if it conflicts with an earlier record, otherwise null. */
   recordEntry(entry: Entry, previousTerm: Term | null): string | null {
-    const key = entry.index * 0x100_0000 + entry.term
+    const key = (entry.index - this.#start) * 0x100_0000 + (entry.term - this.#startTerm)
     const content = entry.type === 'EntryNormal' ? entry.data : entry.change
     const known = this.#entries.get(key)
     if (known === undefined) {

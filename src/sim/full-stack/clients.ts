@@ -7,7 +7,6 @@ import type { CallOptions } from '../../node/api/options.ts'
 import type { ProposeOptions, RaftNode } from '../../node/raft-node.ts'
 import type { Session } from '../../node/operations/session.ts'
 import type { Rng } from '../env/rng.ts'
-import { wallEpoch } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { History } from './history.ts'
@@ -288,8 +287,12 @@ export class Clients {
     throw unknown ?? refusal
   }
 
-  #openSession(turn: Turn, target: Target): Promise<Session<TaggedCommand, unknown>> {
-    return this.#call(turn, target, 'openSession()', (options) => target.node.openSession(options))
+  async #openSession(turn: Turn, target: Target): Promise<Session<TaggedCommand, unknown>> {
+    const session = await this.#call(turn, target, 'openSession()', (options) =>
+      target.node.openSession(options),
+    )
+    this.#world.identifiers.sessionOpened(session.id)
+    return session
   }
 
   #callInBackground(target: Target, name: string, call: (options: CallOptions) => Promise<unknown>): void {
@@ -308,7 +311,7 @@ export class Clients {
     target: Target,
     propose: (options: CallOptions) => Promise<{ readonly result: unknown }>,
   ): Promise<unknown> {
-    const { number, machine, clock } = target
+    const { number, machine } = target
     const world = this.#world
     return this.#call(turn, target, `propose() of command #${command.id}`, async (options) => {
       const { result } = await propose(options).catch((error: unknown) => {
@@ -328,10 +331,7 @@ export class Clients {
           'ReadYourWrites',
           `node ${number} acknowledged command #${command.id} before applying it`,
         )
-      // A process that is blocked in `apply` is ahead of the simulated time.
-      const { skew, clockJump, slowApply } = world.config.faults
-      if (skew + clockJump + slowApply === 0)
-        commands.checkTimestamp(command.id, wallEpoch + Math.floor(startedAt), clock.wallTime())
+      world.clocks.check(commands, commands.contextOf(command.id), startedAt)
       if (world.faults.shouldInject('readProbe', turn.client.rng, number)) this.probeAllNodes(turn.client.rng)
       return result
     })

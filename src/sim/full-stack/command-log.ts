@@ -87,6 +87,7 @@ export class CommandLog {
 
   /** Checks that a replica at `position` may apply a command next. */
   willApply(node: number, position: number, { id }: TaggedCommand, { index, timestamp }: ApplyContext): void {
+    if (position === 0) this.#world.clocks.firstCommand(timestamp)
     const known = this.#commands[position]
     if (known !== undefined) {
       if (known.id === id && known.index === index) {
@@ -217,14 +218,9 @@ export class CommandLog {
     return position
   }
 
-  /** Checks that the timestamp of an applied command lies in a range of wall times. */
-  checkTimestamp(id: number, from: number, to: number): void {
-    const { index, timestamp } = this.#commands[(this.#positions.get(id) as number) - 1] as AppliedCommand
-    if (timestamp < from || timestamp > to)
-      this.#world.violated(
-        'Timestamps',
-        `the command at index ${index} has the timestamp ${timestamp}, but its call lasted from ${from} to ${to}`,
-      )
+  /** Returns the context in which a command was applied. */
+  contextOf(id: number): ApplyContext {
+    return this.#commands[(this.#positions.get(id) as number) - 1] as AppliedCommand
   }
 
   /** Checks that a query ran on a state that is recent enough. */
@@ -354,7 +350,10 @@ export class CommandLog {
   }
 
   /** Returns the result of a command, or its rejection. */
-  async #apply(machine: Model, { bytes, index, term, timestamp, version }: AppliedCommand): Promise<unknown> {
+  async #apply(
+    machine: Model,
+    { bytes, index, term, timestamp, elapsed, version }: AppliedCommand,
+  ): Promise<unknown> {
     const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
     await durable?.begin()
     let result: unknown
@@ -363,6 +362,7 @@ export class CommandLog {
         index,
         term,
         timestamp,
+        elapsed,
         version,
       })
     } catch (error) {

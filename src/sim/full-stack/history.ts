@@ -35,7 +35,6 @@ export class History {
   readonly #ledger = new Ledger(1)
   #confState: ConfState | null = null
   #confIndex: LogIndex = 0
-  #isRecovered = false
 
   constructor(
     world: World,
@@ -81,15 +80,12 @@ export class History {
   }
 
   /**
-   * Starts this history with the whole log of a recovered node, whose compacted part comes from `parent`.
+   * Starts this history with the commands in the log of a recovered node, whose compacted part comes from `parent`.
    * @param lastIndex - the end of the log before the recovery
+   * @param target - the index to which the node skips when it starts
    */
-  inherit(parent: History, log: LogImage, lastIndex: LogIndex): void {
-    this.#isRecovered = true
-    for (let index = 2; index <= log.last.index; index++) {
-      const term = (index < log.firstIndex ? parent.#ledger.committedTerm(index) : log.term(index)) as Term
-      this.#ledger.commit(term, term)
-    }
+  inherit(parent: History, log: LogImage, lastIndex: LogIndex, target: LogIndex): void {
+    this.#ledger.skipTo(target, log.last.term)
     const contains = ({ index, term }: EntryId): boolean => index <= lastIndex && log.holds(index, term)
     this.commands.inherit(parent.commands, contains)
     this.system.inherit(parent.system, contains)
@@ -99,6 +95,7 @@ export class History {
   traced(event: TraceEvent, number: number): void {
     if (event.type === 'leaderElected') this.#world.log(() => `node ${number} leads term ${event.term}`)
     this.logs.traced(event)
+    if (event.type === 'committed') this.#world.identifiers.committed({ index: event.to, term: event.term })
     if (event.type === 'committed' && this.logs.node(event.node)?.role === 'leader')
       this.durability.committed(event.node, event.to)
   }
@@ -115,9 +112,7 @@ export class History {
     for (const id of memberIds(confState))
       if (this.removedAt.has(id))
         this.#world.violated('RemovedNodeIsolation', `removed node ${id} is a member again at index ${index}`)
-    // The initial member of a recovered cluster may be absent from the earlier configurations that its log replays.
-    const previous = this.#confState === null && this.#isRecovered ? [] : this.members
-    for (const id of previous) if (!isMember(confState, id)) this.removedAt.set(id, index)
+    for (const id of this.members) if (!isMember(confState, id)) this.removedAt.set(id, index)
     this.configurations.set(index, confState)
     this.#confState = confState
     this.#confIndex = index

@@ -117,15 +117,7 @@ export function startNemesis(
       world.after(ms - 1, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(leader.number, false))
     },
-    clockJump(rng) {
-      const { number, process } = pickComputer(rng)
-      if (process === null) return
-      process.clock.wallOffsetMs = rng.between(-100, 100) * rng.pick([1, 30, 3_000])
-      world.note(`the wall clock of node ${number} is now off by ${process.clock.wallOffsetMs} ms`)
-    },
-    stalledApply: lasting('has a stalled state machine', 5 * electionTimeoutMs, ({ number }, ms) =>
-      world.applyStalls.set(number, world.time.now + ms),
-    ),
+    clockJump: (rng) => world.clocks.jump(pickComputer(rng), deployment.all, rng),
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
       disk.fill(rng.pick([0, 100, 5_000]))
@@ -153,6 +145,7 @@ export function endFaults({ world, wire, all }: Deployment): void {
   world.faults.stop()
   wire.network.heal()
   wire.filters.clear()
+  world.clocks.endFaults(all)
   world.applyStalls.clear()
   for (const { disk, process } of all) {
     disk.heal()

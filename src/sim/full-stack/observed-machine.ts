@@ -479,17 +479,17 @@ export class ObservedMachine {
   }
 }
 
-const prefixLength = 6
+const prefixLength = 8
 
 function prefixed(prefix: number, bytes: Uint8Array): Uint8Array {
   const result = Buffer.allocUnsafe(prefixLength + bytes.length)
-  result.writeUIntBE(prefix, 0, prefixLength)
+  result.writeDoubleBE(prefix)
   result.set(bytes, prefixLength)
   return result
 }
 
 function prefixOf(bytes: Uint8Array): number {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).readUIntBE(0, prefixLength)
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).readDoubleBE()
 }
 
 function parseHeader(bytes: Uint8Array): { position: number; index: LogIndex; data: Uint8Array } {

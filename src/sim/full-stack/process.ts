@@ -52,7 +52,7 @@ export abstract class Process implements DiskUser {
     this.#computer = computer
     this.clock = world.time.createClock()
     this.clock.setRate(1 + (world.faults.rate('skew') * rng.between(-100, 100)) / 10_000)
-    if (world.faults.rate('skew') > 0) this.clock.wallOffsetMs = rng.between(-2_000, 2_000)
+    this.clock.wallOffsetMs = world.clocks.offsetOf(this.number)
     this.transport = new SimulatedTransport(world, wire, this)
   }
 

@@ -11,6 +11,9 @@ export interface Scenario {
 
 /** Situations that a large batch of runs must reach, with single nodes and with hosts. */
 export const commonCoverage: readonly string[] = [
+  'timestamp checked despite a wrong clock',
+  'timestamp is current after the faults',
+  'timestamp followed a majority of wrong clocks',
   'apply stalled',
   'command applied during serialize()',
   'command refused after the eviction of its result',

@@ -58,6 +58,7 @@ export class SystemLog {
 
   applied(label: string, entry: Entry, state: SystemState): void {
     const { index } = entry
+    this.#world.clocks.configured(state.membership.confState)
     const isFirst = index > this.#applied
     this.#applied = Math.max(this.#applied, index)
     if (isFirst && entry.type === 'EntryNormal' && entry.data !== null && entry.data.length > 0)
@@ -67,6 +68,7 @@ export class SystemLog {
 
   /** Checks the state that a node has read from a snapshot or a database. */
   loaded(label: string, state: SystemState): void {
+    this.#world.clocks.configured(state.membership.confState)
     if (this.#states.has(state.index) && state.index > 1) this.#world.cover('system state reloaded')
     this.#compare(`${label}, after loading it`, state, loadAdvice)
   }
@@ -106,7 +108,7 @@ export class SystemLog {
       term,
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
       wasExecuted: this.#commands.lastIndex === index,
-      time: state.timestamp,
+      time: state.elapsed,
       keyBytes: records.get(`key/${index}`)?.length ?? 0,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
     })

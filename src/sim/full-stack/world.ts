@@ -5,7 +5,9 @@ import type { RaftInvariant } from '../checkers/context.ts'
 import { FaultInjector } from '../env/faults.ts'
 import { mix, Rng } from '../env/rng.ts'
 import { VirtualTime } from '../env/virtual-clock.ts'
+import { Clocks } from './clocks.ts'
 import { type Config, type FaultKind, faultSpecs } from './config.ts'
+import { Identifiers } from './identifiers.ts'
 
 /** A property that `simulate` checks. docs/internals/simulator.md defines each one. */
 export type Invariant =
@@ -19,6 +21,8 @@ export type Invariant =
   | 'RefusedNeverApplied'
   | 'ReadYourWrites'
   | 'Timestamps'
+  | 'ElapsedTime'
+  | 'UniqueIdentifiers'
   | 'LeaderTask'
   | 'ExclusiveAccess'
   | 'DurableState'
@@ -62,6 +66,8 @@ export class World {
   readonly time: VirtualTime = new VirtualTime()
   readonly rng: Rng
   readonly faults: FaultInjector<FaultKind>
+  readonly clocks: Clocks = new Clocks(this)
+  readonly identifiers: Identifiers = new Identifiers(this)
   readonly calls: CallCounts = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   /** How often each noteworthy situation occurred. */
   readonly coverage: Map<string, number> = new Map()

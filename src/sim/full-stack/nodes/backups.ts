@@ -4,6 +4,7 @@ import { describeCause } from '../../../core/errors.ts'
 import { RaftNode } from '../../../node/raft-node.ts'
 import { restoreBackup } from '../../../node/operations/restore.ts'
 import type { Transport } from '../../../transport/transport.ts'
+import type { LogImage } from '../../checkers/context.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { History } from '../history.ts'
 import type { NodeDeployment, RunningProcess } from './deployment.ts'
@@ -58,7 +59,9 @@ export async function checkBackup(
   const machine = new ObservedMachine(world, deployment.app, owner)
   try {
     const storage = await disk.open(null)
+    const used = world.identifiers.highest
     await restoreBackup(storage, { id: 1, backup: chunks, random, clock })
+    world.identifiers.skipped((disk.image as LogImage).last, used)
     const node = await RaftNode.start({
       id: 1,
       clock,
@@ -71,6 +74,7 @@ export async function checkBackup(
     })
     // The observed machine has compared the restored state with the state of the cluster at the same position.
     await node.barrier()
+    world.identifiers.committed((disk.image as LogImage).last)
     await node.stop()
   } catch (error) {
     const problem = `the backup of node ${process.number} cannot be restored: ${describeCause(error)}`

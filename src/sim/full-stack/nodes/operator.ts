@@ -8,11 +8,13 @@ import type { NodeId } from '../../../core/types.ts'
 import { IncompleteChangeError, RefusedError } from '../../../node/api/errors.ts'
 import { encodeRequest } from '../../../node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../../node/cluster/rpc.ts'
+import { skipTarget } from '../../../node/formation/complete-recovery.ts'
 import { recoverCluster } from '../../../node/operations/recover.ts'
 import { encodeEnvelope } from '../../../node/state/envelope.ts'
 import type { MembershipChange } from '../../../node/state/membership.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import type { Rng } from '../../env/rng.ts'
+import { offlineClock } from '../clocks.ts'
 import { isCallFailure } from '../clients.ts'
 import { describe } from '../describe.ts'
 import type { History } from '../history.ts'
@@ -74,9 +76,13 @@ export class Operator {
     const storage = await disk.open(null)
     const image = disk.image as LogImage
     const lastIndex = image.last.index
+    const clock = offlineClock(this.#world)
     const random = toRandom(this.#world.rng.fork('recovery', number, this.#deployment.histories.length))
+    const used = this.#world.identifiers.highest
+    let target: number
     try {
-      await recoverCluster(storage, { acceptDataLoss: true, random })
+      await recoverCluster(storage, { acceptDataLoss: true, random, clock })
+      target = skipTarget(storage) as number
     } catch (error) {
       // The node is not a member according to its own log.
       if (isRaftError(error) && error.code === 'ERR_INVALID_ARGUMENT') return false
@@ -89,7 +95,8 @@ export class Operator {
     computer.leaveHistory()
     if (computer.history === parent)
       this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${number}`)
-    computer.history?.inherit(parent, image, lastIndex)
+    this.#world.identifiers.skipped({ index: target, term: image.last.term }, used)
+    computer.history?.inherit(parent, image, lastIndex, target)
     return true
   }
 

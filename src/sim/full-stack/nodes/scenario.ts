@@ -24,6 +24,7 @@ export const requiredCoverage: readonly string[] = [
   'fatal: WipedNodeError ERR_LOG_LOST',
   'forged input from a removed node',
   'idempotency key reused',
+  'identifiers skipped past an earlier restore or recovery',
   'leader task started',
   'leadership transferred',
   'lost member replaced',

@@ -1,0 +1,156 @@
+/**
+ * The wall time on which a majority of the voters' clocks agree. It also reports when this node's clock is wrong.
+ *
+ * Each member's report carries its wall time. It is stored as an offset from this node's monotonic clock, so it remains
+ * valid if this node's wall clock jumps before the next exchange.
+ */
+
+import type { NodeId } from '../../core/types.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { AgreedTime, Config } from '../runtime/config.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Reports } from './reports.ts'
+
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
+
+interface Parts {
+  readonly events: EventQueue
+  readonly applier: Pick<Applier, 'membership'>
+  readonly reports: Pick<Reports, 'provide' | 'onReceived' | 'refresh'>
+}
+
+/** The range of a wall clock's offset from this node's monotonic clock. It is as wide as the round trip that measured it. */
+interface Sample {
+  readonly low: number
+  readonly high: number
+  readonly expiresAt: number
+}
+
+/** The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can change it. */
+export const maxClockErrorMs = 1000
+/** A sample outlasts a few lost exchanges. The clock of a member that stays silent no longer counts. */
+const sampleLifetimeTimeouts = 4
+
+export class AgreedClock implements AgreedTime {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #samples = new Map<NodeId, Sample>()
+  /** The offset of the latest agreed time from the monotonic clock. */
+  #agreed: number | null = null
+  /** How far this node's clock is ahead of the agreed time, or `null` if there is no agreement now. */
+  #offsetMs: number | null = null
+  #condition: 'right' | 'wrong' | 'disputed' = 'right'
+  /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
+  #firstAskedAt: number | null = null
+  #lastAskedAt = -Infinity
+
+  constructor(options: Options, parts: Parts) {
+    const { clock, electionTimeoutMs } = options
+    const { reports } = parts
+    this.#options = options
+    this.#parts = parts
+    reports.provide('wallTime', () => clock.wallTime())
+    reports.provide('clockOffsetMs', () => {
+      this.now()
+      return this.#offsetMs
+    })
+    reports.onReceived((peer, { wallTime }, sentAt) => {
+      // A request may have been in transit for any length of time.
+      if (sentAt === null) return
+      const now = clock.now()
+      const expiresAt = now + sampleLifetimeTimeouts * electionTimeoutMs
+      // A wall time is rounded down to a millisecond.
+      this.#samples.set(peer, { low: wallTime - now, high: wallTime + 1 - sentAt, expiresAt })
+      this.now()
+    })
+  }
+
+  isReady(): boolean {
+    if (this.#agreed !== null || this.now() !== null) return true
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const now = clock.now()
+    this.#firstAskedAt ??= now
+    // A request that was sent to a voter before it started must time out before another can be sent.
+    const timeouts = this.#condition === 'disputed' ? 1 : 3
+    if (now - this.#firstAskedAt >= timeouts * electionTimeoutMs) return true
+    if (now - this.#lastAskedAt >= heartbeatIntervalMs) {
+      this.#lastAskedAt = now
+      this.#parts.reports.refresh()
+    }
+    return false
+  }
+
+  now(): number | null {
+    const { id, clock } = this.#options
+    const { voters } = this.#parts.applier.membership.confState
+    const now = clock.now()
+    const wallTime = clock.wallTime()
+    const own = wallTime - now
+    for (const [peer, { expiresAt }] of this.#samples) if (expiresAt < now) this.#samples.delete(peer)
+    const samples = voters.flatMap((voter) =>
+      voter === id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
+    )
+    const quorum = (voters.length >> 1) + 1
+    const agreed = findAgreement(samples, quorum, own)
+    this.#agreed = agreed ?? this.#agreed
+    this.#offsetMs = agreed === null ? null : Math.round(own - agreed)
+    if (this.#offsetMs !== null) {
+      // The lower limit keeps a clock that is near the bound from being reported again and again.
+      const limit = this.#condition === 'wrong' ? maxClockErrorMs / 2 : maxClockErrorMs
+      this.#setCondition(Math.abs(this.#offsetMs) > limit ? 'wrong' : 'right')
+    } else if (
+      // Missing and slow responses also prevent an agreement, but say nothing about the clocks.
+      samples.length >= quorum &&
+      samples.some(({ low, high }) => Math.max(low - own, own - high) > maxClockErrorMs)
+    )
+      this.#setCondition('disputed')
+    return this.#agreed === null ? null : wallTime + (this.#agreed - own)
+  }
+
+  earliest(): number {
+    const { clock } = this.#options
+    const now = clock.now()
+    return Math.min(clock.wallTime(), ...Array.from(this.#samples.values(), ({ low }) => now + low))
+  }
+
+  #setCondition(condition: 'right' | 'wrong' | 'disputed'): void {
+    if (condition === this.#condition) return
+    this.#condition = condition
+    const { log } = this.#options
+    const offsetMs = this.#offsetMs
+    const fields = { clockOffsetMs: offsetMs }
+    if (condition === 'right') log('info', 'the clock of this machine agrees with the voters again', fields)
+    else if (offsetMs === null)
+      log(
+        'warn',
+        `no majority of the voters' clocks agrees within ${maxClockErrorMs} ms; timestamps advance by monotonic time`,
+        fields,
+      )
+    else
+      log(
+        'warn',
+        `the clock of this machine is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`,
+        fields,
+      )
+    this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs })
+  }
+}
+
+/**
+ * Returns an offset that is within the bound of a quorum of the samples, or `null` if there is no such agreement. A quorum
+ * includes a correct clock unless most clocks are wrong, so the result is also within the bound of the true time.
+ */
+function findAgreement(
+  samples: readonly Omit<Sample, 'expiresAt'>[],
+  quorum: number,
+  own: number,
+): number | null {
+  if (samples.length < quorum) return null
+  // A quorum of the clocks is at or after `from`, and a quorum is at or before `to`, so the true time is between the two.
+  // This node's clock is preferred within that range, because it is read without a network delay.
+  const from = samples.map(({ low }) => low).sort((a, b) => b - a)[quorum - 1] as number
+  const to = samples.map(({ high }) => high).sort((a, b) => a - b)[quorum - 1] as number
+  const offset = Math.min(Math.max(own, from), to)
+  const close = samples.filter(({ low, high }) => Math.max(offset - low, high - offset) <= maxClockErrorMs)
+  return close.length >= quorum ? offset : null
+}

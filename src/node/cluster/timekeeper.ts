@@ -1,0 +1,99 @@
+/**
+ * Determines the time that a leader writes into its entries (docs/internals/adr/0022-cluster-time.md).
+ *
+ * Elapsed time continues from the last applied command by this node's monotonic clock. That command was stamped before
+ * this node applied it, so elapsed time can fall behind real time, but never runs ahead of it. The timestamp follows the
+ * agreed wall time.
+ */
+
+import type { LogIndex, Term } from '../../core/types.ts'
+import type { ClusterTime } from '../api/state-machine.ts'
+import type { AgreedTime, Config } from '../runtime/config.ts'
+import type { AppliedTime, Applier } from '../state/applier.ts'
+import type { Reports } from './reports.ts'
+
+interface Parts {
+  readonly applier: Pick<Applier, 'index' | 'term' | 'time'>
+  readonly agreedTime: AgreedTime
+  readonly reports: Pick<Reports, 'provide' | 'onReceived'>
+}
+
+/** The speed of a timestamp that is ahead of the agreed time. If it stood still, nothing that is based on it would expire. */
+const slewRate = 0.99
+
+export class Timekeeper {
+  readonly #options: Config<'clock'>
+  readonly #parts: Parts
+  /** The time that was last taken from the applier. */
+  #applied: AppliedTime
+  /** The cluster time at the monotonic time `at`. It is not rounded, so that frequent stamps lose no time. */
+  #base: ClusterTime & { readonly at: number }
+  /** The last term in which this node stamped entries. */
+  #stampedTerm: Term = -1
+
+  constructor(options: Config<'clock'>, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    this.#applied = this.#base = parts.applier.time
+    parts.reports.provide('elapsed', () => this.elapsed())
+    parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
+  }
+
+  /** Whether a leader may stamp entries. After a start, it waits briefly for the clocks of the other voters. */
+  isReady(): boolean {
+    return this.#parts.agreedTime.isReady()
+  }
+
+  /** Returns the time that this node would write into an entry now. */
+  now(): ClusterTime {
+    const { timestamp, elapsed } = this.#read()
+    return { timestamp: Math.floor(timestamp), elapsed: Math.floor(elapsed) }
+  }
+
+  /** Returns the `elapsed` of {@link Timekeeper.now}. */
+  elapsed(): number {
+    const { elapsed, at } = this.#currentBase()
+    return Math.floor(elapsed + this.#options.clock.now() - at)
+  }
+
+  /** Returns the time for entries that this node appends now. It must have applied an entry of `term`, which it leads. */
+  stamp(term: Term): ClusterTime {
+    this.#base = this.#read()
+    this.#stampedTerm = term
+    return this.#base
+  }
+
+  /**
+   * Takes over the elapsed time of a peer that has applied `index`, if it is later. A node that restarts in an idle cluster
+   * does not know how old the last command is. Without this, a rolling restart would lose all the time since that command.
+   */
+  learn(index: LogIndex, elapsed: number): void {
+    const { applier } = this.#parts
+    // The time must continue from every command that this node knows. Suppose that a leader lags ten seconds behind a
+    // peer's count, and grants a lease of five seconds. If it then took over that count, the lease would expire at once.
+    if (index < applier.index || applier.term <= this.#stampedTerm) return
+    const lagMs = elapsed - this.elapsed()
+    if (lagMs > 1) this.#base = { ...this.#base, at: this.#base.at - (lagMs - 1) }
+  }
+
+  #read(): ClusterTime & { readonly at: number } {
+    const { agreedTime } = this.#parts
+    const base = this.#currentBase()
+    const agreed = agreedTime.now()
+    const at = this.#options.clock.now()
+    const passedMs = at - base.at
+    let timestamp = base.timestamp + passedMs
+    if (agreed !== null) timestamp = Math.max(agreed, base.timestamp + slewRate * passedMs)
+    // The first command has nothing to continue from. An early timestamp is corrected at once, and a late one is not.
+    else if (base.timestamp === 0) timestamp = agreedTime.earliest()
+    return { timestamp, elapsed: base.elapsed + passedMs, at }
+  }
+
+  #currentBase(): ClusterTime & { readonly at: number } {
+    const { time } = this.#parts.applier
+    // A leader that continued from its own entries would lose their commit latency each time.
+    if (time !== this.#applied && time.term !== this.#stampedTerm) this.#base = time
+    this.#applied = time
+    return this.#base
+  }
+}

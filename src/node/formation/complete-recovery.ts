@@ -1,0 +1,47 @@
+/** The part of `recoverCluster` that needs the state machine, and therefore runs when the recovered node starts. */
+
+import type { LogReader } from '../../core/log/log-reader.ts'
+import type { Entry, LogIndex } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Snapshots } from '../snapshots/snapshots.ts'
+import type { Applier } from '../state/applier.ts'
+import { decodeEnvelope } from '../state/envelope.ts'
+
+/**
+ * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that entry's target. The
+ * entries keep their indexes while they are applied, because the state may contain them as fencing tokens. The node is
+ * not active yet, so no entry can follow, and after a crash the next start finds the same one.
+ */
+export async function completeRecovery(
+  { storage, clock, limits }: Config<'storage' | 'clock' | 'limits'>,
+  applier: Applier,
+  snapshots: Pick<Snapshots, 'skipTo'>,
+): Promise<void> {
+  const target = skipTarget(storage)
+  if (target === null) return
+  const end = storage.lastIndex() + 1
+  while (applier.index + 1 < end) {
+    if (!applier.hasBacklog)
+      applier.enqueue(storage.entries(applier.index + 1, end, limits.maxCommittedBytesPerReady) as Entry[])
+    await applier.applyBatch()
+    await new Promise<void>((resolve) => clock.defer(resolve))
+  }
+  await snapshots.skipTo(target)
+}
+
+/** Returns the index at which a recovered log continues, or `null` for any other log. */
+export function skipTarget(log: LogReader): LogIndex | null {
+  const last = log.lastIndex()
+  const hardState = log.hardState()
+  // This spares most starts the read.
+  if (last < log.firstIndex() || hardState?.commit !== last || hardState.vote !== null) return null
+  const [entry] = log.entries(last, last + 1, Infinity) as Entry[]
+  if (entry?.type !== 'EntryNormal' || entry.data === null) return null
+  try {
+    const { operation } = decodeEnvelope(entry.data)
+    return operation.type === 'skipTo' ? operation.index : null
+  } catch {
+    // The entry is empty, or the applier reports it as malformed.
+    return null
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Chooses the index and term at which a restored or recovered cluster continues.
+ *
+ * The old cluster kept running after the backup, or after the surviving node fell behind, and handed out its indexes and
+ * terms as fencing tokens. If the new cluster used the same numbers again, a resource would accept writes from the holder
+ * of an old token. Skipping a distance from the old position is not enough: an earlier restore may have skipped further,
+ * from this backup or from a newer one. The position is therefore derived from the time. A cluster uses up indexes and
+ * terms more slowly than these rates, so it stays below the position of every later restore or recovery.
+ */
+
+import { argumentError } from '../../core/errors.ts'
+import type { EntryId } from '../../core/types.ts'
+import type { Clock } from '../util/clock.ts'
+
+const indexesPerMs = 1000
+const termsPerMs = 1
+/** The distance to skip from a position that is not in the past, which shows that this clock or an earlier one was wrong. */
+const fallbackMs = 1e6
+/** The year 2200. Later times would leave too few indexes that are safe integers. */
+const maxWallTime = 7_258_118_400_000
+/** Longer than the resolution of any wall clock. */
+const pauseMs = 20
+
+/** @throws UsageError if the clock is too far in the future */
+export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
+  const now = Math.floor(clock.wallTime())
+  if (now > maxWallTime)
+    throw argumentError(
+      `Cannot derive the next index from the clock, which shows the year ${new Date(now).getUTCFullYear()}`,
+      'Correct the clock of this machine',
+      now,
+    )
+  // The new cluster starts only once its position is in the past, even if another restore follows at once.
+  await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
+  const skip = (value: number, perMs: number): number =>
+    value < now * perMs ? now * perMs : value + fallbackMs * perMs
+  return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs) }
+}

@@ -1,0 +1,134 @@
+/** Makes wall clocks wrong, and checks the time of commands against the true time. */
+
+import type { ConfState, Term } from '../../core/types.ts'
+import type { ApplyContext } from '../../node/api/state-machine.ts'
+import { maxClockErrorMs } from '../../node/cluster/agreed-clock.ts'
+import type { Clock } from '../../node/util/clock.ts'
+import type { Rng } from '../env/rng.ts'
+import { wallEpoch } from '../env/virtual-clock.ts'
+import type { Computer } from './computer.ts'
+import type { World } from './world.ts'
+
+/** What the completed calls have revealed about the elapsed time of one cluster. */
+interface Progress {
+  /** No command may be further ahead of the fastest monotonic clock than an earlier one was. */
+  maxLead: number
+  /** The latest completed command of each term. */
+  readonly latest: Map<Term, { readonly elapsed: number; readonly endedAt: number }>
+}
+
+const maxSkewMs = 2_000
+const yearMs = 365 * 86_400_000
+
+export class Clocks {
+  readonly #world: World
+  /** The wrong wall clocks by computer. They stay wrong across restarts. */
+  readonly #offsets = new Map<number, number>()
+  /** A clock counts as wrong even after its correction, because peers keep its reading for a while. */
+  readonly #everWrong = new Set<number>()
+  readonly #progress = new WeakMap<object, Progress>()
+  #smallestQuorum = Infinity
+  #hasUncheckedStart = false
+  #faultsEndedAt = Infinity
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  offsetOf(computer: number): number {
+    const { faults, rng } = this.#world
+    const skewMs = faults.rate('skew') > 0 ? rng.fork('skew', computer).between(-maxSkewMs, maxSkewMs) : 0
+    return skewMs + (this.#offsets.get(computer) ?? 0)
+  }
+
+  /** Sets or corrects clocks. In half of the runs only one is ever wrong, and in the others any number may agree on a wrong time. */
+  jump(picked: Computer, all: readonly Computer[], rng: Rng): void {
+    let computers: readonly Computer[] = rng.below(2) === 0 ? [picked] : rng.pick([all, rng.subset(all)])
+    if (this.#world.rng.fork('one wrong clock').below(2) === 0) {
+      const [number = picked.number] = this.#everWrong
+      computers = all.filter((computer) => computer.number === number)
+    }
+    const offsetMs = rng.between(-100, 100) * rng.pick([0, 1, 30, 3_000, yearMs / 10])
+    for (const computer of computers) {
+      this.#world.note(`the wall clock of node ${computer.number} is now off by ${offsetMs} ms`)
+      this.#everWrong.add(computer.number)
+      this.#set(computer, offsetMs)
+    }
+  }
+
+  endFaults(all: readonly Computer[]): void {
+    for (const computer of all) this.#set(computer, 0)
+    this.#faultsEndedAt = this.#world.time.now
+  }
+
+  configured({ voters }: ConfState): void {
+    if (voters.length > 0) this.#smallestQuorum = Math.min(this.#smallestQuorum, (voters.length >> 1) + 1)
+  }
+
+  /** As documented, a leader that has no earlier command and cannot reach any correct clock has to trust its own. */
+  firstCommand(timestamp: number): void {
+    const { faults, time } = this.#world
+    if (faults.isActive && this.#everWrong.size > 0 && timestamp - wallEpoch > time.now)
+      this.#hasUncheckedStart = true
+  }
+
+  /** Checks the time of a command whose call began at `startedAt` and has just completed. `log` identifies its cluster. */
+  check(log: object, { index, term, timestamp, elapsed }: ApplyContext, startedAt: number): void {
+    const world = this.#world
+    const { skew, slowApply } = world.config.faults
+    const endedAt = world.time.now
+    const drift = skew / 100
+    // Times are rounded, and a process that is blocked in `apply` is ahead of the simulated time.
+    const slackMs = 2 + (slowApply > 0 ? 4 * (slowApply + 4) : 0)
+    const fail = (invariant: 'Timestamps' | 'ElapsedTime', problem: string): never =>
+      world.violated(
+        invariant,
+        `the command at index ${index}, proposed from ${startedAt} to ${endedAt} ms, ${problem}`,
+      )
+
+    const time = timestamp - wallEpoch
+    const isWrong = this.#everWrong.size > 0
+    const errorMs =
+      slackMs + (isWrong ? maxClockErrorMs : 0) + (skew > 0 ? maxSkewMs + 2 * drift * endedAt : 0)
+    if (this.#everWrong.size < this.#smallestQuorum && !this.#hasUncheckedStart) {
+      if (time > endedAt + errorMs) fail('Timestamps', `has the timestamp ${time} ms`)
+      if (this.#offsets.size > 0) world.cover('timestamp checked despite a wrong clock')
+    } else if (time > endedAt + yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
+    // Without an agreement the timestamp may be behind. Skewed clocks need not ever agree.
+    if (skew === 0 && startedAt > this.#faultsEndedAt + 4 * (world.config.node.electionTimeoutMs ?? 0)) {
+      if (time < startedAt - slackMs) fail('Timestamps', `has the timestamp ${time} ms`)
+      world.cover('timestamp is current after the faults')
+    }
+
+    const progress = this.#progress.get(log) ?? { maxLead: Infinity, latest: new Map() as Progress['latest'] }
+    this.#progress.set(log, progress)
+    const excessMs = elapsed - (1 + drift) * endedAt - progress.maxLead
+    if (excessMs > slackMs) fail('ElapsedTime', `is ${excessMs} ms later than real time allows`)
+    progress.maxLead = Math.min(progress.maxLead, elapsed - (1 + drift) * startedAt)
+    const latest = progress.latest.get(term)
+    if (latest !== undefined && startedAt >= latest.endedAt) {
+      const lostMs = (1 - drift) * (startedAt - latest.endedAt) - (elapsed - latest.elapsed)
+      if (lostMs > slackMs) fail('ElapsedTime', `has lost ${lostMs} ms since an earlier command of its term`)
+    }
+    progress.latest.set(term, { elapsed, endedAt })
+  }
+
+  #set({ number, process }: Computer, offsetMs: number): void {
+    if (offsetMs === 0) this.#offsets.delete(number)
+    else this.#offsets.set(number, offsetMs)
+    if (process !== null) process.clock.wallOffsetMs = this.offsetOf(number)
+  }
+}
+
+/** Returns a correct clock for a recovery, whose pause is moved into the past so that no other fault can interrupt it. */
+export function offlineClock({ time }: World): Clock {
+  return {
+    now: () => time.now,
+    wallTime: () => wallEpoch + Math.floor(time.now) - 20,
+    setTimer(_, callback) {
+      callback()
+      return () => {}
+    },
+    defer: (callback) => callback(),
+  }
+}

@@ -1,0 +1,105 @@
+import type { ApplyContext } from 'quorate'
+import { expect } from 'vitest'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
+import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
+import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+import { fill, outcomeOf } from './helpers.ts'
+
+const year = 365 * 86_400_000
+
+/** Records the index of each command, as a lock does for its fencing token. */
+class TokenMachine extends ListMachine {
+  override apply(_: unknown, context?: ApplyContext): unknown {
+    this.items.push(context?.index)
+    return context
+  }
+}
+
+const machine = (): TokenMachine => new TokenMachine()
+
+/** Replaces all nodes with node 1, which is restored from `backup` or else recovered. */
+async function rebuild(cluster: TestCluster, backup: Uint8Array | null, wallOffsetMs = 0): Promise<TestNode> {
+  for (const id of cluster.ids) cluster.crash(id)
+  if (backup !== null) cluster.wipe(1)
+  const clock = Object.assign(cluster.time.createClock(), { wallOffsetMs })
+  cluster.host(1).clock = clock
+  const storage = await cluster.openStorage(1)
+  if (backup === null) await recoverCluster(storage, { acceptDataLoss: true, clock })
+  else await restoreBackup(storage, { backup, clock })
+  await storage.close()
+  return cluster.start(1)
+}
+
+/** Returns a function that proposes two commands, and expects a higher index and term than in its previous call. */
+function increasing(): (node: Pick<TestNode, 'propose'>) => Promise<void> {
+  let last = { index: 0, term: 0 }
+  return async (node) => {
+    const { index, term } = await node.propose('first')
+    expect([index > last.index, term > last.term]).toEqual([true, true])
+    last = await node.propose('last')
+  }
+}
+
+clusterTest('indexes and terms increase across any sequence of restores and recoveries', async (cluster) => {
+  const leader = await cluster.bootstrap(3, { machine })
+  const check = increasing()
+  const { index } = await leader.propose('kept')
+  cluster.host(1).clock.wallOffsetMs = year
+  const older = await concatChunks(leader.backup())
+  cluster.crash(1)
+  await fill(await cluster.leader(), 20)
+  for (const id of [2, 3, 2, 3]) await cluster.elect(id)
+  await check(cluster.node(2))
+  await check(await rebuild(cluster, null))
+  expect(cluster.host(1).machine.items[0]).toBe(index)
+  const newer = await concatChunks(cluster.node(1).backup())
+  for (const backup of [newer, newer, older, null, null, older, newer])
+    await check(await rebuild(cluster, backup))
+})
+
+clusterTest('a session id is not given to a second client, whatever the clock', async (cluster) => {
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
+  const open = async (): Promise<number> =>
+    (await (await rebuild(cluster, backup, -wallEpoch - year)).openSession()).id
+  const [session, other] = [await open(), await open()]
+  expect(other).not.toBe(session)
+  const requestId = { session, sequence: 1, acknowledged: 0 }
+  expect(await outcomeOf(cluster.node(1).propose('a', { requestId }))).not.toBe('ok')
+})
+
+clusterTest(
+  'a restore resets the timestamp, and keeps elapsed time and idempotency keys',
+  async (cluster) => {
+    const node = await cluster.bootstrap(1, { machine })
+    await cluster.sleep(5000)
+    cluster.host(1).clock.wallOffsetMs = year
+    const { result } = await node.propose('a', { idempotencyKey: 'key' })
+    const restored = await rebuild(cluster, await concatChunks(node.backup()))
+    expect((await restored.propose('a', { idempotencyKey: 'key' })).result).toEqual(result)
+    const { timestamp, elapsed } = (await restored.propose('b')).result as ApplyContext
+    expect(timestamp - wallEpoch).toBeCloseTo(cluster.time.now, -2)
+    expect(elapsed).toBeCloseTo((result as ApplyContext).elapsed, -2)
+  },
+)
+
+clusterTest('a restore refuses a clock that would exhaust the indexes', async (cluster) => {
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
+  await expect(rebuild(cluster, backup, 300 * year)).rejects.toThrow('the year 2329')
+})
+
+hostTest(
+  'indexes and terms increase when a group is restored from the same backup again',
+  async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    const check = increasing()
+    const backup = await concatChunks((cluster.leader('g') as TestNode).backup())
+    for (const name of ['g', 'first', 'second']) {
+      if (name !== 'g') await a.createGroup(name, { backup })
+      await cluster.until(() => cluster.leader(name) !== undefined)
+      await check(cluster.leader(name) as TestNode)
+    }
+  },
+)

@@ -1,0 +1,202 @@
+import type { ApplyContext, ClusterTime, NodeId } from 'quorate'
+import { describe, expect } from 'vitest'
+import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
+import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { type HostCluster, hostTest } from '../support/host-cluster.ts'
+
+const year = 365 * 86_400_000
+
+class TimeMachine extends ListMachine {
+  override apply(command: unknown, context?: ApplyContext): unknown {
+    super.apply(command)
+    return context
+  }
+}
+
+const machine = (): TimeMachine => new TimeMachine()
+
+/** Proposes a command, and returns its time as differences from the true time. Each member starts at about 0. */
+async function errors(
+  { time }: TestCluster | HostCluster,
+  node: Pick<TestNode, 'propose'>,
+): Promise<ClusterTime> {
+  const { timestamp, elapsed } = (await node.propose('a')).result as ClusterTime
+  return { timestamp: timestamp - wallEpoch - time.now, elapsed: elapsed - time.now }
+}
+
+const near = (value: number, tolerance = 50): unknown =>
+  expect.toSatisfy((actual: number) => Math.abs(actual - value) <= tolerance, `near ${value}`)
+
+function setClocks(cluster: TestCluster, offsets: readonly (number | null)[]): void {
+  for (const [i, offset] of offsets.entries())
+    if (offset === null) cluster.crash(i + 1)
+    else cluster.host(i + 1).clock.wallOffsetMs = offset
+}
+
+/** Restarts a node with a wall clock that is wrong from the start. */
+function restart(cluster: TestCluster, id: NodeId, offset: number): Promise<TestNode> {
+  const started = cluster.restart(id)
+  cluster.host(id).clock.wallOffsetMs = offset
+  return started
+}
+
+describe('the timestamp', () => {
+  for (const [title, offsets, expected] of [
+    ['ignores a leader that is ahead', [year, 0, 0], 0],
+    ['ignores a leader that is behind', [-year, 0, 0], 0],
+    ['ignores a leader that is slightly ahead', [800, 0, 0], 0],
+    ['ignores two wrong clocks of five', [year, year, 0, 0, 0], 0],
+    ['ignores a wrong clock while a voter is down', [year, 0, null], 0],
+    ['ignores one wrong clock of two', [year, 0], 0],
+    ['advances by monotonic time if no clocks agree', [2 * year, year, 0], 0],
+    ['follows a majority', [0, year, year], year],
+    ['follows a sole voter', [year], year],
+  ] as const)
+    clusterTest(title, async (cluster) => {
+      const leader = await cluster.bootstrap(offsets.length, { machine })
+      const { elapsed } = await errors(cluster, leader)
+      setClocks(cluster, offsets)
+      if (expected === 0) expect((await errors(cluster, leader)).timestamp).toEqual(near(0))
+      await cluster.sleep(3000)
+      expect(await errors(cluster, leader)).toEqual({ timestamp: near(expected), elapsed: near(elapsed) })
+    })
+
+  clusterTest('advances slightly slower after a wrong majority is corrected', async (cluster) => {
+    const leader = await cluster.bootstrap(3, { machine })
+    setClocks(cluster, [year, year, year])
+    await cluster.sleep(500)
+    const { elapsed } = await errors(cluster, leader)
+    for (const id of cluster.ids) await cluster.node(id).snapshot()
+    setClocks(cluster, [0, 0, 0])
+    await cluster.elect(2)
+    await cluster.sleep(20_000)
+    expect(await errors(cluster, leader)).toEqual({ timestamp: near(year - 200), elapsed: near(elapsed) })
+  })
+
+  for (const [title, offsets, expected] of [
+    ['is current', [0, 0, 0], 0],
+    ['ignores a wrong clock', [year, 0, 0], 0],
+    ['continues from the last command without an agreement', [year, 0], -60_000],
+  ] as const)
+    clusterTest(`${title} after an outage, during which elapsed time stands still`, async (cluster) => {
+      const { elapsed } = await errors(cluster, await cluster.bootstrap(3, { machine }))
+      for (const id of cluster.ids) await cluster.node(id).snapshot()
+      setClocks(cluster, [null, null, null])
+      await cluster.sleep(60_000)
+      // The first reports are lost, so the leader has to wait for the clocks.
+      cluster.intercept = ({ type }, send) =>
+        type === 'report' && cluster.ids.every((id) => cluster.node(id).leader === null)
+          ? Promise.reject(new Error('lost'))
+          : send()
+      await Promise.all(offsets.map((offset, i) => restart(cluster, i + 1, offset)))
+      expect(await errors(cluster, await cluster.leader())).toEqual({
+        timestamp: near(expected, expected === 0 ? 50 : 500),
+        elapsed: near(elapsed - 60_000, 500),
+      })
+    })
+
+  clusterTest('is not set by the wrong clock of a member that bootstraps alone', async (cluster) => {
+    const leader = await cluster.bootstrap(1, { machine })
+    setClocks(cluster, [year])
+    for (const id of [2, 3]) await cluster.join(id)
+    await cluster.sleep(500)
+    expect((await errors(cluster, leader)).timestamp).toEqual(near(0))
+  })
+})
+
+clusterTest('a wrong clock is reported, and does not expire idempotency keys', async (cluster) => {
+  const leader = await cluster.bootstrap(3)
+  const events: unknown[] = []
+  leader.on('clockChanged', ({ agrees, offsetMs }) => events.push([agrees, offsetMs]))
+  await leader.propose('a', { idempotencyKey: 'key' })
+  for (const [offsets, reported] of [
+    [
+      [year, 0, 0],
+      [near(year), 0, 0],
+    ],
+    [
+      [year, -year, 0],
+      [null, null, null],
+    ],
+    [
+      [year, year, year],
+      [0, 0, 0],
+    ],
+  ] as const) {
+    setClocks(cluster, offsets)
+    await cluster.sleep(500)
+    await leader.propose('a', { idempotencyKey: 'key' })
+    expect(
+      cluster
+        .node(3)
+        .clusterStatus()
+        .members.map((member) => member.clockOffsetMs),
+    ).toEqual(reported)
+  }
+  expect(await cluster.converged()).toEqual(['a'])
+  expect(events).toEqual([
+    [false, near(year)],
+    [false, null],
+    [true, 0],
+  ])
+  expect(cluster.host(1).warnings).toEqual([
+    expect.stringContaining('ms ahead of'),
+    expect.stringContaining('no majority'),
+  ])
+})
+
+describe('elapsed time', () => {
+  clusterTest(
+    'is not lost under load, or when the members of an idle cluster crash in turn',
+    async (cluster) => {
+      const leader = await cluster.bootstrap(3, { machine })
+      const { elapsed } = await errors(cluster, leader)
+      for (let i = 0; i < 100; i++) await leader.propose(i)
+      await cluster.sleep(10_000)
+      for (const id of cluster.ids) await cluster.restart(id).then(() => cluster.sleep(1000))
+      expect(cluster.node(1).time().elapsed - cluster.time.now).toEqual(near(elapsed))
+      expect((await errors(cluster, cluster.node(1))).elapsed).toEqual(near(elapsed))
+    },
+  )
+
+  clusterTest('does not jump when a leader hears of a later count than it has stamped', async (cluster) => {
+    await errors(cluster, await cluster.bootstrap(3, { machine }))
+    await cluster.sleep(10_000)
+    cluster.intercept = ({ type }, send) => (type === 'report' ? Promise.reject(new Error('lost')) : send())
+    for (const id of [1, 2]) await cluster.restart(id)
+    cluster.network.isolate(3)
+    const leader = await cluster.leader([1, 2])
+    const { elapsed } = await errors(cluster, leader)
+    // Node 3 has counted ten seconds more, and only exchanges reports.
+    cluster.filter = ({ from, to }) => from !== 3 && to !== 3
+    cluster.intercept = (_, send) => send()
+    cluster.network.heal()
+    await cluster.sleep(1000)
+    expect((await errors(cluster, leader)).elapsed).toEqual(near(elapsed))
+  })
+})
+
+hostTest(
+  'groups use the time that the hosts agree on, and keep elapsed time in a rolling restart',
+  async (cluster) => {
+    cluster.options = { stateMachine: machine }
+    await cluster.bootstrap(['g'])
+    const leader = (): TestNode => cluster.leader('g') as TestNode
+    const { elapsed } = await errors(cluster, leader())
+    const wrong = cluster.machine(
+      leader()
+        .members()
+        .find(({ id }) => id === leader().id)?.name as string,
+    )
+    wrong.clock.wallOffsetMs = year
+    expect((await errors(cluster, leader())).timestamp).toEqual(near(0))
+    expect(wrong.logs).toEqual([expect.stringContaining('ms ahead of')])
+    await cluster.sleep(30_000)
+    for (const name of ['a', 'b', 'c']) {
+      await cluster.machine(name).host?.stop()
+      await cluster.start(name)
+      await cluster.sleep(3000)
+    }
+    expect(await errors(cluster, leader())).toEqual({ timestamp: near(0), elapsed: near(elapsed, 200) })
+  },
+)
