@@ -79,8 +79,9 @@ export class MessageCodec {
    */
   decode(bytes: Uint8Array): TransportMessage {
     const wire = readWire(bytes, this.#cluster)
-    const message: PeerMessage & { fingerprint?: number } = fromWire(wire)
+    const message: PeerMessage & { fingerprint?: number; incarnation?: number } = fromWire(wire)
     if (wire.fingerprint !== null) message.fingerprint = wire.fingerprint
+    if (wire.incarnation !== null) message.incarnation = wire.incarnation
     return message
   }
 
@@ -163,6 +164,7 @@ function toWire(m: TransportMessage): WireMessage {
   if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
   const wire = new WireMessage(number, m.from, m.to)
   wire.fingerprint = m.fingerprint ?? null
+  wire.incarnation = m.incarnation ?? null
   // Forwarded proposals and reads carry no term.
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') wire.term = m.term
   switch (m.type) {

@@ -51,6 +51,8 @@ export class WireMessage {
   requireQuorum = false
   /** Field 1007. */
   fingerprint: number | null = null
+  /** Field 1008. */
+  incarnation: number | null = null
 
   constructor(type: number, from: NodeId, to: NodeId) {
     this.type = type
@@ -68,6 +70,7 @@ const tags = {
   cluster: 1005 * 8 + 2,
   requireQuorum: 1006 * 8,
   fingerprint: 1007 * 8 + 1,
+  incarnation: 1008 * 8 + 1,
 } as const
 
 /** Returns the encoded size of a message. */
@@ -89,6 +92,7 @@ export function wireSize(m: WireMessage, cluster: Uint8Array | null): ByteCount 
   if (m.committedIndex !== null) size += 2 + varintSize(m.committedIndex)
   if (m.committedTerm !== null) size += 2 + varintSize(m.committedTerm)
   if (m.fingerprint !== null) size += 10
+  if (m.incarnation !== null) size += 10
   return cluster === null ? size : size + 1 + bytesSize(cluster.length)
 }
 
@@ -126,8 +130,10 @@ export function putWire(
   if (m.committedTerm !== null) offset = putField(bytes, offset, tags.committedTerm, m.committedTerm)
   if (cluster !== null) offset = putBytes(bytes, putVarint(bytes, offset, tags.cluster), cluster)
   if (m.requireQuorum) offset = putField(bytes, offset, tags.requireQuorum, 1)
-  if (m.fingerprint === null) return offset
-  return putFixed64(bytes, putVarint(bytes, offset, tags.fingerprint), m.fingerprint)
+  if (m.fingerprint !== null)
+    offset = putFixed64(bytes, putVarint(bytes, offset, tags.fingerprint), m.fingerprint)
+  if (m.incarnation === null) return offset
+  return putFixed64(bytes, putVarint(bytes, offset, tags.incarnation), m.incarnation)
 }
 
 function putField(bytes: Uint8Array, start: number, tag: number, value: number): number {
@@ -198,6 +204,9 @@ export function readWire(bytes: Uint8Array, cluster: Uint8Array | null): WireMes
       case tags.fingerprint:
         m.fingerprint = reader.fixed64()
         break
+      case tags.incarnation:
+        m.incarnation = reader.fixed64()
+        break
       case tags.priority:
         m.priority = reader.int()
         break
@@ -235,7 +244,7 @@ function checkCluster(reader: ByteReader, cluster: Uint8Array | null): void {
 
 // Fields 13 and 14 belong to etcd/raft's local storage messages, and are skipped as unknown.
 const messageFields: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006, 1007,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006, 1007, 1008,
 ])
 
 /**

@@ -224,6 +224,8 @@ export type TransportMessage = PeerMessage & {
    * that lack the right one. `RawNode` does not use it.
    */
   readonly fingerprint?: number
+  /** Identifies the sender's process, in the same range. `RaftNode` uses it to ignore clones. */
+  readonly incarnation?: number | undefined
 }
 
 /** The two work queues used with `asyncStorageWrites`. Each must be processed in order and without loss. */

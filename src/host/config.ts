@@ -80,6 +80,8 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
     kind: host.kind,
     version: host.version,
     scheduler: host.scheduler,
+    // The catalog's identity stands for all replicas on the host.
+    countWrites: () => config.countWrites() + host.countWrites(),
     limits: host.limits,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),
     phrases: {

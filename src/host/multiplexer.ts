@@ -35,7 +35,7 @@ const requests = { ...nodeRequests, ...hostRequests }
 const maxHeaderBytes = 160
 
 type Balance = (request: BalanceRequest) => Promise<LeaderReport>
-type CatalogNode = Pick<StartedNode, 'applier' | 'identity'>
+type CatalogNode = Pick<StartedNode, 'applier' | 'identity' | 'incarnations' | 'formation'>
 
 /** A started replica. */
 interface Endpoint {
@@ -231,7 +231,8 @@ export class Multiplexer {
 
   /** Another cluster assigns the same replica ids, so each request names its cluster. */
   #encode(request: HostRequest, ...payloads: Uint8Array[]): Uint8Array {
-    return encodeRequest({ request, fingerprint: this.#catalog?.identity.cluster?.id, payloads })
+    const { cluster, incarnation } = this.#catalog?.identity ?? {}
+    return encodeRequest({ request, fingerprint: cluster?.id, incarnation: incarnation?.token, payloads })
   }
 
   #send(host: string, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
@@ -249,13 +250,20 @@ export class Multiplexer {
     bytes: Uint8Array,
     peerName?: string,
   ): Promise<Uint8Array> {
-    const { request, fingerprint, payloads } = decodeRequest<RpcRequest | HostRequest>(bytes, requests)
+    const { request, fingerprint, incarnation, payloads } = decodeRequest<RpcRequest | HostRequest>(
+      bytes,
+      requests,
+    )
     if (!isHostRequest(request)) return catalog.handleRequest?.(peer, bytes, peerName) as Promise<Uint8Array>
     const host = this.#catalog?.applier.membership.names.get(peer)
     const link =
       host === undefined || fingerprint !== this.#catalog?.identity.cluster?.id ? null : this.#link(host)
     if (link === null || host === undefined)
       throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
+    if (this.#catalog?.incarnations.accepts(peer, incarnation) === false) {
+      this.#catalog.formation.greet(peer)
+      throw new RefusedError('no-leader', `Host ${this.#options.name} knows another process of host ${host}`)
+    }
     if (request.type === 'balance') return encodeResponse(await this.#balance(request))
     const [payload = new Uint8Array()] = payloads
     if (request.type === 'batch') return encodeResponse(this.#receiveBatch(host, link, payload))

@@ -204,9 +204,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     this.#catalog = catalog
     this.#member = member
     this.#multiplexer = multiplexer
-    this.#replicas = new Replicas(input, options, catalog, multiplexer, (error) =>
-      member.lifecycle.fail(error),
-    )
+    this.#replicas = new Replicas(input, options, catalog, multiplexer, member)
     const propose = (command: CatalogCommand, context: RequestContext): Promise<void> =>
       this.#propose(command, context)
     this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
@@ -641,7 +639,9 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     lifecycle.onShutOut(() => this.#replicas.retire())
     if (this.#isRetired()) this.#replicas.retire()
     if (lifecycle.failure === null) {
-      this.#multiplexer.start(this.#member, (request) => this.#balancer.serve(request))
+      lifecycle.onShutOut(() => this.#multiplexer.stop())
+      if (lifecycle.shutOut === null)
+        this.#multiplexer.start(this.#member, (request) => this.#balancer.serve(request))
       await this.#replicas.open()
     }
     if (lifecycle.failure !== null) {

@@ -42,12 +42,14 @@ export interface UnusableReplica {
   readonly isIntact: boolean
 }
 
+type CatalogNode = Pick<StartedNode, 'lifecycle' | 'incarnations'>
+
 export class Replicas {
   readonly #callbacks: AnyHostOptions
   readonly #options: HostConfig
   readonly #catalog: Catalog
   readonly #multiplexer: Multiplexer
-  readonly #onStorageFailure: (error: Error) => void
+  readonly #member: CatalogNode
   readonly #replicas = new Map<string, LocalReplica>()
   /** The last queued operation on each group. */
   readonly #operations = new Map<string, Promise<void>>()
@@ -71,13 +73,13 @@ export class Replicas {
     options: HostConfig,
     catalog: Catalog,
     multiplexer: Multiplexer,
-    onStorageFailure: (error: Error) => void,
+    member: CatalogNode,
   ) {
     this.#callbacks = callbacks
     this.#options = options
     this.#catalog = catalog
     this.#multiplexer = multiplexer
-    this.#onStorageFailure = onStorageFailure
+    this.#member = member
   }
 
   get limits(): HostConfig['limits'] {
@@ -288,11 +290,11 @@ export class Replicas {
     })
     const running = this.#replicas.get(name)?.running ?? null
     if (running === null) return null
-    const { tasks, core, applier, node } = running
+    const { lifecycle, tasks, core, applier, node } = running
     // The commit index is stored lazily, so a crash may have lost that of the last acknowledged writes. The only voter
     // commits its whole log again once it has elected itself.
     const { voters, votersOutgoing } = core.status().confState
-    if ([...voters, ...votersOutgoing].every((id) => id === node.id))
+    if (lifecycle.shutOut === null && [...voters, ...votersOutgoing].every((id) => id === node.id))
       await tasks.when(
         () => applier.index >= core.status().lastIndex || core.status().confState.voters.length !== 1,
       )
@@ -434,6 +436,13 @@ export class Replicas {
       (record?.replicas ?? []).map(({ id: peer, host }) => ({ id: peer, name: host.name, address: null })),
     )
     watchCatchUp(started)
+    // All logs of a host are on one disk, so the others have been rolled back as well.
+    const shutOutHost = (): void =>
+      void this.#member.incarnations.shutOut(
+        `the replica of group ${group} has lost entries that it acknowledged`,
+      )
+    if (started.lifecycle.shutOut === null) started.lifecycle.onShutOut(shutOutHost)
+    else shutOutHost()
     const node: AnyNode = RaftNode.from(started)
     replica.running = Object.assign(started, { node })
     replica.state = 'running'
@@ -502,7 +511,7 @@ export class Replicas {
   #failed(replica: LocalReplica, error: Error): void {
     replica.state = 'failed'
     replica.error = error
-    if (isStorageFailure(error)) this.#onStorageFailure(error)
+    if (isStorageFailure(error)) this.#member.lifecycle.fail(error)
     if (!isCorruption(error) || !this.#isInService) return
     this.#changed.add(replica.group)
     // After a restart, the catalog may show that the replica is replaced before the host has read its data again.
@@ -510,7 +519,7 @@ export class Replicas {
       if (this.#replicas.get(replica.group) === replica && replica.running === null)
         await markCorrupt(this.#callbacks.storage.log(logName(replica)))
     }).catch((cause: unknown) => {
-      if (isStorageFailure(cause)) this.#onStorageFailure(cause as Error)
+      if (isStorageFailure(cause)) this.#member.lifecycle.fail(cause)
     })
   }
 
@@ -537,7 +546,7 @@ export class Replicas {
       try {
         await this.#delete({ group, id })
       } catch (err) {
-        if (isStorageFailure(err)) this.#onStorageFailure(err as Error)
+        if (isStorageFailure(err)) this.#member.lifecycle.fail(err)
         // The next start tries again.
         return void this.#options.log('error', `cannot delete a corrupt replica: ${describeCause(err)}`, {
           group,

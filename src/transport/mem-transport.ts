@@ -41,7 +41,8 @@ export interface MemTransportOptions {
  * ```
  */
 export class MemNetwork {
-  readonly #running = new Map<NodeId, MemTransport>()
+  /** The running transports of each node. The last one receives. */
+  readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
   readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
   readonly #records = new Map<string, readonly string[]>()
@@ -103,19 +104,21 @@ export class MemNetwork {
 
   /** @internal */
   find(node: NodeId | string): MemTransport | undefined {
-    return typeof node === 'string' ? this.#addresses.get(node) : this.#running.get(node)
+    return typeof node === 'string' ? this.#addresses.get(node) : this.#running.get(node)?.at(-1)
   }
 
   /** @internal */
   register(id: NodeId, transport: MemTransport): void {
-    this.#running.set(id, transport)
+    this.#running.set(id, [...(this.#running.get(id) ?? []), transport])
     if (transport.advertisedAddress !== null) this.#addresses.set(transport.advertisedAddress, transport)
   }
 
   /** @internal */
   unregister(id: NodeId, transport: MemTransport): void {
     const address = transport.advertisedAddress
-    if (this.#running.get(id) === transport) this.#running.delete(id)
+    const others = this.#running.get(id)?.filter((running) => running !== transport) ?? []
+    if (others.length > 0) this.#running.set(id, others)
+    else this.#running.delete(id)
     if (address !== null && this.#addresses.get(address) === transport) this.#addresses.delete(address)
   }
 
@@ -123,7 +126,8 @@ export class MemNetwork {
   #aliases(node: NodeId | string): (NodeId | string)[] {
     const transport = this.find(node)
     for (const [id, running] of this.#running) {
-      if (running === transport) return [id, running.advertisedAddress ?? id]
+      if (transport !== undefined && running.includes(transport))
+        return [id, transport.advertisedAddress ?? id]
     }
     return [node]
   }
@@ -164,7 +168,7 @@ export class MemTransport implements Transport {
   }
 
   /**
-   * Joins the network, replacing any earlier transport of node `self`.
+   * Joins the network, in place of any earlier transport of node `self` until this one stops.
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
    * running
    */

@@ -18,13 +18,21 @@ test.each(['before', 'after'])(
       stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
     })
     const identity = await Identity.open({ ...standalone(options), id: 2 })
-    const { storageId, bootstrap } = identity.hello(1, emptyMembership)
+    const { storageId, bootstrap } = identity.hello(1, emptyMembership, [])
     const initialMembers = (bootstrap ?? []).map((initialMember) =>
       Object.assign({ storageId }, initialMember),
     )
     const cluster: Cluster = { id: 1, initialMembers, initialState: null }
     const recipient = { storageId: null, isRemoved: true }
-    const hello = { storageId: 1, cluster, bootstrap, initialState: null, lastTerm: 2, recipient }
+    const hello = {
+      storageId: 1,
+      cluster,
+      bootstrap,
+      initialState: null,
+      lastTerm: 2,
+      incarnations: [],
+      recipient,
+    }
 
     const early = order === 'before' && identity.receive(1, hello, emptyMembership)
     const joined = identity.join(cluster)

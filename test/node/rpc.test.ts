@@ -19,7 +19,11 @@ import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } fr
 function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
   const client = new RpcClient(
     { transport: { request: respond } as never },
-    { tasks: { timeout: (promise) => promise }, identity: { fingerprint: 1 }, peers: { nameOf: String } },
+    {
+      tasks: { timeout: (promise) => promise },
+      identity: { fingerprint: 1, incarnation: null },
+      peers: { nameOf: String },
+    },
   )
   return client.request(2, { type: 'propose', term: 1 }, 100)
 }

@@ -57,7 +57,9 @@ export class ListMachine implements Machine {
 /** The machine of one node. The disk, logs and events outlive a process; each start replaces the other fields. */
 export class Host {
   readonly id: NodeId
-  readonly disk: SimulatedFileSystem
+  disk: SimulatedFileSystem
+  /** The machine whose WAL is on the disk. */
+  owner: NodeId
   readonly logs: { level: keyof Logger; message: string; fields: LogFields }[] = []
   readonly events: NodeEvent[] = []
   /** The duration of each later file system call. */
@@ -81,6 +83,7 @@ export class Host {
 
   constructor(id: NodeId, disk: SimulatedFileSystem) {
     this.id = id
+    this.owner = id
     this.disk = disk
   }
 
@@ -340,7 +343,13 @@ export class TestCluster {
       callSync: (call) => disk.callSync(call),
       lock: (directory) => disk.lock(directory),
     }
-    const options = { directory: '/wal', cluster: 'test', node: id, segmentSize: 65_536, onWarning() {} }
+    const options = {
+      directory: '/wal',
+      cluster: 'test',
+      node: host.owner,
+      segmentSize: 65_536,
+      onWarning() {},
+    }
     return WalStorage.open({ ...options, fileSystem, random: this.#random })
   }
 

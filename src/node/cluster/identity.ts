@@ -21,6 +21,7 @@ import { type InitialMember, isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 import { idRange, randomId } from '../util/clock.ts'
+import { type Incarnation, type IncarnationList, isIncarnationList } from './incarnation.ts'
 
 type Options = Config<
   | 'version'
@@ -53,8 +54,16 @@ export interface Cluster {
 /** Takes the place of a checksum if the first leader replicates its initial state, so that the states need not be equal. */
 export const replicatedState = 'replicated'
 
+/** The part of the metadata that `incarnations.ts` maintains. */
+interface StoredIncarnations {
+  readonly incarnation?: Incarnation | undefined
+  readonly peerIncarnations?: IncarnationList | undefined
+  /** The evidence that this storage is a clone or an old copy, if there is any. */
+  readonly shutOutFor?: string | undefined
+}
+
 /** The contents of `Storage.metadata`. */
-interface Metadata {
+interface Metadata extends StoredIncarnations {
   readonly node: NodeId
   readonly name: string | null
   readonly storageId: number
@@ -119,6 +128,7 @@ export interface Hello {
   readonly hasMismatch?: boolean
   /** The term of the sender's last entry. */
   readonly lastTerm: Term
+  readonly incarnations: IncarnationList
   /** What the sender's cluster has recorded about the recipient. */
   readonly recipient: { readonly storageId: number | null; readonly isRemoved: boolean }
 }
@@ -262,6 +272,23 @@ export class Identity {
     return this.#write(() => ({ isRestoring }))
   }
 
+  /** `null` for a node that does not watch its peers. */
+  get incarnation(): Incarnation | null {
+    return this.#metadata.incarnation ?? null
+  }
+
+  get peerIncarnations(): IncarnationList {
+    return this.#metadata.peerIncarnations ?? []
+  }
+
+  get shutOutFor(): string | null {
+    return this.#metadata.shutOutFor ?? null
+  }
+
+  setIncarnations(change: StoredIncarnations): Promise<void> {
+    return this.#write(() => change)
+  }
+
   /** A digest of `cluster` that accompanies every message. Nodes exchange Raft messages only while theirs are equal. */
   get fingerprint(): number | null {
     return this.#fingerprint
@@ -274,8 +301,9 @@ export class Identity {
     return voters?.some((voter) => voter.id === id) === true && isEmpty(this.#storage) ? voters : null
   }
 
-  hello(peer: NodeId, membership: Membership): Hello {
+  hello(peer: NodeId, membership: Membership, incarnations: IncarnationList): Hello {
     return {
+      incarnations,
       storageId: this.#metadata.storageId,
       cluster: this.cluster,
       bootstrap: this.#options.initialMembers,
@@ -519,7 +547,9 @@ export async function renewIdentity(
   const storageId = randomId(random)
   const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
   const cluster = { id: randomId(random), initialMembers, initialState: null }
-  await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
+  // What the old cluster has seen of its members does not concern the new one.
+  const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }
+  await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster })
 }
 
 /** Records that the data of a stopped node is being deleted. */
@@ -678,11 +708,13 @@ export function isHello(value: unknown): value is Hello {
     initialState,
     version = 1,
     lastTerm,
+    incarnations,
     recipient,
   } = value as Record<keyof Hello, unknown>
   if (!isId(storageId) || !isUint(lastTerm) || !isUint(version) || !isObject(recipient)) return false
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
+    isIncarnationList(incarnations) &&
     (cluster === null || isCluster(cluster)) &&
     (bootstrap === null || isInitialMembers(bootstrap)) &&
     (initialState === null || typeof initialState === 'string') &&

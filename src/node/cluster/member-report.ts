@@ -4,10 +4,12 @@ import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { Health } from '../api/health.ts'
 import { isMemberList, type Member } from '../api/members.ts'
+import { type Incarnation, isIncarnation } from './incarnation.ts'
 import type { Fields } from './request-envelope.ts'
 
 export interface MemberReport {
   readonly health: Health
+  readonly incarnation: Incarnation
   readonly applied: LogIndex
   readonly commit: LogIndex
   /** The number of entries that the member knows to be committed, and has not applied. */
@@ -33,6 +35,7 @@ export interface MemberReport {
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
   // A later release may have more values.
   health: (value) => typeof value === 'string',
+  incarnation: isIncarnation,
   applied: isUint,
   commit: isUint,
   lag: isUint,

@@ -36,13 +36,20 @@ export interface RequestEnvelope<Request> {
   readonly request: Request
   /** Identifies the sender's cluster: a node's fingerprint, or whatever another table's requests use. It is not validated. */
   readonly fingerprint: unknown
+  /** The token of the sender's incarnation. It is not validated. */
+  readonly incarnation?: unknown
   readonly payloads: readonly Uint8Array[]
 }
 
-export function encodeRequest({ request, fingerprint, payloads }: RequestEnvelope<object>): Uint8Array {
+export function encodeRequest({
+  request,
+  fingerprint,
+  incarnation,
+  payloads,
+}: RequestEnvelope<object>): Uint8Array {
   let size = 128
   for (const payload of payloads) size += payload.length + 4
-  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint }))
+  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint, incarnation }))
   for (const payload of payloads) writer.bytes(payload)
   return writer.view()
 }
@@ -54,12 +61,12 @@ export function decodeRequest<Request extends { readonly type: string }>(
 ): RequestEnvelope<Request> {
   const reader = new ByteReader(bytes, RangeError)
   const fields = (JSON.parse(reader.text()) ?? {}) as Fields
-  const { type, fingerprint } = fields
+  const { type, fingerprint, incarnation } = fields
   if (typeof type !== 'string' || !Object.hasOwn(table, type)) throw new RangeError('unknown request type')
   if (!table[type as Request['type']].request(fields)) throw new RangeError(`malformed ${type} request`)
   const payloads: Uint8Array[] = []
   while (!reader.isAtEnd) payloads.push(reader.bytes())
-  return { request: fields as unknown as Request, fingerprint, payloads }
+  return { request: fields as unknown as Request, fingerprint, incarnation, payloads }
 }
 
 export function encodeResponse(value: unknown): Uint8Array {

@@ -133,7 +133,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
 
 interface Parts {
   readonly tasks: Pick<Tasks, 'timeout'>
-  readonly identity: Pick<Identity, 'fingerprint'>
+  readonly identity: Pick<Identity, 'fingerprint' | 'incarnation'>
   readonly peers: Pick<Peers, 'nameOf'>
 }
 
@@ -160,7 +160,8 @@ export class RpcClient {
     payloads: readonly Uint8Array[] = [],
   ): Promise<RpcResponses[Request['type']]> {
     const { tasks, identity, peers } = this.#parts
-    const bytes = encodeRequest({ request, fingerprint: identity.fingerprint, payloads })
+    const { fingerprint, incarnation } = identity
+    const bytes = encodeRequest({ request, fingerprint, incarnation: incarnation?.token, payloads })
     const controller = new AbortController()
     // A report that waited behind a backlog of entries would make a busy member appear dead.
     const isUrgent = request.type === 'report'

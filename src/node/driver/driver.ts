@@ -103,12 +103,18 @@ export class Driver {
   }
 
   #receive(message: TransportMessage): void {
-    const { formation, strangers, applier, ticker, peers } = this.#parts
-    const { type, from, fingerprint } = message
+    const { formation, strangers, incarnations, applier, ticker, peers } = this.#parts
+    const { type, from, fingerprint, incarnation } = message
     // In these types `from` is the originator, which the transport has not authenticated.
     const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
     if (!formation.isSameCluster(from, fingerprint)) return isRelayed ? undefined : formation.greet(from)
     if (!(isRelayed ? isMember(applier.membership.confState, from) : strangers.accepts(from))) return
+    if (!isRelayed && !incarnations.accepts(from, incarnation)) return formation.greet(from)
+    // The commit index of a heartbeat never exceeds what this member has acknowledged.
+    if (type === 'MsgHeartbeat' && message.commit > this.#options.storage.lastIndex())
+      return void incarnations.shutOut(
+        `it has acknowledged entries up to ${message.commit}, but its log ends at ${this.#options.storage.lastIndex()}`,
+      )
     // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return
     // The leader resends the entries after a later heartbeat.
@@ -299,6 +305,7 @@ export class Driver {
     const { identity, succession, snapshots, ticker, events } = this.#parts
     const { fingerprint } = identity
     invariant(fingerprint !== null, 'a node sends Raft messages only as a member of a cluster')
+    const incarnation = identity.incarnation?.token
     const isSilent = succession.mustBeSilent
     const outgoing: TransportMessage[] = []
     for (const message of messages) {
@@ -310,7 +317,7 @@ export class Driver {
         snapshots.send(message)
       }
       // Adding a property after a spread gives each object its own hidden class in V8, which is eight times slower.
-      else outgoing.push({ fingerprint, ...message })
+      else outgoing.push({ fingerprint, incarnation, ...message })
     }
     if (outgoing.length > 0) this.#options.transport.send(outgoing)
   }
@@ -324,13 +331,14 @@ export class Driver {
 
   #createCore(): void {
     const { id, raft, storage } = this.#options
-    const { applier, core, ticker } = this.#parts
+    const { applier, identity, core, ticker } = this.#parts
     const raw = new RawNode({ ...raft, id, storage, applied: applier.index, trace: this.#trace })
     this.#rawNode = raw
     core.attach(raw)
     const { confState } = applier.membership
     // A sole voter has no other candidate to wait for.
-    if (!isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === id) raw.campaign()
+    const isSoleVoter = !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === id
+    if (isSoleVoter && identity.shutOutFor === null) raw.campaign()
     ticker.recordActivity()
   }
 

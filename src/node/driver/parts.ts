@@ -6,6 +6,7 @@ import { EventQueue } from '../api/events.ts'
 import { HealthCheck } from '../cluster/health-check.ts'
 import { AgreedClock } from '../cluster/agreed-clock.ts'
 import type { Identity } from '../cluster/identity.ts'
+import { Incarnations } from '../cluster/incarnations.ts'
 import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
 import { Reports } from '../cluster/reports.ts'
@@ -48,6 +49,7 @@ export interface Parts {
   readonly rpc: RpcClient
   readonly reports: Reports
   readonly health: HealthCheck
+  readonly incarnations: Incarnations
   readonly monitor: Monitor
   readonly agreedTime: AgreedTime
   readonly timekeeper: Timekeeper
@@ -97,6 +99,14 @@ export function createParts(
   const reports = new Reports(config, { lifecycle, core, applier, rpc })
   const strangers = new Strangers(config, { lifecycle, core, applier, peers, reports })
   const health = new HealthCheck(config, { lifecycle, events, core, writes, applier, peers, reports })
+  const incarnations = new Incarnations(config, incarnation, {
+    lifecycle,
+    tasks,
+    applier,
+    identity,
+    peers,
+    reports,
+  })
   const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
   const agreedTime = config.agreedTime ?? new AgreedClock(config, { events, applier, reports })
   const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
@@ -160,6 +170,8 @@ export function createParts(
     identity,
     peers,
     rpc,
+    reports,
+    incarnations,
     proposals,
     snapshots,
   })
@@ -180,6 +192,7 @@ export function createParts(
     ticker,
     reports,
     health,
+    incarnations,
     monitor,
     agreedTime,
     timekeeper,
@@ -194,6 +207,6 @@ export function createParts(
     candidacy,
     revocations,
     strangers,
-    periodic: [peers, reports, health, monitor, checksums, versions, succession, proposals, formation],
+    periodic: [peers, reports, health, incarnations, monitor, checksums, versions, succession, proposals, formation],
   }
 }

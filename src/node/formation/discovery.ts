@@ -6,6 +6,8 @@ import { isNodeId } from '../../core/validate.ts'
 import { JoinError, withoutFix } from '../api/errors.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
 import { type Cluster, type Identity, isCluster, isInitialMembers } from '../cluster/identity.ts'
+import { type IncarnationList, isIncarnationList } from '../cluster/incarnation.ts'
+import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'
 import { decodeResponse, encodeResponse, type Fields } from '../cluster/request-envelope.ts'
 import type { Config } from '../runtime/config.ts'
@@ -21,6 +23,7 @@ interface Parts {
   readonly identity: Pick<Identity, 'cluster'>
   readonly peers: Pick<Peers, 'activeLeader'>
   readonly candidacy: { readonly self: Candidate | null } | null
+  readonly incarnations: Pick<Incarnations, 'list'>
 }
 
 /** The response to `Transport.discover`, if the node is a running member. */
@@ -29,6 +32,7 @@ export interface Description {
   readonly leader: NodeId | null
   readonly cluster: Cluster
   readonly members: readonly Member[]
+  readonly incarnations: IncarnationList
 }
 
 /** The response of any other node. */
@@ -70,7 +74,7 @@ export function describeCluster(
   const isRunning = lifecycle.isActive && !lifecycle.isRemoved && !lifecycle.hasStopped()
   const description =
     isRunning && cluster !== null && members.length > 0
-      ? { id, leader: peers.activeLeader, cluster, members }
+      ? { id, leader: peers.activeLeader, cluster, members, incarnations: parts.incarnations.list }
       : {
           advertised: transport.advertisedAddress ?? null,
           initialMembers: cluster === null ? initialMembers : null,
@@ -153,11 +157,11 @@ export async function discover(
 }
 
 function isDescription(value: unknown): boolean {
-  const { id, leader, cluster, members, advertised, initialMembers, candidate } = (value ?? {}) as Fields
+  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate } = (value ?? {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
       (candidate === null || isCandidate(candidate))
     )
-  return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members)
+  return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members) && isIncarnationList(incarnations)
 }

@@ -18,7 +18,9 @@ import {
   isSameCluster,
   replicatedState,
 } from '../cluster/identity.ts'
+import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'
+import type { Reports } from '../cluster/reports.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
 import type { Strangers } from '../cluster/strangers.ts'
 import type { Proposals } from '../requests/proposals.ts'
@@ -61,6 +63,8 @@ interface Parts {
   readonly peers: Peers
   readonly rpc: RpcClient
   readonly strangers: Pick<Strangers, 'accepts'>
+  readonly reports: Pick<Reports, 'onReceived'>
+  readonly incarnations: Incarnations
   readonly proposals: Pick<Proposals, 'propose'>
   readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
 }
@@ -82,6 +86,10 @@ export class Formation {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
+    // The process at the member's address may not know that it has been outranked.
+    parts.reports.onReceived((peer, { incarnation }) => {
+      if (parts.incarnations.isOutranked(peer, incarnation)) this.greet(peer)
+    })
   }
 
   /** Whether the node is working toward a cluster, as opposed to waiting for one to add it. */
@@ -126,6 +134,15 @@ export class Formation {
     this.#conflict = reason
   }
 
+  /** Greets the members after a restart. They ignore this process until they have compared it with the previous one. */
+  announce(): void {
+    const { applier, identity } = this.#parts
+    if ((identity.incarnation?.generation ?? 1) === 1) return
+    // The membership is that of the last snapshot, so it may lack members.
+    for (const peer of memberIds(applier.membership.confState)) this.greet(peer)
+    for (const [peer] of identity.peerIncarnations) this.greet(peer)
+  }
+
   /** Returns whether a message or request with this fingerprint comes from the same cluster, and not from a former member. */
   isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
     const { lifecycle, applier, identity } = this.#parts
@@ -133,10 +150,11 @@ export class Formation {
     return fingerprint === identity.fingerprint
   }
 
-  /** @throws RefusedError unless the peer is part of this node's cluster */
-  authorize(peer: NodeId, fingerprint: unknown): void {
-    const { lifecycle, applier, peers } = this.#parts
-    if (lifecycle.isStarted && this.isSameCluster(peer, fingerprint)) return
+  /** @throws RefusedError unless the peer is part of this node's cluster, and is not a clone or an old copy */
+  authorize(peer: NodeId, fingerprint: unknown, incarnation: unknown): void {
+    const { lifecycle, applier, peers, incarnations } = this.#parts
+    const isOpen = lifecycle.isStarted && lifecycle.shutOut === null
+    if (isOpen && this.isSameCluster(peer, fingerprint) && incarnations.accepts(peer, incarnation)) return
     this.greet(peer)
     if (applier.membership.removed.has(peer))
       throw new RefusedError('removed', `Node ${peers.nameOf(peer)} has been removed from the cluster`)
@@ -150,15 +168,15 @@ export class Formation {
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
     const hasRoom = this.#nextHelloAt.size < maxGreetedPeers || isMember(applier.membership.confState, peer)
     const isDue = peer !== id && !this.#nextHelloAt.has(peer) && hasRoom
-    if (lifecycle.isStarted && isDue) void tasks.spawn(this.#exchangeHellos(peer))
+    if (lifecycle.isStarted && lifecycle.shutOut === null && isDue) void tasks.spawn(this.#exchangeHellos(peer))
   }
 
   /** Handles a peer's hello, and returns this node's. */
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
-    const { lifecycle, tasks, applier, identity } = this.#parts
+    const { lifecycle, tasks, applier, identity, incarnations } = this.#parts
     if (!lifecycle.isStarted) throw new RefusedError('stopped', `Node ${this.#options.id} is not running`)
     await tasks.spawn(this.#receiveHello(peer, hello))
-    return identity.hello(peer, applier.membership)
+    return identity.hello(peer, applier.membership, incarnations.list)
   }
 
   /** Reports that a peer belongs to another cluster. */
@@ -196,9 +214,13 @@ export class Formation {
 
   async #exchangeHellos(peer: NodeId): Promise<void> {
     const { kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const { lifecycle, applier, identity, rpc } = this.#parts
+    const { lifecycle, applier, identity, incarnations, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
-    const request = { type: 'hello', kind, hello: identity.hello(peer, applier.membership) } as const
+    const request = {
+      type: 'hello',
+      kind,
+      hello: identity.hello(peer, applier.membership, incarnations.list),
+    } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
       // The peer is of another kind. Any other failure is transient.
       if (error instanceof RefusedError && error.reason === 'invalid-conf-change')
@@ -214,13 +236,17 @@ export class Formation {
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
     const { id, name, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, core, applier, identity, proposals } = this.#parts
+    const { lifecycle, tasks, core, applier, identity, peers, incarnations, proposals } = this.#parts
     // A stranger could otherwise change the cluster's id, or tell this node that it has been removed.
     const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
     if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
     const verdict = await identity.receive(peer, hello, applier.membership)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
-    if (verdict.type === 'removed') lifecycle.markRemoved()
+    const haveOneCluster =
+      verdict.type === 'compatible' && hello.cluster !== null && identity.cluster !== null
+    if (haveOneCluster && !applier.membership.removed.has(peer))
+      await incarnations.merge(peers.nameOf(peer), hello.incarnations)
+    else if (verdict.type === 'removed') lifecycle.markRemoved()
     else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
     else if (verdict.type === 'peer-needs-admission' && core.leader === id) {
       const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const

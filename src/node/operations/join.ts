@@ -289,7 +289,10 @@ function handleDiscovery(
       options.log('warn', `waiting for a majority of the initial members: ${problems}`)
     return
   }
-  for (const { id, address, leader, members, cluster: theirs } of responses) {
+  for (const { id, address, leader, members, cluster: theirs, incarnations } of responses) {
+    // A transport may refuse the connections of this process while another one with the same id is connected.
+    if (isSameCluster(cluster, theirs))
+      void parts.tasks.spawn(parts.incarnations.checkSelf(peers.nameOf(id), incarnations))
     if (!isSameCluster(cluster, theirs))
       formation.reportMismatch(
         id,

@@ -28,6 +28,7 @@ type Parts = Pick<
   | 'snapshots'
   | 'succession'
   | 'reports'
+  | 'incarnations'
 >
 
 export class RpcServer {
@@ -54,7 +55,7 @@ export class RpcServer {
 
   async #dispatch(
     peer: NodeId,
-    { request, fingerprint, payloads }: RequestEnvelope<RpcRequest>,
+    { request, fingerprint, incarnation, payloads }: RequestEnvelope<RpcRequest>,
     peerName: string | undefined,
   ): Promise<RpcResponses[RpcRequest['type']]> {
     const { lifecycle, tasks, applier, peers, formation, snapshots, succession, reports } = this.#parts
@@ -72,7 +73,10 @@ export class RpcServer {
         throw new RefusedError('invalid-conf-change', `The credentials of node ${name} are for ${peerName}`)
       return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
     }
-    formation.authorize(peer, fingerprint)
+    // A report introduces a restarted member whose hello was lost.
+    if (request.type === 'report' && formation.isSameCluster(peer, fingerprint))
+      this.#parts.incarnations.record(peer, request.report.incarnation)
+    formation.authorize(peer, fingerprint, incarnation)
     // A leader that has just left asks whether its successors have applied that. The request changes nothing.
     if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))
       throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known as a member`)

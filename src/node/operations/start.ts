@@ -1,6 +1,7 @@
 /** Assembles a node and starts it. */
 
 import type { AsyncStorage } from '../../storage/storage.ts'
+import type { TransportHandler } from '../../transport/transport.ts'
 import type { RaftNodeOptions } from '../api/options.ts'
 import { Identity } from '../cluster/identity.ts'
 import { Driver } from '../driver/driver.ts'
@@ -56,16 +57,19 @@ export async function startNode(config: NodeConfig, createTicker?: CreateTicker)
   const shutdown = new Shutdown(config, parts, driver)
   const server = new RpcServer(config, parts, driver, admin)
   await parts.formation.open()
+  await parts.incarnations.open()
   // A transport may deliver in the context of the call that opened a connection, or in that of an HTTP request.
-  await config.transport.start(config.id, {
+  const handler: TransportHandler = {
     receive: (message) => detached(() => driver.receive(message)),
     unreachable: (peer) => detached(() => driver.reportUnreachable(peer)),
     // Snapshots travel in requests, so the transport never sees a MsgSnap.
     snapshotSent() {},
     handleRequest: (peer, request, peerName) => detached(() => server.serve(peer, request, peerName)),
     describe: () => describeCluster(config, parts),
-  })
+  }
+  if (parts.lifecycle.shutOut === null) await config.transport.start(config.id, handler)
   driver.start()
+  parts.formation.announce()
   return Object.assign(parts, { config, admin, shutdown })
 }
 

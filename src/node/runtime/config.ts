@@ -33,6 +33,8 @@ interface Environment {
    * because a difference may be data that only one of them has.
    */
   readonly replicatesInitialState: boolean
+  /** Returns the number of synced writes so far, to all logs that share the fate of this node's storage. */
+  readonly countWrites: () => number
   /** Returns the address under which the transport reaches a member. */
   readonly addressOf: (member: Omit<Member, 'role'>) => string | null
   /** Throws RefusedError to refuse a leadership transfer to this node. */
@@ -81,11 +83,13 @@ export type Config<Name extends keyof NodeConfig> = Pick<NodeConfig, Name>
 
 /** Returns the configuration of a node that shares nothing. */
 export function standalone(options: ResolvedNodeOptions): NodeConfig {
+  const latencies = createLatencies()
   return {
     ...options,
     kind: 'RaftNode',
     scheduler: new Scheduler(options.clock, options.tickMs),
-    latencies: createLatencies(),
+    latencies,
+    countWrites: () => latencies.fsync.count,
     snapshotSlots: createSnapshotSlots(Infinity),
     proposalQuota: { reserve() {}, release() {} },
     watchesPeers: true,

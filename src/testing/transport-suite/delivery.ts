@@ -56,11 +56,13 @@ const payloadCases: readonly TransportCase[] = [
     },
   },
   {
-    name: 'preserves the fingerprint of every message',
+    name: 'preserves the fingerprint and the incarnation of every message',
     async run(fixture) {
       const [node1, node2] = await startPair(fixture)
       for (const fingerprint of [0, 2 ** 52 - 1]) {
-        const messages = everyMessage(1, 2, 3).map((message) => Object.assign({ fingerprint }, message))
+        const messages = everyMessage(1, 2, 3).map((message) =>
+          Object.assign({ fingerprint, incarnation: fingerprint }, message),
+        )
         await fixture.deliver(node1, node2, messages)
       }
     },

@@ -172,11 +172,15 @@ export const brokenTransports: readonly BrokenTransport[] = [
   ['truncates large snapshots', TruncatesSnapshots, 'delivers a 1 MiB snapshot intact'],
   ['truncates large entries', TruncatesAppends, 'delivers a 1 MiB MsgApp intact'],
   ['overwrites the sender', OverwritesSender, 'preserves the original sender of a forwarded message'],
-  ['drops the fingerprint', DropsFingerprint, 'preserves the fingerprint of every message'],
+  [
+    'drops the fingerprint',
+    DropsFingerprint,
+    'preserves the fingerprint and the incarnation of every message',
+  ],
   [
     'truncates the fingerprint to 32 bits',
     TruncatesFingerprint,
-    'preserves the fingerprint of every message',
+    'preserves the fingerprint and the incarnation of every message',
   ],
   ['mutates messages', MutatesMessages, 'does not mutate messages'],
   ['drops one message type', DropsTimeoutNow, 'delivers every variant of MsgTimeoutNow intact'],

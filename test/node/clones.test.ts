@@ -1,0 +1,144 @@
+import { expect } from 'vitest'
+import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { outcomeOf, recordMessages } from './helpers.ts'
+
+/** The machine of the clone. */
+const clone = 9
+const timeoutMs = 150
+
+/** Starts a copy of a node's disk. The peers reach the copy if it takes over, and otherwise the original. */
+async function startClone(cluster: TestCluster, id: number, takesOver: boolean): Promise<void> {
+  cluster.host(clone).owner = id
+  await cluster.start(clone, { id })
+  if (!takesOver) cluster.network.register(id, cluster.host(id).transport)
+}
+
+async function writeFor(cluster: TestCluster, timeouts: number, through = 1): Promise<void> {
+  for (let i = 0; i < 3 * timeouts; i++) {
+    await cluster.node(through).propose('x')
+    await cluster.sleep(timeoutMs / 3)
+  }
+}
+
+function shutOut(cluster: TestCluster, machines: readonly number[]): number[] {
+  return machines.filter((id) => cluster.node(id).health() === 'shut-out')
+}
+
+for (const [role, id] of Object.entries({ leader: 1, follower: 2, learner: 4 }))
+  for (const copy of ['cold', 'hot and idle', 'hot and behind'])
+    for (const takesOver of [false, true])
+      clusterTest(
+        `one process is shut out if the clone of a ${role} is ${copy}${takesOver ? ' and takes over its address' : ''}`,
+        async (cluster) => {
+          await cluster.bootstrap(3)
+          await cluster.join(4, 'learner')
+          await cluster.sleep(4 * timeoutMs)
+          if (copy === 'cold') await cluster.stop(id)
+          cluster.host(clone).disk = cluster.host(id).disk.durableCopy()
+          if (copy === 'cold') await (await cluster.start(id)).barrier()
+          if (copy === 'hot and behind') await writeFor(cluster, 2, 3)
+          await startClone(cluster, id, takesOver)
+          await cluster.sleep(10 * timeoutMs)
+          await writeFor(cluster, 3, 3)
+          const losers = shutOut(cluster, [1, 2, 3, 4, clone])
+          // A current copy that has the member's address cannot be told from a restart.
+          if (copy === 'hot and idle' && takesOver) expect([[id], [clone]]).toContainEqual(losers)
+          else expect(losers).toEqual([clone])
+          await cluster.converged([1, 2, 3, 4, clone].filter((machine) => machine !== losers[0]))
+        },
+      )
+
+clusterTest('one of two copies that start together is shut out', async (cluster) => {
+  await cluster.bootstrap(3)
+  await cluster.stop(2)
+  cluster.host(clone).disk = cluster.host(2).disk.durableCopy()
+  await Promise.all([cluster.start(2), startClone(cluster, 2, true)])
+  await cluster.sleep(10 * timeoutMs)
+  expect(shutOut(cluster, [2, clone])).toHaveLength(1)
+})
+
+for (const change of ['writes', 'a restart', 'writes too recent to be reported'])
+  clusterTest(
+    `a disk that is rolled back past ${change} stays shut out, and gives backups`,
+    async (cluster) => {
+      await (await cluster.bootstrap(3)).propose('kept')
+      await cluster.sleep(4 * timeoutMs)
+      const old = cluster.host(2).disk.durableCopy(() => true)
+      if (change === 'writes') await writeFor(cluster, 3)
+      else if (change === 'a restart') await (await cluster.restart(2)).barrier()
+      else await cluster.node(2).propose('x')
+      cluster.crash(2)
+      cluster.host(2).disk = old
+      await cluster.start(2)
+      await cluster.until(() => cluster.node(2).health() === 'shut-out')
+      expect(cluster.host(2).logs.at(-1)).toMatchObject({
+        level: 'error',
+        fields: { err: { code: 'ERR_SHUT_OUT' } },
+      })
+      await cluster.sleep(timeoutMs)
+      const messages = recordMessages(cluster, 'MsgPreVote')
+      for (const id of [1, 3]) cluster.crash(id)
+      const node = await cluster.restart(2)
+      const refusal = { reason: 'shut-out', cause: { code: 'ERR_SHUT_OUT' } }
+      await expect(node.propose('y')).rejects.toMatchObject(refusal)
+      await expect(node.read(null, { consistency: 'local' })).rejects.toMatchObject(refusal)
+      expect(Buffer.from(await concatChunks(node.backup({ consistency: 'local' }))).includes('"kept"')).toBe(
+        true,
+      )
+      await cluster.sleep(10 * timeoutMs)
+      expect(messages).toEqual([])
+      expect(node.status()).toMatchObject({ state: 'shut-out', leader: null })
+
+      await cluster.stop(2)
+      cluster.host(2).clock = cluster.time.createClock()
+      const storage = await cluster.openStorage(2)
+      await recoverCluster(storage, { acceptDataLoss: true })
+      await storage.close()
+      expect(await (await cluster.start(2)).read(null)).toContain('kept')
+    },
+  )
+
+clusterTest(
+  'a restarted member ignores the votes of an old copy that never learns of it',
+  async (cluster) => {
+    await cluster.bootstrap(3)
+    await cluster.sleep(4 * timeoutMs)
+    const old = cluster.host(2).disk.durableCopy()
+    // Node 3 misses entries that only nodes 1 and 2 have, but hears of the progress of node 2.
+    cluster.filter = ({ type, to }) => type !== 'MsgApp' || to !== 3
+    await writeFor(cluster, 4)
+    for (const id of [1, 2]) cluster.crash(id)
+    cluster.filter = () => true
+    cluster.intercept = (request, send) =>
+      request.type === 'hello' ? Promise.reject(new Error('lost')) : send()
+    cluster.host(2).disk = old
+    await Promise.all([cluster.start(2), cluster.restart(3)])
+    expect(await outcomeOf(cluster.node(3).propose('overwrites'))).toContain('timeout')
+    expect([2, 3].map((id) => cluster.node(id).leader)).toEqual([null, null])
+  },
+)
+
+clusterTest('restarts, crash loops and delayed requests shut no member out', async (cluster) => {
+  await cluster.bootstrap(3)
+  const delayed: (() => Promise<unknown>)[] = []
+  cluster.intercept = async (request, send) => {
+    const envelope = encodeRequest({ request, fingerprint: cluster.host(1).fingerprint, payloads: [] })
+    if (request.type === 'hello' || request.type === 'report')
+      delayed.push(() => cluster.host(request.to).handler.handleRequest(request.from, envelope))
+    return send()
+  }
+  for (const ids of [[2], [1], [1, 2, 3], [3, 3, 3, 3], [1, 2, 1, 2]]) {
+    await writeFor(cluster, 2)
+    for (const id of ids) await cluster.restart(id)
+    await cluster.converged()
+    for (const deliver of [...delayed]) await deliver()
+  }
+  expect(shutOut(cluster, [1, 2, 3])).toEqual([])
+  await cluster.sleep(5 * timeoutMs)
+  const stored = cluster.host(2).storage.metadata()
+  await cluster.sleep(20 * timeoutMs)
+  expect(cluster.host(2).storage.metadata()).toEqual(stored)
+})
