@@ -95,7 +95,7 @@ for (const change of ['writes', 'a restart', 'writes too recent to be reported']
       await cluster.stop(2)
       cluster.host(2).clock = cluster.time.createClock()
       const storage = await cluster.openStorage(2)
-      await recoverCluster(storage, { acceptDataLoss: true })
+      await recoverCluster(storage, { acceptDataLoss: true, clock: cluster.host(2).clock })
       await storage.close()
       expect(await (await cluster.start(2)).read(null)).toContain('kept')
     },

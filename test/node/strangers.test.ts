@@ -59,6 +59,7 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       bootstrap: null,
       initialState: null,
       lastTerm: 1,
+      incarnations: [[to, { progress: 1e6, generation: 1, startedAt: 0, token: 0 }]],
       recipient,
     }
     expect(await respond(cluster, to, { type: 'hello', kind: 'RaftNode', hello })).toContain('"value"')

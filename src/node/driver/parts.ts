@@ -207,6 +207,17 @@ export function createParts(
     candidacy,
     revocations,
     strangers,
-    periodic: [peers, reports, health, incarnations, monitor, checksums, versions, succession, proposals, formation],
+    periodic: [
+      peers,
+      reports,
+      health,
+      incarnations,
+      monitor,
+      checksums,
+      versions,
+      succession,
+      proposals,
+      formation,
+    ],
   }
 }

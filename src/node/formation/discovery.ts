@@ -157,11 +157,18 @@ export async function discover(
 }
 
 function isDescription(value: unknown): boolean {
-  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate } = (value ?? {}) as Fields
+  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate } = (value ??
+    {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
       (candidate === null || isCandidate(candidate))
     )
-  return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members) && isIncarnationList(incarnations)
+  return (
+    isNodeId(id) &&
+    (leader === null || isNodeId(leader)) &&
+    isCluster(cluster) &&
+    isMemberList(members) &&
+    isIncarnationList(incarnations)
+  )
 }

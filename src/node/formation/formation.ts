@@ -168,7 +168,8 @@ export class Formation {
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
     const hasRoom = this.#nextHelloAt.size < maxGreetedPeers || isMember(applier.membership.confState, peer)
     const isDue = peer !== id && !this.#nextHelloAt.has(peer) && hasRoom
-    if (lifecycle.isStarted && lifecycle.shutOut === null && isDue) void tasks.spawn(this.#exchangeHellos(peer))
+    if (lifecycle.isStarted && lifecycle.shutOut === null && isDue)
+      void tasks.spawn(this.#exchangeHellos(peer))
   }
 
   /** Handles a peer's hello, and returns this node's. */

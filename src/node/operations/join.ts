@@ -242,8 +242,10 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
     // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
     const watched = core.leader === self || isLeaderless ? membersOf(applier.membership) : []
     const isAlone = watched.length === 1
+    // A silent member may have moved together with the leader, so that neither has the other's address.
+    const missesMember = watched.some(({ id }) => id !== self && !peers.isActive(id))
     const addresses = new Set([
-      ...(isFirst || isAlone || isLeaderless ? seeds : []),
+      ...(isFirst || isAlone || isLeaderless || missesMember ? seeds : []),
       ...watched.flatMap(({ id, address }) =>
         id === self || (!isLeaderless && peers.isActive(id)) ? [] : (address ?? []),
       ),
@@ -307,6 +309,7 @@ function handleDiscovery(
       if (!responses.some((response) => response.id === leader))
         peers.introduce(members.filter((member) => member.id === leader))
       formation.greet(leader)
-    }
+    } else if (peers.activeLeader === options.id && !peers.isActive(id))
+      peers.introduce(members.filter((member) => member.id === id))
   }
 }
