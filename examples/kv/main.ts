@@ -27,6 +27,9 @@ if (process.argv[1]?.endsWith('.ts'))
     .command('soak', 'check long-term stability or failover time under load', {
       executableFile: '../../tools/chaos/soak/main.ts',
     })
+    .command('replace', 'replace every machine and upgrade under load, and check linearizability', {
+      executableFile: '../../tools/chaos/replace/main.ts',
+    })
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../tools/chaos/main.ts',
     })
