@@ -17,7 +17,7 @@ import { createProgram, runProgram } from '../../../examples/kv/cli/program.ts'
 import { ProcessCluster } from '../../../examples/kv/harness/process-cluster.ts'
 import { checkLinearizability } from '../../linearizability/index.ts'
 import { Workload } from '../workload.ts'
-import type { MemberOptions, MemberState } from './member.ts'
+import type { MemberOptions, MemberState } from './member-process.ts'
 
 interface Options extends LocalClusterOptions {
   readonly groups: number
@@ -153,7 +153,7 @@ await runProgram(
     .action(async (given: Omit<Options, 'directory'>) => {
       const options = { ...given, directory: mkdtempSync(join(tmpdir(), 'quorate-replace-')) }
       await build({
-        entryPoints: ['tools/chaos/replace/member.ts'],
+        entryPoints: ['tools/chaos/replace/member-process.ts'],
         outfile: join(options.directory, 'member.mjs'),
         bundle: true,
         platform: 'node',
