@@ -17,6 +17,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     meter.createObservableCounter(`quorate.${name}`, { unit, description })
 
   const scalars = {
+    isReady: gauge('is_ready', '', '1 if this node can serve requests'),
     isLeader: gauge('is_leader', '', '1 if this node is the leader'),
     hasLeader: gauge('has_leader', '', '1 if this node is in contact with a leader'),
     term: gauge('term', '{term}', 'Current term'),

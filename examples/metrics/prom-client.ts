@@ -26,6 +26,7 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
         this.set(Number(value(read())))
       },
     })
+  gauge('is_ready', '1 if this node can serve requests', (m) => m.isReady)
   gauge('is_leader', '1 if this node is the leader', (m) => m.isLeader)
   gauge('has_leader', '1 if this node is in contact with a leader', (m) => m.hasLeader)
   gauge('term', 'Current term', (m) => m.term)

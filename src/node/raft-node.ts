@@ -2,7 +2,7 @@
 
 /** The public, promise-based API of a Raft node. */
 
-import { assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
+import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
 import type { EventStream, Listener, NodeEvents } from './api/events.ts'
@@ -434,9 +434,16 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
   /**
    * Returns the role, health and lag of every member, and how many more failures the cluster tolerates. It sends no request,
-   * so it also works without a quorum. For the replica of a group, call {@link RaftHost.clusterStatus} instead.
+   * so it also works without a quorum.
+   * @throws UsageError on the replica of a group. Call {@link RaftHost.clusterStatus} and {@link RaftHost.degradedGroups}
    */
   clusterStatus(): ClusterStatus {
+    if (!this.#node.config.watchesPeers)
+      throw argumentError(
+        'Cannot describe the members, because a replica leaves it to its host to watch them',
+        'Call `clusterStatus` or `degradedGroups` on the host',
+        undefined,
+      )
     return clusterStatusOf(this.#node)
   }
 

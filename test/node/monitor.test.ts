@@ -97,6 +97,7 @@ clusterTest('metrics report latencies, queues, lag and leader changes', async (c
   expect(leader.metrics()).toMatchObject({
     leaderChanges: before.leaderChanges + 1,
     followers: [],
+    isReady: true,
     hasLeader: true,
   })
 })

@@ -27,6 +27,8 @@ export interface FollowerMetrics {
 
 /** The result of {@link RaftNode.metrics}. Counters start at 0 when the node starts. */
 export interface Metrics {
+  /** Whether {@link RaftNode.health} is `ready`. */
+  readonly isReady: boolean
   readonly isLeader: boolean
   /** Whether the node is the leader or has recently heard from one. */
   readonly hasLeader: boolean

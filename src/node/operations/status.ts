@@ -46,6 +46,7 @@ export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Met
   const { core, peers, applier, monitor, snapshots, checksums, proposals, reads, writes } = parts
   const { id: self, role, term, commit, lastIndex, progress } = core.status()
   return {
+    isReady: parts.health.value === 'ready',
     isLeader: role === 'leader',
     hasLeader: peers.activeLeader !== null,
     term,

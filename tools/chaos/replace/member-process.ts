@@ -113,7 +113,7 @@ const common = {
 const member =
   groups === 0
     ? await openNode({ ...common, stateMachine: new Registers() })
-    : await openHost({ ...common, stateMachine: () => new Registers() })
+    : await openHost({ ...common, version: options.version, stateMachine: () => new Registers() })
 let newCommands = 0
 
 async function replicaOf(key: string, timeoutMs: number) {
