@@ -33,9 +33,9 @@ function setClocks(cluster: TestCluster, offsets: readonly (number | null)[]): v
     else cluster.host(i + 1).clock.wallOffsetMs = offset
 }
 
-/** Restarts a node with a wall clock that is wrong from the start. */
-function restart(cluster: TestCluster, id: NodeId, offset: number): Promise<TestNode> {
-  const started = cluster.restart(id)
+/** Starts a node with a wall clock that is wrong from the start. */
+function start(cluster: TestCluster, id: NodeId, offset: number): Promise<TestNode> {
+  const started = cluster.start(id)
   cluster.host(id).clock.wallOffsetMs = offset
   return started
 }
@@ -88,19 +88,24 @@ describe('the timestamp', () => {
         type === 'report' && cluster.ids.every((id) => cluster.node(id).leader === null)
           ? Promise.reject(new Error('lost'))
           : send()
-      await Promise.all(offsets.map((offset, i) => restart(cluster, i + 1, offset)))
+      await Promise.all(offsets.map((offset, i) => start(cluster, i + 1, offset)))
       expect(await errors(cluster, await cluster.leader())).toEqual({
         timestamp: near(expected, expected === 0 ? 50 : 500),
         elapsed: near(elapsed - 60_000, 500),
       })
     })
 
-  clusterTest('is not set by the wrong clock of a member that bootstraps alone', async (cluster) => {
+  clusterTest('is not set by the wrong clock of a member that has bootstrapped alone', async (cluster) => {
     const leader = await cluster.bootstrap(1, { machine })
     setClocks(cluster, [year])
-    for (const id of [2, 3]) await cluster.join(id)
-    await cluster.sleep(500)
+    await cluster.join(2)
     expect((await errors(cluster, leader)).timestamp).toEqual(near(0))
+  })
+
+  clusterTest('ignores a clock that is wrong from the start', async (cluster) => {
+    Object.assign(cluster, { initialMembers: [1, 2, 3], options: { machine } })
+    await Promise.all([year, 0, 0].map((offset, i) => start(cluster, i + 1, offset)))
+    expect((await errors(cluster, await cluster.elect(1))).timestamp).toEqual(near(0))
   })
 })
 

@@ -793,10 +793,31 @@ export const fullStackMutants: readonly Mutant[] = [
   // Timestamps, idempotency keys and rejections.
   {
     id: 'N40',
-    description: 'timestamps follow a clock that is set back',
-    file: 'src/node/state/applier.ts',
-    find: 'Math.max(state.timestamp, timestampOf(data))',
-    replace: 'timestampOf(data)',
+    description: "timestamps follow the leader's own clock",
+    file: 'src/node/cluster/timekeeper.ts',
+    find: 'const agreed = agreedTime.now()',
+    replace: 'const agreed = this.#options.clock.wallTime()',
+  },
+  {
+    id: 'N80',
+    description: 'elapsed time advances with the timestamp',
+    file: 'src/node/cluster/timekeeper.ts',
+    find: 'elapsed: base.elapsed + passedMs',
+    replace: 'elapsed: base.elapsed + (base.timestamp === 0 ? passedMs : timestamp - base.timestamp)',
+  },
+  {
+    id: 'N81',
+    description: 'a restore or a recovery skips a fixed distance from its own position',
+    file: 'src/node/operations/skip-ahead.ts',
+    find: 'value < now * perMs ?',
+    replace: 'false ?',
+  },
+  {
+    id: 'N82',
+    description: 'a session id is the index of its entry',
+    file: 'src/node/state/session-table.ts',
+    find: '(incarnation % idRange)',
+    replace: '0',
   },
   {
     id: 'N41',
@@ -1000,6 +1021,14 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'N83',
+    description: "a leader takes over a peer's elapsed time after it has stamped entries",
+    file: 'src/node/cluster/timekeeper.ts',
+    find: 'index < applier.index || applier.term <= this.#stampedTerm',
+    replace: 'false',
+    suites: ['test/node/time.test.ts'],
+  },
   {
     id: 'W41b',
     description: 'the directory is not synced after a segment is created',

@@ -5,17 +5,17 @@
  * valid if this node's wall clock jumps before the next exchange.
  */
 
-import type { NodeId } from '../../core/types.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { AgreedTime, Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
+type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
 
 interface Parts {
   readonly events: EventQueue
-  readonly applier: Pick<Applier, 'membership'>
+  readonly applier: Pick<Applier, 'index' | 'membership'>
   readonly reports: Pick<Reports, 'provide' | 'onReceived' | 'refresh'>
 }
 
@@ -37,9 +37,14 @@ export class AgreedClock implements AgreedTime {
   readonly #samples = new Map<NodeId, Sample>()
   /** The offset of the latest agreed time from the monotonic clock. */
   #agreed: number | null = null
+  /** The number of clocks that `#agreed` needed. */
+  #quorum = 0
+  readonly #lastIndexAtStart: LogIndex
   /** How far this node's clock is ahead of the agreed time, or `null` if there is no agreement now. */
   #offsetMs: number | null = null
   #condition: 'right' | 'wrong' | 'disputed' = 'right'
+  #compared: { readonly voters: readonly NodeId[]; readonly own: number; readonly until: number } | null =
+    null
   /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
   #firstAskedAt: number | null = null
   #lastAskedAt = -Infinity
@@ -49,6 +54,7 @@ export class AgreedClock implements AgreedTime {
     const { reports } = parts
     this.#options = options
     this.#parts = parts
+    this.#lastIndexAtStart = options.storage.lastIndex()
     reports.provide('wallTime', () => clock.wallTime())
     reports.provide('clockOffsetMs', () => {
       this.now()
@@ -61,12 +67,13 @@ export class AgreedClock implements AgreedTime {
       const expiresAt = now + sampleLifetimeTimeouts * electionTimeoutMs
       // A wall time is rounded down to a millisecond.
       this.#samples.set(peer, { low: wallTime - now, high: wallTime + 1 - sentAt, expiresAt })
+      this.#compared = null
       this.now()
     })
   }
 
   isReady(): boolean {
-    if (this.#agreed !== null || this.now() !== null) return true
+    if (this.now() !== null) return true
     const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const now = clock.now()
     this.#firstAskedAt ??= now
@@ -81,18 +88,45 @@ export class AgreedClock implements AgreedTime {
   }
 
   now(): number | null {
-    const { id, clock } = this.#options
+    const { clock, heartbeatIntervalMs } = this.#options
     const { voters } = this.#parts.applier.membership.confState
     const now = clock.now()
     const wallTime = clock.wallTime()
     const own = wallTime - now
+    // This runs for each batch of proposals, so the clocks are compared again only if something has changed.
+    const last = this.#compared
+    if (last === null || now >= last.until || voters !== last.voters || Math.abs(own - last.own) > 2) {
+      this.#compared = { voters, own, until: now + heartbeatIntervalMs }
+      this.#compare(voters, own, now)
+    }
+    if (this.#agreed === null) return null
+    return this.#offsetMs === 0 ? wallTime : now + this.#agreed
+  }
+
+  earliest(): number {
+    const { clock } = this.#options
+    const now = clock.now()
+    return Math.min(clock.wallTime(), ...Array.from(this.#samples.values(), ({ low }) => now + low))
+  }
+
+  /** Updates the agreed time and this node's condition. `own` is the offset of this node's wall clock. */
+  #compare(voters: readonly NodeId[], own: number, now: number): void {
+    const { id } = this.#options
+    const { applier } = this.#parts
     for (const [peer, { expiresAt }] of this.#samples) if (expiresAt < now) this.#samples.delete(peer)
     const samples = voters.flatMap((voter) =>
       voter === id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
     )
     const quorum = (voters.length >> 1) + 1
-    const agreed = findAgreement(samples, quorum, own)
-    this.#agreed = agreed ?? this.#agreed
+    // A cluster often starts with one voter, and a restarted node passes through that configuration while it replays its
+    // log. If that voter's clock is wrong, its agreement with itself must not count for the larger cluster.
+    const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
+    if (isReplaying) this.#compared = null
+    const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
+    if (agreed !== null || quorum > this.#quorum) {
+      this.#agreed = agreed
+      this.#quorum = quorum
+    }
     this.#offsetMs = agreed === null ? null : Math.round(own - agreed)
     if (this.#offsetMs !== null) {
       // The lower limit keeps a clock that is near the bound from being reported again and again.
@@ -104,13 +138,6 @@ export class AgreedClock implements AgreedTime {
       samples.some(({ low, high }) => Math.max(low - own, own - high) > maxClockErrorMs)
     )
       this.#setCondition('disputed')
-    return this.#agreed === null ? null : wallTime + (this.#agreed - own)
-  }
-
-  earliest(): number {
-    const { clock } = this.#options
-    const now = clock.now()
-    return Math.min(clock.wallTime(), ...Array.from(this.#samples.values(), ({ low }) => now + low))
   }
 
   #setCondition(condition: 'right' | 'wrong' | 'disputed'): void {

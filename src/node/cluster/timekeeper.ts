@@ -34,7 +34,8 @@ export class Timekeeper {
   constructor(options: Config<'clock'>, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#applied = this.#base = parts.applier.time
+    this.#applied = parts.applier.time
+    this.#base = this.#applied
     parts.reports.provide('elapsed', () => this.elapsed())
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }

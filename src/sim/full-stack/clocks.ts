@@ -95,7 +95,7 @@ export class Clocks {
       if (this.#offsets.size > 0) world.cover('timestamp checked despite a wrong clock')
     } else if (time > endedAt + yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
     // Without an agreement the timestamp may be behind. Skewed clocks need not ever agree.
-    if (skew === 0 && startedAt > this.#faultsEndedAt + 4 * (world.config.node.electionTimeoutMs ?? 0)) {
+    if (skew === 0 && startedAt > this.#faultsEndedAt + 4 * world.config.node.electionTimeoutMs) {
       if (time < startedAt - slackMs) fail('Timestamps', `has the timestamp ${time} ms`)
       world.cover('timestamp is current after the faults')
     }
