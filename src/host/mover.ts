@@ -4,6 +4,7 @@
  * All progress is recorded in the catalog or in the group, so any later leader continues the move.
  */
 
+import type { NodeId } from '../core/types.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
@@ -57,13 +58,28 @@ export class Mover {
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
   #canAdvance(group: Group, { applier }: RunningReplica): boolean {
-    const isReachable = ({ host }: Replica): boolean => this.#multiplexer.isReachable(host.name)
-    return (
-      inState(group, 'leaving').length > 0 ||
-      inState(group, 'joining').every(isReachable) ||
-      pendingReplicas(group, applier.membership).some(isReachable)
-    )
+    if (this.#removable(group).length > 0) return true
+    if (pendingReplicas(group, applier.membership).some(this.#isReachable)) return true
+    return areEnough(group, targetReplicas(group).filter(this.#isReachable))
   }
+
+  /**
+   * Returns the leaving replicas that may be removed now, which is normally all of them.
+   *
+   * The replicas that were to remain may have been lost since the others began to leave. The leaving ones then have the state
+   * and the quorum, so they stay until the replacements have joined. A replica only makes room for one on the same host.
+   */
+  #removable(group: Group): readonly Replica[] {
+    const [active, joining, leaving] = [
+      inState(group, 'active'),
+      inState(group, 'joining'),
+      inState(group, 'leaving'),
+    ]
+    if (joining.length === 0 || 2 * active.filter(this.#isReachable).length > active.length) return leaving
+    return leaving.filter(({ host }) => joining.some((other) => other.host.name === host.name))
+  }
+
+  readonly #isReachable = ({ host }: Replica): boolean => this.#multiplexer.isReachable(host.name)
 
   async #run(name: string, replica: RunningReplica): Promise<void> {
     const { catalog, member } = this.#client
@@ -83,7 +99,8 @@ export class Mover {
       const group = catalog.groups.get(name)
       if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
       step.group = group
-      if (inState(group, 'leaving').length > 0) await this.#removeLeaving(group, replica, context)
+      const leaving = this.#removable(group).map(({ id }) => id)
+      if (leaving.length > 0) await this.#removeLeaving(group, leaving, replica, context)
       else await this.#addJoining(group, replica, context)
     } catch (error) {
       if (controller.signal.aborted) return
@@ -107,10 +124,21 @@ export class Mover {
       if (this.#multiplexer.isReachable(host.name))
         await admin.changeAsLeader({ add: id, name: host.name }, null, context)
     if (pendingReplicas(group, applier.membership).length > 0) return
-    // A replica that an earlier step promoted may have failed since. The old one must then stay.
+    // The old replicas stop serving once this step is recorded. A replica that an earlier step promoted may have failed since,
+    // or the target may consist of replicas that are down.
     const request = { type: 'applied', index: applier.index } as const
-    const others = inState(group, 'joining').filter(({ id }) => id !== config.id)
-    await Promise.all(others.map(({ id }) => rpc.request(id, request, 3 * config.electionTimeoutMs)))
+    const confirmed: Replica[] = []
+    const confirm = async (replica: Replica): Promise<void> => {
+      if (replica.id !== config.id) await rpc.request(replica.id, request, 3 * config.electionTimeoutMs)
+      confirmed.push(replica)
+      if (!areEnough(group, confirmed)) throw new Error('too few replicas have confirmed')
+    }
+    await Promise.any(targetReplicas(group).map(confirm)).catch(() => {
+      throw new RefusedError(
+        'learner-behind',
+        'The replicas of the target have not confirmed that they have the state',
+      )
+    })
     await this.#client.propose(
       { type: 'joined', group: group.name, id: group.id, version: group.version },
       context,
@@ -119,11 +147,11 @@ export class Mover {
 
   async #removeLeaving(
     group: Group,
+    leaving: NodeId[],
     { config, core, applier, peers, rpc, reads, succession, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
     const { id: self, electionTimeoutMs } = config
-    const leaving = inState(group, 'leaving').map(({ id }) => id)
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
@@ -152,4 +180,16 @@ function inState({ replicas }: Group, state: Replica['state']): readonly Replica
 /** Returns the joining replicas that are not voters yet. */
 function pendingReplicas(group: Group, { confState }: Membership): readonly Replica[] {
   return inState(group, 'joining').filter(({ id }) => !confState.voters.includes(id))
+}
+
+function targetReplicas({ replicas, target }: Group): readonly Replica[] {
+  return replicas.filter(({ host, state }) => state !== 'leaving' && target.includes(host.name))
+}
+
+/** Returns whether `working` includes all joining replicas, and is a majority of the target. */
+function areEnough(group: Group, working: readonly Replica[]): boolean {
+  return (
+    2 * working.length > group.target.length &&
+    inState(group, 'joining').every((one) => working.includes(one))
+  )
 }

@@ -50,6 +50,27 @@ describe('moves', () => {
     await cluster.until(() => move.outcome === 'ok')
   })
 
+  hostTest('the old replicas serve while most of the target is down', async (cluster) => {
+    const [a, , c] = await cluster.bootstrap(['g'])
+    await c.stopGroup('g')
+    const move = track(a.setReplicas('g', ['c']))
+    await cluster.sleep(10_000)
+    await (await a.group('g')).propose('x')
+    await c.startGroup('g')
+    await cluster.until(() => move.outcome === 'ok')
+  })
+
+  hostTest('leaving replicas provide the state if the remaining one is lost', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    const [d] = (await add(cluster, 'd')) as [TestHost]
+    await (await a.group('g')).propose('x')
+    track(a.setReplicas('g', ['c']))
+    while (a.groups()[0]?.hosts.length === 3) await cluster.sleep(1)
+    cluster.crash('c')
+    await a.setReplicas('g', ['d'], { timeoutMs: 30_000 })
+    expect(await (await d.group('g')).read(null)).toEqual(['x'])
+  })
+
   for (const absence of ['down', 'down since before the creation', 'cut off'])
     hostTest(`a replica finds a quiesced group that has moved while it was ${absence}`, async (cluster) => {
       const [a, b] = await cluster.bootstrap()
