@@ -31,6 +31,7 @@ export type FaultKind =
   | 'slowApply'
   | 'stalledApply'
   | 'slowSnapshot'
+  | 'failedSnapshot'
   | 'slowDisk'
   | 'stalledDisk'
   | 'fullDisk'
@@ -94,6 +95,7 @@ const commonSpecs = {
   stalledApply: occasional,
   /** Mean milliseconds per snapshot chunk and per restore. */
   slowSnapshot: { unit: 'degree', rates: [10, 50, 200] },
+  failedSnapshot: { unit: 'ppm', rates: [30_000, 200_000] },
 
   slowDisk: { unit: 'ppm', rates: [3_000, 10_000, 30_000] },
   stalledDisk: occasional,
@@ -116,6 +118,7 @@ const nodeSpecs = {
   snapshot: frequent,
   backup: frequent,
   newAddress: frequent,
+  failedMachine: occasional,
 
   /** Mean milliseconds by which some initial members start late. */
   lateInitialMember: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -146,6 +149,30 @@ export const faultSpecs: FaultSpecs<FaultKind> = { ...nodeSpecs, ...hostSpecs }
 /** The fault kinds that apply to single nodes, and those that apply to hosts. */
 export const nodeFaultKinds: readonly FaultKind[] = kindsOf(nodeSpecs)
 export const hostFaultKinds: readonly FaultKind[] = kindsOf(hostSpecs)
+
+/** The kinds that keep a cluster from making progress while they last. */
+const disruptiveKinds: readonly FaultKind[] = [
+  'cutAfterRequest',
+  'filter',
+  'clog',
+  'partition',
+  'powerLoss',
+  'powerLossInIo',
+  'crash',
+  'restart',
+  'pause',
+  'pausedLeader',
+  'slowApply',
+  'stalledApply',
+  'stalledDisk',
+  'fullDisk',
+  'noDescriptors',
+  'failedOpen',
+  'failedSync',
+  'newAddress',
+  'lateInitialMember',
+  'wrongBootstrap',
+]
 
 /** All fault kinds. */
 export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
@@ -204,6 +231,11 @@ export function randomConfig(
   const rng = new Rng(seed).fork('full stack')
   const specs: FaultSpecs<string> = groups === 0 ? nodeSpecs : hostSpecs
   const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
+  // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
+  const sizes = rng.fork('sizes')
+  const isBusy = sizes.below(12) === 0 && isBuiltIn
+  if (isBusy || sizes.below(2) === 0)
+    for (const kind of disruptiveKinds) if (sizes.fork(kind).below(3) > 0) faults[kind] = 0
   for (const kind of kinds === null ? [] : groups === 0 ? nodeFaultKinds : hostFaultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
@@ -212,9 +244,7 @@ export function randomConfig(
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const maxRetainedBytes = rng.pick([0, 2_000, 2 ** 28])
   const fifo = rng.below(3) > 0
-  const sizes = rng.fork('sizes')
   const maxSizePerMsg = sizes.pick([200, 2 ** 20])
-  const isBusy = sizes.below(12) === 0 && isBuiltIn
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
   return {
     seed,

@@ -11,6 +11,7 @@ import { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Database } from './database.ts'
+import { injectedFailure } from './observed-machine.ts'
 import { toRandom, type World } from './world.ts'
 
 /** A fault that may legitimately stop a process, or keep it from starting. */
@@ -91,6 +92,18 @@ export abstract class Disk<W extends Wal = Wal> {
       (isSnapshotCorrupt && exposedTo.has('corruption')) ||
       (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
       (code === 'ERR_WAL_FAILED' && (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && isStarting)))
+    )
+  }
+
+  /** Returns whether an injected fault justifies the failure of a snapshot or a backup, which does not stop the node. */
+  explainsFailedSnapshot(error: unknown): boolean {
+    if (!(error instanceof Error)) return false
+    if (error === injectedFailure) return true
+    const code = isRaftError(error) ? error.code : null
+    if (code === 'ERR_WAL_CORRUPT') return this.world.config.faults.corruptSnapshot > 0
+    return (
+      (code?.startsWith('ERR_WAL_') === true && this.exposedTo.size > 0) ||
+      this.explainsFailedSnapshot(error.cause)
     )
   }
 

@@ -36,6 +36,9 @@ export interface TaggedQuery {
 /** A query that only checks how recent the state is, without calling the application. */
 export const probe: unique symbol = Symbol('probe')
 
+/** The exception of a state machine that is made to fail. */
+export const injectedFailure: Error = new Error('injected failure')
+
 export const taggedCodec: Codec<TaggedCommand> = {
   encode: ({ id, bytes }) => prefixed(id, bytes),
   decode: (bytes) => ({ id: prefixOf(bytes), bytes: bytes.slice(prefixLength) }),
@@ -88,8 +91,8 @@ export class ObservedMachine {
   #position = 0
   /** The number of snapshot views that have not been released. */
   openViews = 0
-  /** An error that `apply` throws in place of the next command. */
-  failure: Error | null = null
+  /** The method whose next call throws `injectedFailure`. */
+  #failing: string | null = null
 
   constructor(world: World, app: Application, owner: Owner) {
     this.#world = world
@@ -117,6 +120,13 @@ export class ObservedMachine {
     return this.#begunAt ?? this.#position
   }
 
+  /** Makes one of the methods whose failure stops the node throw. */
+  fail(): void {
+    this.#failing = this.#rng.pick(
+      isDurable(this.#machine) ? ['apply', 'begin', 'commit', 'sync'] : ['apply'],
+    )
+  }
+
   /** Tells the state machine that its process has ended. */
   discard(): void {
     this.#lifetime.abort()
@@ -126,7 +136,6 @@ export class ObservedMachine {
     const { node } = this.#source
     const commands = this.#owner.commands()
     if (isDurable(this.#machine) && this.#begunAt === null) this.#overlapped('apply', 'outside a transaction')
-    if (this.failure !== null) throw this.failure
     this.#checkResumed()
     this.#owner.database.mayBeIncomplete = false
     commands.willApply(node, this.#position, command, context)
@@ -203,6 +212,7 @@ export class ObservedMachine {
     }
     if (this.#rng.below(4) === 0) await this.#sleep(this.#world.config.machineMs)
     assertPaused()
+    this.#maybeFailSnapshot()
     const source = await this.#guard('snapshot', () => this.#machine.snapshot(context))
     if (isBytes(source)) {
       const copy = new Uint8Array(source)
@@ -236,6 +246,7 @@ export class ObservedMachine {
       serialize: async () => {
         await this.#sleep(meanMs)
         if (this.#position > position) this.#world.cover('command applied during serialize()')
+        this.#maybeFailSnapshot()
         return chunks()
       },
       release: () => this.#sleep(1).then(release),
@@ -324,6 +335,7 @@ export class ObservedMachine {
       sync: async () => {
         const index = this.#committedIndex
         await this.#sleep(this.#world.config.syncMs)
+        this.#maybeFail('sync')
         await this.#guard('sync', () => machine.sync())
         this.#owner.database.syncedIndex = Math.max(this.#owner.database.syncedIndex, index)
       },
@@ -365,6 +377,7 @@ export class ObservedMachine {
     threw = (error: unknown): never => this.#threw(method, error),
   ): R | Promise<R> {
     this.#assertWritable(method)
+    this.#maybeFail(method)
     this.#writer = method
     return this.#invoke(call, returned, threw, () => (this.#writer = null))
   }
@@ -396,6 +409,19 @@ export class ObservedMachine {
       }
     }
     return settle()
+  }
+
+  #maybeFail(method: string): void {
+    if (this.#failing === method && this.#world.faults.isActive) throw injectedFailure
+  }
+
+  /** A node must survive the failure of any step of a snapshot, except that of its initial state. */
+  #maybeFailSnapshot(): void {
+    if (
+      this.#position > 0 &&
+      this.#world.faults.shouldInject('failedSnapshot', this.#rng, this.#owner.number)
+    )
+      throw injectedFailure
   }
 
   #assertReadable(method: string): void {
@@ -434,6 +460,7 @@ export class ObservedMachine {
     yield header
     await this.#delay()
     assertUsable()
+    this.#maybeFailSnapshot()
     try {
       const bytes = await serialize()
       yield* isBytes(bytes) ? [bytes] : bytes

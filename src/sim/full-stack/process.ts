@@ -1,7 +1,7 @@
 /** One execution of a node or a host, from opening the storage until it exits. */
 
 import { describeCause, InvariantError, isRaftError } from '../../core/errors.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
+import { type JoinError, OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
 import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
 import type { Rng } from '../env/rng.ts'
@@ -59,6 +59,9 @@ export abstract class Process implements DiskUser {
   /** The node or the host, once it has started. */
   abstract get service(): { stop(options: StopOptions): Promise<void> } | null
 
+  /** The number of snapshot views that the state machines have returned, and that have not been released. */
+  protected abstract get openViews(): number
+
   abstract start(): Promise<void>
 
   /**
@@ -98,6 +101,7 @@ export abstract class Process implements DiskUser {
     const { disk } = this.#computer
     if (service === null || this.isStopping) return
     this.isStopping = true
+    const mayStall = this.world.faults.isActive
     try {
       await this.call('stop()', this.stopLimitMs, () =>
         service.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),
@@ -106,10 +110,12 @@ export abstract class Process implements DiskUser {
       const { openFiles } = disk.files
       if (openFiles > 0)
         this.world.violated('BoundedResources', `node ${this.number} left ${openFiles} files open`)
+      if (this.openViews > 0)
+        this.world.violated('BoundedResources', `node ${this.number} did not release a snapshot view`)
       this.exit()
     } catch (error) {
       if (this.#computer.process !== this) return
-      if (error instanceof ShutdownTimeoutError) this.exit()
+      if (error instanceof ShutdownTimeoutError && mayStall) this.exit()
       else this.failed(error)
     }
   }
@@ -171,4 +177,9 @@ export abstract class Process implements DiskUser {
   #neverSettled(name: string, when: string): never {
     this.world.violated('RequestCompletion', `${name} on node ${this.number} is still pending ${when}`)
   }
+}
+
+/** Faults may delay a join for any time, but only an operator's mistake lets a cluster refuse it. */
+export function isJoinExcused({ reason }: JoinError, hasOperatorMistake: boolean): boolean {
+  return hasOperatorMistake || !['rejected', 'other-cluster'].includes(reason)
 }

@@ -13,14 +13,14 @@ import type { Application } from '../application.ts'
 import type { TaggedCommand } from '../command-log.ts'
 import { Computer } from '../computer.ts'
 import { copyImage, imageOf } from '../disk.ts'
-import { taggedCodec, type TaggedQuery } from '../observed-machine.ts'
-import { Process } from '../process.ts'
+import { injectedFailure, type ObservedMachine, taggedCodec, type TaggedQuery } from '../observed-machine.ts'
+import { isJoinExcused, Process } from '../process.ts'
 import { type MessageObserver, Wire } from '../transport.ts'
 import { toRandom, type World } from '../world.ts'
 import { type CatalogHistory, ObservedCatalog } from './catalog.ts'
 import { HostDisk, logName, parseLogName } from './disk.ts'
 import { type GroupMember, Groups } from './groups.ts'
-import { injectedFailure, ObservedReplica } from './replica.ts'
+import { ObservedReplica } from './replica.ts'
 
 export type SimulatedHost = RaftHost<TaggedCommand, unknown, TaggedQuery, unknown>
 
@@ -89,6 +89,7 @@ export class HostProcess extends Process {
   protected override readonly stopLimitMs = 6_000
   readonly #deployment: HostDeployment
   readonly #explainedErrors = new WeakSet<Error>()
+  readonly #machines: ObservedMachine[] = []
   #replicaStarts = 0
   #catalog: ObservedCatalog | null = null
   /** The transport carries only the catalog's messages one by one. */
@@ -109,6 +110,10 @@ export class HostProcess extends Process {
 
   get service(): SimulatedHost | null {
     return this.host
+  }
+
+  protected get openViews(): number {
+    return this.#machines.reduce((sum, machine) => sum + machine.openViews, 0)
   }
 
   async start(): Promise<void> {
@@ -173,7 +178,9 @@ export class HostProcess extends Process {
   protected override isExpected(error: unknown): boolean {
     return error instanceof WipedNodeError
       ? this.computer.wasWiped
-      : error instanceof JoinError || super.isExpected(error)
+      : error instanceof JoinError
+        ? isJoinExcused(error, this.computer.wasWiped)
+        : super.isExpected(error)
   }
 
   protected reportsLeader(): boolean {
@@ -225,6 +232,7 @@ export class HostProcess extends Process {
     if (!wal.logs().includes(logName(group, id)))
       this.world.violated('GroupLifecycle', `${replica.label} has a database, but no log`)
     this.replicas.set(id, replica)
+    this.#machines.push(replica.machine)
     return replica
   }
 

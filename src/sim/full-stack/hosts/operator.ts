@@ -12,7 +12,6 @@ import { describe } from '../describe.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import type { World } from '../world.ts'
 import type { HostDeployment, RunningHost } from './deployment.ts'
-import { injectedFailure } from './replica.ts'
 
 const maxComputers = 6
 const timeoutMs = 3_000
@@ -221,7 +220,7 @@ export class Operator {
     if (replicas.length === 0) return
     const { machine, label, group, groupName } = rng.pick(replicas)
     this.#world.note(`the state machine of ${label} fails`)
-    machine.failure = injectedFailure
+    machine.fail()
     group?.clients.burst(3, rng)
     this.#startGroupAfter(rng.exponential(1_500), process, groupName)
   }

@@ -26,9 +26,6 @@ interface StoredReplica {
   readonly log: AsyncStorage
 }
 
-/** The exception of a state machine that is made to fail. */
-export const injectedFailure: Error = new Error('injected failure')
-
 export class ObservedReplica implements Omit<GroupMember, 'node'> {
   readonly id: NodeId
   readonly groupName: string
@@ -70,7 +67,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
       commands: () => this.#storedGroup?.history.commands ?? groups.initialStates,
       duringRestore: () => {
         if (world.faults.shouldInject('crashInRestore', rng, number))
-          process.killSoon('crash', 'crashes during a restore')
+          process.killSoon(rng.pick(['crash', 'powerLoss']), 'fails during a restore')
       },
     })
   }

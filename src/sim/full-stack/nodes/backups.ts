@@ -48,7 +48,7 @@ export async function checkBackup(
     }
   } catch (error) {
     // The node stores a backup in a snapshot file first.
-    if (process.computer.disk.exposedTo.size === 0 && world.config.faults.corruptSnapshot === 0) throw error
+    if (!process.computer.disk.explainsFailedSnapshot(error)) throw error
     return
   }
 

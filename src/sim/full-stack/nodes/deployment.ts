@@ -4,7 +4,7 @@ import { isRaftError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
+import { JoinError, StateMachineError, WipedNodeError } from '../../../node/api/errors.ts'
 import { internals } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
 import type { RaftNodeOptions } from '../../../node/api/options.ts'
@@ -19,8 +19,8 @@ import { CommandLog } from '../command-log.ts'
 import { Computer } from '../computer.ts'
 import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
-import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
-import { Process } from '../process.ts'
+import { injectedFailure, ObservedMachine, taggedCodec } from '../observed-machine.ts'
+import { isJoinExcused, Process } from '../process.ts'
 import { observeState } from '../system-log.ts'
 import { type MessageObserver, Wire } from '../transport.ts'
 import { type Invariant, toRandom, type World } from '../world.ts'
@@ -178,13 +178,17 @@ export class NodeProcess extends Process implements MessageObserver {
       commands: () => computer.history?.commands ?? deployment.initialStates,
       duringRestore: () => {
         if (world.faults.shouldInject('crashInRestore', rng, computer.number))
-          this.killSoon('crash', 'crashes during a restore')
+          this.killSoon(rng.pick(['crash', 'powerLoss']), 'fails during a restore')
       },
     })
   }
 
   get service(): SimulatedNode | null {
     return this.node
+  }
+
+  protected get openViews(): number {
+    return this.machine.openViews
   }
 
   async start(): Promise<void> {
@@ -278,12 +282,14 @@ export class NodeProcess extends Process implements MessageObserver {
   }
 
   protected override isExpected(error: unknown): boolean {
-    const { histories } = this.#deployment
+    const { histories, hasOperatorMistake } = this.#deployment
+    if (error instanceof JoinError) return isJoinExcused(error, hasOperatorMistake)
+    if (error instanceof StateMachineError) return error.cause === injectedFailure
     return error instanceof WipedNodeError
       ? this.computer.wasWiped ||
           histories.length > 1 ||
           histories.some(({ removedAt }) => removedAt.has(this.id))
-      : error instanceof JoinError || super.isExpected(error)
+      : super.isExpected(error)
   }
 
   protected reportsLeader(): boolean {

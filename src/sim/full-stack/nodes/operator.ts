@@ -51,6 +51,11 @@ export class Operator {
       snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
       backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng)),
       newAddress: (rng) => this.#changeAddresses(rng),
+      failedMachine: (rng) =>
+        this.#onAnyNode(rng, async ({ number, machine }) => {
+          this.#world.note(`the state machine of node ${number} fails`)
+          machine.fail()
+        }),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
@@ -106,12 +111,7 @@ export class Operator {
     for (const number of initialMembers) {
       const rng = world.rng.fork('initial member', number)
       const computer = this.#deployment.add(initialMembers)
-      // Named initial members that disagree would derive the same id for different computers.
-      if (
-        initialMembers.length > 1 &&
-        !world.config.isNamed &&
-        world.faults.shouldInject('wrongBootstrap', rng, number)
-      ) {
+      if (initialMembers.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, number)) {
         const omitted = rng.pick(initialMembers.filter((other) => other !== number))
         computer.initialMembers = initialMembers.filter((other) => other !== omitted)
         world.note(
@@ -129,12 +129,7 @@ export class Operator {
   /** Restarts one named node or all of them at new addresses. */
   #changeAddresses(rng: Rng): void {
     const { all } = this.#deployment
-    // The addresses of the initial members are part of the `members` option, on which they must agree.
-    if (
-      !this.#world.config.isNamed ||
-      all.some(({ initialMembers, history }) => initialMembers !== null && history === null)
-    )
-      return
+    if (!this.#world.config.isNamed) return
     for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
       computer.port++
       this.#world.note(`node ${computer.number} restarts at ${computer.address}`)
@@ -217,7 +212,7 @@ export class Operator {
     try {
       await process.call('snapshot()', timeoutMs, () => process.node.snapshot({ timeoutMs }))
     } catch (error) {
-      if (process.computer.disk.exposedTo.size === 0) throw error
+      if (!process.computer.disk.explainsFailedSnapshot(error)) throw error
     }
   }
 
@@ -226,14 +221,15 @@ export class Operator {
     const { all } = this.#deployment
     const { history } = rng.pick(all)
     const peers = all.filter((computer) => computer.history === history)
-    // An initial member's loss cannot be detected by a node that has never heard of its storage.
-    if (history === null || new Set(peers.map(({ disk }) => describe(disk.cluster?.initialMembers))).size > 1)
-      return
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
+    // A node that has never heard of an initial member's storage cannot tell its loss from a late start (ADR 0016).
+    const isUnknownToPeer = ({ id }: NodeComputer): boolean =>
+      peers.some(({ disk }) => disk.cluster?.initialMembers.find((one) => one.id === id)?.storageId === null)
+    const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as NodeComputer)
+    if (victims.some(isUnknownToPeer)) return
     this.#deployment.hasOperatorMistake = true
-    for (let i = 0; i < count; i++) {
-      const computer = peers[(first + i) % peers.length] as NodeComputer
+    for (const computer of victims) {
       this.#world.note(`the operator wipes the disk of node ${computer.number}`)
       computer.kill('crash')
       computer.leaveHistory()
@@ -244,7 +240,7 @@ export class Operator {
     // Without the survivors, a wiped majority bootstraps a new cluster.
     const { network } = this.#deployment.wire
     const survivors = peers.filter((computer) => computer.history !== null).map(({ number }) => number)
-    const ms = rng.between(1_000, 4_000)
+    const ms = rng.between(1_000, count > 1 ? 8_000 : 4_000)
     this.#world.note(`nodes [${survivors.join()}] are unreachable for ${ms} ms`)
     for (const number of survivors) network.isolate(number, true)
     this.#world.after(ms, () => survivors.forEach((number) => network.isolate(number, false)))
