@@ -214,3 +214,12 @@ clusterTest('a mismatch of `members` that changes the ids is remembered too', as
   expect(cluster.node(2).status().state).toBe('starting')
   expect(cluster.host(2).warnings).toContainEqual(expect.stringContaining('`members` must be the same'))
 })
+
+clusterTest('a late initial member joins although an address in `members` has changed', async (cluster) => {
+  for (const host of [1, 2]) await start(cluster, host)
+  await cluster.until(() => cluster.node(1).leader !== null)
+  await start(cluster, 3, { members: { ...members, n3: 'moved' }, address: 'moved' })
+  await ready(cluster)
+  await cluster.sleep(5000)
+  expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter moved'])
+})

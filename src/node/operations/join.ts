@@ -56,10 +56,15 @@ export async function assignId(
     metadata !== null &&
     (metadata.wipeReportedBy !== undefined || metadata.node >= minRandomId)
   if (initial !== undefined && !mustJoin) {
+    // If an address has changed since the bootstrap, the cluster refuses this node as an initial member, so it must join.
     const isExpected = ({ cluster, members }: Description): boolean =>
       members.some((member) => member.id === initial.id && member.name === name) &&
       cluster.initialMembers.some(
-        ({ id, storageId }) => id === initial.id && (storageId === null || storageId === metadata?.storageId),
+        ({ id, storageId }) =>
+          id === initial.id &&
+          (storageId === null
+            ? haveSameMembers(cluster.initialMembers, initialMembers ?? [])
+            : storageId === metadata?.storageId),
       )
     if ((await discover(options)).responses.every(isExpected)) return { initialMembers, id: initial.id }
   }
@@ -276,8 +281,11 @@ function handleDiscovery(
         void (mismatch !== null && formation.reportMismatch(peer, mismatch))
       void parts.tasks.spawn(identity.compareMembers(peer, initialMembers).then(report))
     }
+    const ownStorageId = readMetadata(options.storage, {})?.storageId
     const running = responses.find(
-      (response) => !haveSameMembers(response.cluster.initialMembers, options.initialMembers ?? []),
+      ({ cluster: { initialMembers } }) =>
+        !haveSameMembers(initialMembers, options.initialMembers ?? []) &&
+        !initialMembers.some(({ storageId }) => storageId === ownStorageId),
     )
     // The transport has been started with an initial member's id, and joining needs another.
     if (running !== undefined)

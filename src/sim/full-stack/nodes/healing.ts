@@ -9,6 +9,7 @@ import { type Clients, isCallFailure } from '../clients.ts'
 import { describeStatus } from '../describe.ts'
 import { haveSameOrigin, type History } from '../history.ts'
 import { endFaults } from '../nemesis.ts'
+import { firstPort } from '../transport.ts'
 import type { World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
@@ -90,11 +91,12 @@ export class Healing {
 
   #stopFaults(): void {
     endFaults(this.#deployment)
+    const hasMoved = this.#deployment.all.some(({ port }) => port !== firstPort)
     for (const computer of this.#deployment.all) {
       if (
         computer.history === null &&
         computer.initialMembers !== null &&
-        computer.initialMembers !== this.#operator.initialMembers
+        (computer.initialMembers !== this.#operator.initialMembers || hasMoved)
       ) {
         this.#world.note(`the operator corrects the initial members of node ${computer.number}`)
         computer.initialMembers = this.#operator.initialMembers

@@ -130,6 +130,9 @@ export class Operator {
   #changeAddresses(rng: Rng): void {
     const { all } = this.#deployment
     if (!this.#world.config.isNamed) return
+    // The addresses are part of the `members` option, on which the initial members must agree until they have a cluster.
+    if (all.some(({ initialMembers, history }) => initialMembers !== null && history === null))
+      this.#deployment.hasOperatorMistake = true
     for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
       computer.port++
       this.#world.note(`node ${computer.number} restarts at ${computer.address}`)
