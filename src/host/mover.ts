@@ -148,10 +148,10 @@ export class Mover {
   async #removeLeaving(
     group: Group,
     leaving: NodeId[],
-    { config, core, applier, peers, rpc, reads, succession, admin }: RunningReplica,
+    { config, core, peers, reads, succession, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
-    const { id: self, electionTimeoutMs } = config
+    const { id: self } = config
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
@@ -165,10 +165,6 @@ export class Mover {
     // Removing an active voter before an inactive one may leave no quorum.
     leaving.sort((a, b) => Number(peers.isActive(a)) - Number(peers.isActive(b)))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
-    // A follower that has not applied the removal may still need the vote of a replica that is about to be deleted.
-    const request = { type: 'readyToLead', elapsed: 0, index: applier.index } as const
-    const followers = applier.membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
-    await Promise.allSettled(followers.map((id) => rpc.request(id, request, 2 * electionTimeoutMs)))
     await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)
   }
 }

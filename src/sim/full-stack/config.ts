@@ -48,6 +48,8 @@ export type FaultKind =
   | 'snapshot'
   | 'backup'
   | 'newAddress'
+  | 'machineDeath'
+  | 'leave'
   | 'lateInitialMember'
   | 'wrongBootstrap'
   | 'wipe'
@@ -119,6 +121,8 @@ const nodeSpecs = {
   backup: frequent,
   newAddress: frequent,
   failedMachine: occasional,
+  machineDeath: occasional,
+  leave: frequent,
 
   /** Mean milliseconds by which some initial members start late. */
   lateInitialMember: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -244,6 +248,12 @@ export function randomConfig(
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const maxRetainedBytes = rng.pick([0, 2_000, 2 ** 28])
   const fifo = rng.below(3) > 0
+  const policy = rng.fork('autopilot')
+  const isNamed = policy.below(3) > 0
+  const autopilot = policy.below(4) > 0 && {
+    voterTimeoutMs: electionTimeoutMs * policy.pick([1, 3, 10]),
+    removalTimeoutMs: electionTimeoutMs * policy.pick([1, 4, 15, Infinity]),
+  }
   const maxSizePerMsg = sizes.pick([200, 2 ** 20])
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
   return {
@@ -252,7 +262,7 @@ export function randomConfig(
     groups,
     clients: rng.pick(isBusy ? [8] : [2, 4, 8]),
     machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
-    isNamed: rng.below(2) === 0,
+    isNamed,
     faultPhaseMs: 10_000,
     faults,
     thinkMs: rng.pick(isBusy ? [10] : [50, 150, 300, 500]),
@@ -270,7 +280,7 @@ export function randomConfig(
       heartbeatIntervalMs,
       electionTimeoutMs,
       leases,
-      autopilot: false,
+      autopilot: groups === 0 && isNamed && autopilot,
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),

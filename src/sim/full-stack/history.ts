@@ -25,7 +25,11 @@ export class History {
   readonly durability: DurabilityChecker
   /** The storage of each node that has this history. */
   readonly storages: Map<NodeId, LogImage> = new Map()
-  /** The index at which each former member was removed. */
+  /** The index at which each node last ceased to be a member. */
+  readonly departedAt: Map<NodeId, LogIndex> = new Map()
+  /** The former members that may rejoin. */
+  evicted: readonly NodeId[] = []
+  /** The index at which each former member was removed for good. */
   readonly removedAt: Map<NodeId, LogIndex> = new Map()
   /** The applied configurations by index, oldest first. */
   readonly configurations: Map<LogIndex, ConfState> = new Map()
@@ -101,7 +105,7 @@ export class History {
   }
 
   /** Records or compares the configuration that a node has applied at `index`. */
-  configured(node: NodeId, index: LogIndex, confState: ConfState): void {
+  configured(node: NodeId, index: LogIndex, confState: ConfState, evicted: readonly NodeId[]): void {
     const known = this.configurations.get(index)
     if (known !== undefined && describe(known) !== describe(confState))
       this.#world.violated(
@@ -112,7 +116,12 @@ export class History {
     for (const id of memberIds(confState))
       if (this.removedAt.has(id))
         this.#world.violated('RemovedNodeIsolation', `removed node ${id} is a member again at index ${index}`)
-    for (const id of this.members) if (!isMember(confState, id)) this.removedAt.set(id, index)
+    for (const id of this.members) if (!isMember(confState, id)) this.departedAt.set(id, index)
+    for (const id of [...this.members, ...this.evicted])
+      if (!isMember(confState, id) && !evicted.includes(id)) this.removedAt.set(id, index)
+    for (const id of this.evicted)
+      if (!evicted.includes(id) && isMember(confState, id)) this.#world.cover('evicted member rejoined')
+    this.evicted = evicted
     this.configurations.set(index, confState)
     this.#confState = confState
     this.#confIndex = index
@@ -126,9 +135,9 @@ export function followNode(
   label: string,
   history: () => History,
 ): void {
-  node.on('membershipChanged', ({ index, confState }) => {
+  node.on('membershipChanged', ({ index, confState, evicted }) => {
     world.log(() => `${label} applied the configuration ${JSON.stringify(confState)} at index ${index}`)
-    history().configured(node.id, index, confState)
+    history().configured(node.id, index, confState, evicted)
   })
   node.on('stateMismatch', ({ index }) =>
     world.violated(

@@ -30,6 +30,7 @@ export type Invariant =
   | 'ConfigAgreement'
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
+  | 'SafeRemoval'
   | 'GroupLifecycle'
   | 'Quiescence'
   | 'StorageDurability'

@@ -144,8 +144,8 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     history.applied(this.#label, state, this.#catalog, this.#repeat)
     this.#checkPlacement(state)
     this.#repeat = null
-    const { confIndex, confState } = state.membership
-    if (confIndex === entry.index) history.configured(this.id, confIndex, confState)
+    const { confIndex, confState, evicted } = state.membership
+    if (confIndex === entry.index) history.configured(this.id, confIndex, confState, [...evicted.keys()])
   }
 
   loaded(state: SystemState): void {

@@ -42,8 +42,11 @@ export class Healing {
     if (history === null) return world.cover('no cluster is left')
     await this.#checkOtherClusters(history)
     if (world.config.isNamed) await this.#awaitJoins(history)
+    await this.#awaitAutopilot(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
+    await this.#replaceVoters(history)
+    await this.#growAndEvict(history)
     await this.#checkLeaderTask(history)
     await this.#checkRemovedNodes(history)
     if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
@@ -184,6 +187,48 @@ export class Healing {
     }
   }
 
+  async #awaitAutopilot(history: History, cutOff: NodeId | null = null): Promise<void> {
+    const isLost = (id: NodeId): boolean =>
+      id === cutOff || (this.#isLost(id, history) && !this.#isFollowing(id, history))
+    const pendingWork = (): string | null => this.#operator.turnover.pendingWork(history, isLost)
+    if (!(await this.#world.waitFor(() => pendingWork() === null, limitMs)))
+      this.#failLiveness(pendingWork() as string)
+  }
+
+  /** Kills one voter after another, each as soon as the replacement of the previous one is ready. */
+  async #replaceVoters(history: History): Promise<void> {
+    const rng = this.#world.rng.fork('rolling replacement')
+    const voters = () =>
+      this.#membersOf(history).filter(({ id, isOff }) => !isOff && history.isVoter(id ?? 0))
+    if (this.#world.config.node.autopilot === false || voters().length < 3 || rng.below(3) > 0) return
+    for (let round = 0; round < 3; round++) {
+      const contacts = this.#membersOf(history)
+      const computer = Object.assign(this.#operator.turnover.replace(rng.pick(voters())), { contacts })
+      if (!(await this.#world.waitFor(() => computer.running?.node.health() === 'ready', limitMs)))
+        this.#failLiveness(`the replacement, node ${computer.number}, does not become ready`)
+    }
+    await this.#awaitAutopilot(history)
+    this.#world.cover('voters replaced without the operator')
+    await this.#replaceLostMembers(history)
+  }
+
+  /** Adds two members, and cuts off one until the autopilot has done what it can. That member must then return. */
+  async #growAndEvict(history: History): Promise<void> {
+    const rng = this.#world.rng.fork('growth')
+    const { network } = this.#deployment.wire
+    if (this.#world.config.node.autopilot === false || rng.below(3) > 0) return
+    for (let count = 0; count < 2; count++) await this.#addNode(history)
+    await this.#awaitAutopilot(history)
+    const members = this.#membersOf(history)
+    if (members.length < 3) return
+    const { id, number } = rng.pick(members)
+    this.#world.note(`node ${number} is cut off`)
+    network.isolate(number, true)
+    await this.#awaitAutopilot(history, id)
+    network.isolate(number, false)
+    await this.#awaitAutopilot(history)
+  }
+
   /** Removes the members that were lost through operator mistakes, and adds one empty node. */
   async #replaceLostMembers(history: History): Promise<void> {
     const lost = history.members.filter((id) => this.#isLost(id, history) && !this.#isFollowing(id, history))
@@ -225,11 +270,12 @@ export class Healing {
       this.#failLiveness(`node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`)
   }
 
-  /** A named node must record its address, and promote itself unless it is meant to stay a learner. */
+  /** A named node must record its address, and without the autopilot promote itself unless it is meant to stay a learner. */
   async #checkRolesAndAddresses(history: History): Promise<void> {
+    const promotesItself = this.#world.config.node.autopilot === false
     const isPending = ({ id, running, address, role }: NodeComputer): boolean => {
       const member = running?.node.members().find((candidate) => candidate.id === id)
-      return member?.address !== address || (role === 'voter' && member.role !== role)
+      return member?.address !== address || (promotesItself && role === 'voter' && member.role !== role)
     }
     const members = this.#membersOf(history)
     if (!(await this.#world.waitFor(() => !members.some(isPending), limitMs)))

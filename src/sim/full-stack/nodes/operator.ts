@@ -22,6 +22,7 @@ import { injectRepeatedly } from '../nemesis.ts'
 import { toRandom, type World } from '../world.ts'
 import { checkBackup } from './backups.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { Turnover } from './turnover.ts'
 
 /** The operator adds no further computers during the fault phase. */
 const maxComputers = 8
@@ -34,12 +35,14 @@ export class Operator {
   readonly #refusedIds = new Map<NodeId, History>()
   /** The initial members as the operator intends them. */
   readonly initialMembers: readonly number[]
+  readonly turnover: Turnover
   /** The number of calls that have not settled. */
   pendingCalls = 0
 
   constructor(deployment: NodeDeployment) {
     this.#deployment = deployment
     this.#world = deployment.world
+    this.turnover = new Turnover(deployment)
     this.initialMembers = Array.from({ length: deployment.world.config.voters }, (_, i) => i + 1)
   }
 
@@ -56,6 +59,8 @@ export class Operator {
           this.#world.note(`the state machine of node ${number} fails`)
           machine.fail()
         }),
+      machineDeath: (rng) => this.turnover.replaceMachine(rng),
+      leave: (rng) => this.#onAnyNode(rng, (process) => this.turnover.leave(process, rng)),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
@@ -174,9 +179,8 @@ export class Operator {
       return added.start()
     }
     added?.start()
-    let change: MembershipChange = {
-      remove: rng.pick(node.members())[process.name === undefined ? 'id' : 'name'],
-    }
+    const member = rng.pick(node.members())
+    let change: MembershipChange = { remove: member[process.name === undefined ? 'id' : 'name'] }
     if (added !== null && choice === 0)
       change = { replace: { voters: [...rng.subset(members), added.number] } }
     else if (added !== null) change = { add: added.number, as: choice === 1 ? 'learner' : 'voter' }
@@ -192,6 +196,8 @@ export class Operator {
     try {
       await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
       this.#world.cover(`membership changed: ${Object.keys(change)[0]}`)
+      if ('remove' in change && history.removedAt.has(member.id))
+        this.turnover.switchOff(member.id, history, rng)
     } catch (error) {
       if (added !== null && error instanceof RefusedError) this.#refusedIds.set(added.number, history)
       throw error

@@ -18,6 +18,7 @@ export const requiredCoverage: readonly string[] = [
   'cluster mismatch reported',
   'conflict truncated',
   'database resumed',
+  'evicted member rejoined',
   'fatal: WalError ERR_WAL_CORRUPT',
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',
@@ -34,11 +35,16 @@ export const requiredCoverage: readonly string[] = [
   'membership changed: replace',
   'name in use',
   'node learned of its removal',
+  'node left',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
   'separate cluster bootstrapped',
   'snapshot installed',
+  'switched off after its removal',
+  'three voters became five',
   'torn write dropped',
+  'voter exchanged',
+  'voters replaced without the operator',
   'wiped node is a member under its name',
 ]
 
@@ -54,6 +60,7 @@ export function nodeScenario(world: World, app: Application): Scenario {
       await world.sleep(world.config.faultPhaseMs)
       await new Healing(deployment, operator, clients).run()
       operator.checkRefusals()
+      operator.turnover.checkVoters()
     },
     histories: () => deployment.histories,
     discard() {
