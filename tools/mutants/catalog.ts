@@ -840,6 +840,21 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'CommandRejectedError), operation,',
     replace: 'CommandRejectedError), { ...operation, requestId: null, idempotencyKey: null },',
   },
+  // Removals and the autopilot.
+  {
+    id: 'N60',
+    description: 'a removal resolves before the remaining voters know that it is committed',
+    file: 'src/node/operations/admin.ts',
+    find: 'if (2 * pending.size < voters.length) return',
+    replace: 'if (voters.length > 0) return',
+  },
+  {
+    id: 'N61',
+    description: 'a replacement is ready before it has taken over the vote of a dead member',
+    file: 'src/node/operations/autopilot.ts',
+    find: 'await tasks.when(isDecided)',
+    replace: 'isDecided()',
+  },
   // Leader tasks, backups and named nodes.
   {
     id: 'N44',
