@@ -1033,6 +1033,21 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'this.#obsolete.add(tempName).add(name)',
     replace: 'this.#obsolete.add(name)',
   },
+  // Versions of the application.
+  {
+    id: 'N85',
+    description: 'a command is applied before its version is activated',
+    file: 'src/node/state/applier.ts',
+    find: 'if (required > version) {',
+    replace: 'if (required > this.#supportedVersion) {',
+  },
+  {
+    id: 'N86',
+    description: 'the version is not committed to the database',
+    file: 'src/node/state/system-state.ts',
+    find: 'if (this.version !== this.#storedVersion)',
+    replace: 'if (this.version < this.#storedVersion)',
+  },
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
@@ -1220,6 +1235,30 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'hello.to !== self && hello.toName === name',
     replace: 'false',
     suites: tcpSuites,
+  },
+  {
+    id: 'N87',
+    description: 'a version is activated on the strength of old reports',
+    file: 'src/node/requests/versions.ts',
+    find: 'round.unconfirmed.size === 0',
+    replace: 'round.unconfirmed.size >= 0',
+    suites: ['test/node/versions.test.ts'],
+  },
+  {
+    id: 'N88',
+    description: 'the replicas of a new group keep their own initial states',
+    file: 'src/node/state/applier.ts',
+    find: '    await this.#restoreMachine(new ChunkReader([new Uint8Array(snapshot)]), state.version)\n',
+    replace: '',
+    suites: ['test/host/versions.test.ts'],
+  },
+  {
+    id: 'N89',
+    description: 'a version is activated although a member was added after the confirmation',
+    file: 'src/node/state/applier.ts',
+    find: '(operation.confIndex ?? Infinity) >= state.membership.confIndex',
+    replace: 'operation.version > 0',
+    suites: ['test/node/versions.test.ts'],
   },
 ]
 

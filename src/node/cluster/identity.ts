@@ -546,7 +546,12 @@ export async function renewIdentity(
 ): Promise<void> {
   const storageId = randomId(random)
   const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
-  const cluster = { id: randomId(random), initialMembers, initialState: null }
+  const cluster = {
+    id: randomId(random),
+    initialMembers,
+    initialState: null,
+    version: owner.cluster?.version,
+  }
   // What the old cluster has seen of its members does not concern the new one.
   const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }
   await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster })

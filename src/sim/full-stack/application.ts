@@ -1,7 +1,8 @@
 /** The application under test. */
 
 import type { Codecs } from '../../node/api/options.ts'
-import type { AnyStateMachine, StateMachine } from '../../node/api/state-machine.ts'
+import type { AnyStateMachine, ApplyContext, StateMachine } from '../../node/api/state-machine.ts'
+import { isThenable } from '../../node/util/async.ts'
 import type { SimulatedDisk } from './database.ts'
 
 /** Seeded random choices for a workload. */
@@ -29,7 +30,7 @@ export interface SimulatedClient<Command, Result, Query, QueryResult> {
 /** A specification of a state machine: a simple implementation that is never replicated or snapshotted. */
 export type SequentialModel<Command, Result, Query, QueryResult> = Pick<
   StateMachine<Command, Result, Query, QueryResult>,
-  'apply' | 'query'
+  'apply' | 'query' | 'migrate'
 >
 
 export type Machine = AnyStateMachine
@@ -41,4 +42,22 @@ export interface Application {
   readonly model: (() => SequentialModel<unknown, unknown, unknown, unknown>) | null
   readonly state: ((machine: Machine) => unknown) | null
   readonly codecs: Codecs<unknown, unknown>
+  /** The release to upgrade from. An optional upgrade happens only with the fault kind `upgrade`. */
+  readonly previous:
+    | (Pick<Application, 'stateMachine' | 'state' | 'codecs'> & { readonly isOptional: boolean })
+    | null
+  /** In the previous release, throws RefusedError for a command that only the next one would propose. */
+  readonly assertKnown?: (command: Uint8Array) => void
+}
+
+/** Applies a command. A negative id stands for a migration, which the checkers treat like any other change of the state. */
+export function execute(
+  machine: Pick<Machine, 'apply' | 'migrate'>,
+  { codecs }: Application,
+  { id, bytes }: { readonly id: number; readonly bytes: Uint8Array },
+  context: ApplyContext,
+): unknown {
+  if (id >= 0) return machine.apply(codecs.command.decode(bytes), context)
+  const pending: unknown = machine.migrate?.(context)
+  return isThenable(pending) ? pending.then(() => {}) : undefined
 }

@@ -10,7 +10,7 @@ import type { EntryId, LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import { type AnyDurableStateMachine, type ApplyContext, isDurable } from '../../node/api/state-machine.ts'
-import type { Application, Machine } from './application.ts'
+import { type Application, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import type { World } from './world.ts'
@@ -27,6 +27,7 @@ export interface Source {
   readonly node: number
   /** Whether it has restored a snapshot that includes commands. */
   readonly isRestored: boolean
+  readonly release: Application
 }
 
 interface Observation extends Source {
@@ -42,7 +43,7 @@ interface ServedQuery {
   readonly result: Observation
 }
 
-type Model = Pick<Machine, 'apply' | 'query'>
+type Model = Pick<Machine, 'apply' | 'query' | 'migrate'>
 
 /** Describing a state costs time, so a state of this many characters is compared only after every second command. */
 const charactersPerCommand = 4000
@@ -59,9 +60,12 @@ export class CommandLog {
   /** The commands with an idempotency key. `Deduplication` decides whether one of them may be executed again. */
   readonly keyed: Set<number> = new Set()
   readonly #refused = new Map<number, string>()
+  /** The states of the previous release are kept apart, because its state machine may have other fields. */
   readonly #states = new Map<number, Observation>()
+  readonly #previousStates = new Map<number, Observation>()
   readonly #queries = new Map<number, ServedQuery[]>()
   #nextComparedPosition = 0
+  #checkedPosition = 0
   /** The highest position that a completed call has observed. */
   observed = 0
 
@@ -83,6 +87,15 @@ export class CommandLog {
     for (const id of parent.keyed) this.keyed.add(id)
     for (const [position, state] of parent.#states)
       if (position <= this.#commands.length) this.#states.set(position, state)
+    for (const [position, state] of parent.#previousStates)
+      if (position <= this.#commands.length) this.#previousStates.set(position, state)
+  }
+
+  /** Checks the version that a method receives with the state at `position`. */
+  checkVersion(node: number, method: string, position: number, version: number): void {
+    if (position > this.#commands.length || version === this.#versionAt(position)) return
+    const problem = `node ${node} called ${method}() with version ${version} instead of ${this.#versionAt(position)}`
+    this.#world.violated('Versions', `${problem} ${this.#describePosition(position)}`)
   }
 
   /** Checks that a replica at `position` may apply a command next. */
@@ -132,32 +145,40 @@ export class CommandLog {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
       this.#diverged(problem, known.result, observation, () => this.#replay(position, (_, last) => last))
     }
-    if (this.#states.has(position) || (known === undefined && position >= this.#nextComparedPosition))
+    if (
+      this.#statesOf(source).has(position) ||
+      (known === undefined && position >= this.#nextComparedPosition)
+    )
       this.compareState(source, position, machine)
-    if (known === undefined) this.#runCheck(position, machine)
+    if (position > this.#checkedPosition && source.release === this.#app) this.#runCheck(position, machine)
   }
 
   /** Records the state at `position`, or compares it with the recorded one. */
   compareState(source: Source, position: number, machine: Machine): void {
-    const observation = { ...source, text: this.#describeState(machine) }
-    const known = this.#states.get(position)
+    const observation = { ...source, text: this.#describeState(machine, position, source.release) }
+    const known = this.#statesOf(source).get(position)
     if (known === undefined) {
-      this.#states.set(position, observation)
+      this.#statesOf(source).set(position, observation)
       this.#nextComparedPosition = position + observation.text.length / charactersPerCommand
     } else if (known.text !== observation.text) {
       const problem = `two replicas have different states ${this.#describePosition(position)}`
       this.#diverged(problem, known, observation, () =>
-        this.#replay(position, (replayed) => this.#describeState(replayed)),
+        this.#replay(position, (replayed) => this.#describeState(replayed, position)),
       )
     }
   }
 
   /** Compares a restored state with the state at the time of the snapshot. */
-  restored(node: number, position: number, machine: Machine): void {
-    const known = this.#states.get(position)
-    if (known === undefined)
+  restored(source: Source, position: number, machine: Machine): void {
+    const { node, release } = source
+    const known = this.#statesOf(source).get(position)
+    if (!this.#states.has(position) && !this.#previousStates.has(position))
       this.#world.violated('ClusterIsolation', `node ${node} restored a snapshot that its cluster never took`)
-    const text = this.#describeState(machine)
+    if (known === undefined) {
+      this.#world.cover('snapshot of another release restored')
+      return this.compareState(source, position, machine)
+    }
+    const text = this.#describeState(machine, position, release)
     if (text === known.text) return
     this.#world.violated(
       'CompleteSnapshot',
@@ -168,9 +189,10 @@ export class CommandLog {
   }
 
   /** Compares the state that a restarted node found in its database with the state at the time of the commit. */
-  resumed(node: number, position: number, machine: Machine): void {
-    const known = this.#states.get(position)
-    const text = this.#describeState(machine)
+  resumed(source: Source, position: number, machine: Machine): void {
+    const { node, release } = source
+    const known = this.#statesOf(source).get(position)
+    const text = this.#describeState(machine, position, release)
     if (known === undefined || text === known.text) return
     this.#world.violated(
       'DurableState',
@@ -260,7 +282,7 @@ export class CommandLog {
       if (this.#app.model === null)
         this.#diverged(
           `running the same commands on a new state machine gave a different result for ${what()}`,
-          { node: 0, isRestored: false, text },
+          { node: 0, isRestored: false, release: this.#app, text },
           actual,
           replay,
         )
@@ -282,16 +304,18 @@ export class CommandLog {
         )
       }
       if (model.query === undefined) continue
+      const context = { version: this.#versionAt(position) }
       for (const { query, result } of this.#queries.get(position) ?? []) {
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
         const replay = (): Promise<string> =>
-          this.#replay(position, async (machine) => describe(await machine.query?.(query, { version: 1 })))
-        compare(what, result, await model.query(query, { version: 1 }), replay)
+          this.#replay(position, async (machine) => describe(await machine.query?.(query, context)))
+        compare(what, result, await model.query(query, context), replay)
       }
     }
   }
 
   #runCheck(position: number, machine: Machine): void {
+    this.#checkedPosition = position
     let cause: unknown = new Error('it returned false')
     try {
       const verdict = this.#app.check?.(machine)
@@ -304,7 +328,7 @@ export class CommandLog {
     }
     this.#world.violated(
       'ApplicationCheck',
-      `check() failed ${this.#describePosition(position)}: ${describeCause(cause)}\n  state: ${excerpt(this.#describeState(machine))}`,
+      `check() failed ${this.#describePosition(position)}: ${describeCause(cause)}\n  state: ${excerpt(this.#describeState(machine, position))}`,
       cause,
     )
   }
@@ -352,19 +376,13 @@ export class CommandLog {
   /** Returns the result of a command, or its rejection. */
   async #apply(
     machine: Model,
-    { bytes, index, term, timestamp, elapsed, version }: AppliedCommand,
+    { id, bytes, index, term, timestamp, elapsed, version }: AppliedCommand,
   ): Promise<unknown> {
     const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
     await durable?.begin()
     let result: unknown
     try {
-      result = await machine.apply(this.#app.codecs.command.decode(bytes), {
-        index,
-        term,
-        timestamp,
-        elapsed,
-        version,
-      })
+      result = await execute(machine, this.#app, { id, bytes }, { index, term, timestamp, elapsed, version })
     } catch (error) {
       if (!(error instanceof CommandRejectedError)) throw error
       result = error
@@ -373,16 +391,24 @@ export class CommandLog {
     return result
   }
 
-  #describeState(machine: Machine): string {
-    if (this.#app.state !== null) {
-      const state = this.#app.state(machine)
+  #statesOf({ release }: Source): Map<number, Observation> {
+    return release === this.#app ? this.#states : this.#previousStates
+  }
+
+  #versionAt(position: number): number {
+    return this.#commands[position - 1]?.version ?? 1
+  }
+
+  #describeState(machine: Machine, position: number, release = this.#app): string {
+    if (release.state !== null) {
+      const state = release.state(machine)
       if (!(state instanceof Promise)) return describe(state)
       this.#world.violated('UnexpectedError', 'state() returned a promise, but must be synchronous')
     }
     const text = describe(machine)
     if (text !== '{}' && !usesPrivateFields(machine)) return text
     // The state is in private fields or closures, so only a snapshot reveals it.
-    const snapshot = machine.snapshot({ version: 1 })
+    const snapshot = machine.snapshot({ version: this.#versionAt(position) })
     const chunks = isBytes(snapshot) ? [snapshot] : snapshot
     if (Symbol.iterator in chunks) return [text, ...Array.from(chunks, (chunk) => describe(chunk))].join(' ')
     const problem = 'the state machine has private state and its snapshot is not synchronous'
@@ -393,7 +419,8 @@ export class CommandLog {
   }
 
   #describeCommand(position: number): string {
-    const { bytes, index } = this.#commands[position - 1] as AppliedCommand
+    const { id, bytes, index } = this.#commands[position - 1] as AppliedCommand
+    if (id < 0) return `the migration to version ${-id} at index ${index}`
     return `the command at index ${index}, ${excerpt(describe(this.#app.codecs.command.decode(bytes)))}`
   }
 

@@ -43,6 +43,8 @@ export type FaultKind =
   | 'corruptLog'
   | 'burst'
   | 'readProbe'
+  | 'upgrade'
+  | 'rollback'
   | 'membership'
   | 'transfer'
   | 'snapshot'
@@ -111,6 +113,10 @@ const commonSpecs = {
 
   burst: occasional,
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
+
+  /** The number of rollouts that would fit in the fault phase. */
+  upgrade: { unit: 'degree', rates: [3, 10, 30] },
+  rollback: { unit: 'interval', rates: [4_000, 2_000, 1_000] },
 } as const
 
 const nodeSpecs = {

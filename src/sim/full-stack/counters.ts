@@ -11,27 +11,37 @@ import type { SimulatedDisk } from './database.ts'
 
 interface Addition {
   readonly key: number
+  /** Version 2 introduces negative amounts. */
   readonly amount: number
   readonly padding: string
 }
 
 const keys = 4
 
-export function builtInApplication({ seed, machine: kind }: Config): Application {
-  return {
-    stateMachine(disk) {
-      const counters = new Counters(seed % 3 === 0 ? 600 : 8)
-      const machine = inMemory(counters, seed)
+export function builtInApplication({ seed, groups, machine: kind }: Config): Application {
+  const hasVersions = seed % 11 > 2
+  const release =
+    (number: 1 | 2): Application['stateMachine'] =>
+    (disk) => {
+      // Only groups can be created from initial states that are serialized differently.
+      const counters = new Counters((seed % 3 === 0 ? 600 : 8) + (groups > 0 ? number : 0))
+      const machine = {
+        ...inMemory(counters, seed),
+        ...(hasVersions && number === 2 && version2(counters, seed)),
+      }
       if (kind === 'sync') return machine
       if (kind === 'async') return asynchronous(machine)
       const durable = { ...machine, ...onDisk(counters, disk, seed % 3 > 0) }
       return seed % 5 < 2 ? durable : asynchronous(durable)
-    },
-    workload: workload as Application['workload'],
+    }
+  const common = { state: null, codecs: { command: jsonCodec(), result: jsonCodec() } }
+  return {
+    ...common,
+    stateMachine: release(2),
+    previous: { ...common, stateMachine: release(1), isOptional: true },
+    workload: (client) => workload(client as Parameters<typeof workload>[0], hasVersions),
     check: null,
     model: null,
-    state: null,
-    codecs: { command: jsonCodec(), result: jsonCodec() },
   }
 }
 
@@ -44,7 +54,8 @@ class Counters {
     this.#width = width
   }
 
-  add({ key, amount }: Addition, { timestamp }: ApplyContext): number {
+  add({ key, amount }: Addition, { timestamp, version }: ApplyContext): number {
+    if (amount < 0 && version < 2) throw new RangeError(`version ${version} has no negative amounts`)
     const value = (31 * (this.values[key] as number) + amount + timestamp) % 1_000_003
     // The decision depends on the state, so a retry that is applied again has another outcome.
     if (value % 8 === 0) throw new CommandRejectedError('multiple-of-8', { details: { value } })
@@ -85,6 +96,17 @@ function inMemory(counters: Counters, seed: number) {
           restoreFrom: async (chunks: AsyncIterable<Uint8Array>) =>
             counters.restore(await concatChunks(chunks)),
         }),
+  }
+}
+
+function version2(counters: Counters, seed: number) {
+  return {
+    version: 2,
+    commandVersion: (command: unknown) => ((command as Addition).amount < 0 ? 2 : 1),
+    migrate: ({ index }: ApplyContext) =>
+      void (counters.values = counters.values.map((value) => value + (index % 1000) + 1000)),
+    // It differs from that of version 1 except for the initial state, which the initial members compare.
+    ...(seed % 7 > 0 && { checksum: () => counters.values.map((value) => 2 * value).join() }),
   }
 }
 
@@ -135,7 +157,7 @@ function onDisk(counters: Counters, disk: SimulatedDisk, copiesRecords: boolean)
 /** Makes the methods that may be synchronous return promises, which the simulator delays. */
 function asynchronous<T extends object>(machine: T): T {
   const result: Record<string, unknown> = { ...(machine as Record<string, unknown>) }
-  for (const name of ['apply', 'query', 'checksum', 'load', 'begin', 'commit', 'rollback']) {
+  for (const name of ['apply', 'migrate', 'query', 'checksum', 'load', 'begin', 'commit', 'rollback']) {
     const method = result[name] as ((...args: unknown[]) => unknown) | undefined
     if (method !== undefined)
       result[name] = (...args: unknown[]) => Promise.resolve().then(() => method(...args))
@@ -143,13 +165,16 @@ function asynchronous<T extends object>(machine: T): T {
   return result as T
 }
 
-async function workload(client: SimulatedClient<Addition, number, number, number>): Promise<void> {
+async function workload(
+  client: SimulatedClient<Addition, number, number, number>,
+  hasVersions: boolean,
+): Promise<void> {
   const { random } = client
   const key = random.between(0, keys - 1)
   if (random.between(0, 2) === 0) await client.read(key)
   else {
     // Large commands span several sectors, so their writes can be torn.
     const padding = 'x'.repeat(random.pick([0, 0, 0, 0, 0, 100, 100, 1_200]))
-    await client.propose({ key, amount: random.between(1, 1000), padding })
+    await client.propose({ key, amount: random.between(hasVersions ? -100 : 1, 1000), padding })
   }
 }

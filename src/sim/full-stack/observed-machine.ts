@@ -21,7 +21,7 @@ import {
 } from '../../node/api/state-machine.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
-import type { Application, Machine } from './application.ts'
+import { type Application, execute, type Machine } from './application.ts'
 import type { CommandLog, Source, TaggedCommand } from './command-log.ts'
 import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
@@ -101,9 +101,16 @@ export class ObservedMachine {
     this.#rng = owner.rng.fork('replica')
     const machine = app.stateMachine(owner.database.open(this.#lifetime.signal))
     this.#machine = machine
-    this.#source = { node: owner.number, isRestored: false }
+    this.#source = { node: owner.number, isRestored: false, release: app }
     this.#isSlow = this.#rng.below(3) === 0
     this.stateMachine = {
+      version: machine.version,
+      commandVersion({ bytes }) {
+        app.assertKnown?.(bytes)
+        return machine.commandVersion?.(app.codecs.command.decode(bytes)) ?? 1
+      },
+      migrate: (context) =>
+        this.#apply({ id: -context.version, bytes: new Uint8Array() }, context) as Awaitable<void>,
       apply: (command, context) => this.#apply(command, context),
       query: (query, context) => this.#query(query, context),
       snapshot: (context) => this.#snapshot(context),
@@ -139,6 +146,8 @@ export class ObservedMachine {
     this.#checkResumed()
     this.#owner.database.mayBeIncomplete = false
     commands.willApply(node, this.#position, command, context)
+    const isMigration = command.id < 0
+    this.#checkVersion('apply', { version: context.version - Number(isMigration) })
     const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
     const applied = (result: unknown): unknown => {
       commands.applied(this.#source, ++this.#position, { ...command, ...context }, result, this.#machine)
@@ -147,6 +156,7 @@ export class ObservedMachine {
       return result
     }
     const threw = (error: unknown): never => {
+      if (isMigration) this.#threw('migrate', error)
       if (error instanceof CommandRejectedError) {
         applied(error)
         throw error
@@ -156,7 +166,7 @@ export class ObservedMachine {
         'An exception in apply() stops every node. To reject a command, throw a CommandRejectedError.'
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)
     }
-    const apply = (): unknown => this.#machine.apply(decode(), context)
+    const apply = (): unknown => execute(this.#machine, this.#app, command, context)
     return this.#write('apply', this.#isStalled ? () => this.#stall().then(apply) : apply, applied, threw)
   }
 
@@ -172,6 +182,7 @@ export class ObservedMachine {
   #query({ query, floors }: TaggedQuery, context: VersionContext): unknown {
     const commands = this.#owner.commands()
     const position = this.#position
+    this.#checkVersion('query', context)
     if (query !== probe && this.#machine.query === undefined)
       this.#world.violated(
         'UnexpectedError',
@@ -204,6 +215,7 @@ export class ObservedMachine {
   async #snapshot(context: VersionContext): Promise<SnapshotBytes | SnapshotView> {
     const header = this.#header(this.#committedIndex)
     this.#assertReadable('snapshot')
+    this.#checkVersion('snapshot', context)
     this.#compareState()
     const position = this.#position
     const assertPaused = (): void => {
@@ -278,8 +290,9 @@ export class ObservedMachine {
     this.#position = position
     this.#isLoaded = true
     this.#isResumed = false
-    this.#source = { node, isRestored: position > 0 }
-    this.#owner.commands().restored(node, position, machine)
+    this.#source = { ...this.#source, isRestored: position > 0 }
+    this.#checkVersion('restore', context)
+    this.#owner.commands().restored(this.#source, position, machine)
     this.#writer = null
     if (position > 0) this.#world.cover('snapshot restored')
   }
@@ -346,13 +359,17 @@ export class ObservedMachine {
   #checkResumed(): void {
     if (!this.#isResumed) return
     this.#isResumed = false
-    this.#owner.commands().resumed(this.#source.node, this.#position, this.#machine)
+    this.#owner.commands().resumed(this.#source, this.#position, this.#machine)
     if (this.#position > 0) this.#world.cover('database resumed')
   }
 
   /** Encodes the position and a log index, for a snapshot or the database. */
   #header(index: LogIndex): Uint8Array {
     return prefixed(this.#position, prefixed(index, new Uint8Array()))
+  }
+
+  #checkVersion(method: string, { version }: VersionContext): void {
+    this.#owner.commands().checkVersion(this.#source.node, method, this.#position, version)
   }
 
   #compareState(): void {

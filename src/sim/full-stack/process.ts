@@ -2,10 +2,12 @@
 
 import { describeCause, InvariantError, isRaftError } from '../../core/errors.ts'
 import { type JoinError, OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
+import type { Health } from '../../node/api/health.ts'
 import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
+import type { Application } from './application.ts'
 import type { Disk, DiskUser } from './disk.ts'
 import { type MessageObserver, SimulatedTransport, type Wire } from './transport.ts'
 import type { World } from './world.ts'
@@ -27,6 +29,8 @@ export abstract class Process implements DiskUser {
   readonly clock: VirtualClock
   readonly rng: Rng
   readonly transport: SimulatedTransport
+  /** The release of the application that this process runs. */
+  abstract readonly release: Application
   readonly observer: MessageObserver | null = null
   protected readonly world: World
   protected readonly logger: Logger
@@ -57,7 +61,7 @@ export abstract class Process implements DiskUser {
   }
 
   /** The node or the host, once it has started. */
-  abstract get service(): { stop(options: StopOptions): Promise<void> } | null
+  abstract get service(): { stop(options: StopOptions): Promise<void>; health(): Health } | null
 
   /** The number of snapshot views that the state machines have returned, and that have not been released. */
   protected abstract get openViews(): number

@@ -1,4 +1,5 @@
 import type { History } from './history.ts'
+import { rolloutCoverage } from './rollout.ts'
 
 /** A deployment, together with its clients, its faults and its final checks. */
 export interface Scenario {
@@ -14,6 +15,7 @@ export const commonCoverage: readonly string[] = [
   'timestamp checked despite a wrong clock',
   'timestamp is current after the faults',
   'timestamp followed a majority of wrong clocks',
+  ...rolloutCoverage,
   'apply stalled',
   'command applied during serialize()',
   'command refused after the eviction of its result',

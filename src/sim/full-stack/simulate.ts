@@ -2,8 +2,8 @@
 
 import { OptionsError, RaftError } from '../../core/errors.ts'
 import { assertInteger, withDefaults } from '../../core/validate.ts'
-import { type Codecs, resolveCodecs } from '../../node/api/options.ts'
-import type { StateMachine } from '../../node/api/state-machine.ts'
+import { assertKnownOptions, type Codecs, resolveCodecs } from '../../node/api/options.ts'
+import type { Codec, StateMachine } from '../../node/api/state-machine.ts'
 import { mix } from '../env/rng.ts'
 import type { Application, SequentialModel, SimulatedClient } from './application.ts'
 import {
@@ -67,7 +67,14 @@ export interface RunOptions {
 }
 
 /** Options of {@link simulate}. */
-export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> extends RunOptions {
+export interface SimulateOptions<
+  Machine,
+  Command,
+  Result,
+  Query,
+  QueryResult,
+  Previous = unknown,
+> extends RunOptions {
   /**
    * Returns a new state machine. It is called at each start of a node. A `DurableStateMachine` opens the database of
    * `disk`; any other starts empty. Methods may be async, but must not wait for real timers or I/O.
@@ -95,6 +102,20 @@ export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> e
   readonly state?: ((stateMachine: Machine) => unknown) | undefined
   /** The `codecs` option of the nodes. */
   readonly codecs?: NoInfer<Partial<Codecs<Command, Result>>> | undefined
+  /**
+   * The previous release of the application. The nodes start with it, are upgraded to `stateMachine` one by one, and are rolled
+   * back by the fault kind `rollback`. A node that runs it refuses the workload's commands that need a later version.
+   * `check` does not run on it, and its `codecs` default to those above.
+   */
+  readonly upgradeFrom?:
+    | {
+        readonly stateMachine: (
+          disk: SimulatedDisk,
+        ) => Previous & StateMachine<never, unknown, never, unknown>
+        readonly state?: ((stateMachine: Previous) => unknown) | undefined
+        readonly codecs?: { readonly [Name in keyof Codecs<never, never>]?: Codec<unknown> } | undefined
+      }
+    | undefined
   /**
    * Whether to search for a shorter run with fewer faults before reporting a failure.
    * @defaultValue true
@@ -195,8 +216,15 @@ export class SimulationError extends RaftError {
  * })
  * ```
  */
-export async function simulate<Machine, Command, Result, Query = void, QueryResult = never>(
-  options: SimulateOptions<Machine, Command, Result, Query, QueryResult> = {},
+export async function simulate<
+  Machine,
+  Command,
+  Result,
+  Query = void,
+  QueryResult = never,
+  Previous = unknown,
+>(
+  options: SimulateOptions<Machine, Command, Result, Query, QueryResult, Previous> = {},
 ): Promise<SimulationSummary> {
   const resolved = resolveOptions(options as AnyOptions)
   const calls = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
@@ -245,6 +273,7 @@ function resolveOptions(input: AnyOptions) {
     model: null,
     state: null,
     codecs: {},
+    upgradeFrom: null,
     shrink: true,
     log: null,
   }))
@@ -268,10 +297,28 @@ function resolveOptions(input: AnyOptions) {
       throw new OptionsError(name, 'a function', options[name])
   if (stateMachine !== null && options.workload === null)
     throw new OptionsError('workload', 'a function', undefined, 'Pass a workload for your state machine')
-  for (const name of ['workload', 'check', 'model', 'state', 'codecs'] as const)
+  for (const name of ['workload', 'check', 'model', 'state', 'codecs', 'upgradeFrom'] as const)
     if (stateMachine === null && input[name] !== undefined)
       throw new OptionsError('stateMachine', 'a function', undefined, `Pass it together with \`${name}\``)
-  return { ...options, codecs: resolveCodecs(options.codecs) }
+  const codecs = resolveCodecs(options.codecs)
+  return {
+    ...options,
+    codecs,
+    previous: options.upgradeFrom === null ? null : resolvePrevious(options.upgradeFrom, codecs),
+  }
+}
+
+function resolvePrevious(
+  input: NonNullable<AnyOptions['upgradeFrom']>,
+  codecs: Application['codecs'],
+): Application['previous'] {
+  assertKnownOptions('upgradeFrom', input, ['stateMachine', 'state', 'codecs'])
+  const { stateMachine, state = null } = input
+  if (typeof stateMachine !== 'function')
+    throw new OptionsError('upgradeFrom.stateMachine', 'a function', stateMachine)
+  if (state !== null && typeof state !== 'function')
+    throw new OptionsError('upgradeFrom.state', 'a function', state)
+  return { stateMachine, state, codecs: resolveCodecs({ ...codecs, ...input.codecs }), isOptional: false }
 }
 
 function configFor(
@@ -290,17 +337,17 @@ function configFor(
 
 function applicationFor(
   config: Config,
-  { stateMachine, workload, check, model, state, codecs }: Resolved,
+  { stateMachine, workload, check, model, state, codecs, previous }: Resolved,
 ): Application {
   if (stateMachine === null || workload === null) return builtInApplication(config)
   // Replicas that share an object would be reported as not deterministic.
-  let previous: unknown
+  let last: unknown
   const create: Application['stateMachine'] = (disk) => {
     const machine = stateMachine(disk)
-    if (machine === previous)
+    if (machine === last)
       throw new OptionsError('stateMachine', 'a function that returns a new object at each call', machine)
-    previous = machine
+    last = machine
     return machine
   }
-  return { stateMachine: create, workload, check, model, state, codecs }
+  return { stateMachine: create, workload, check, model, state, codecs, previous }
 }

@@ -97,6 +97,8 @@ export class SystemLog {
     const envelope = decodeEnvelope(data)
     const { operation } = envelope
     const isCommand = operation.type === 'command'
+    if (isCommand && (operation.version ?? 1) > state.version)
+      return this.#world.cover('command refused before its version')
     const hasKey = isCommand && operation.idempotencyKey !== null
     if (isCommand ? !hasKey && operation.requestId === null : !operation.type.endsWith('Session')) return
     const records = new Map(hasKey ? state.keys.records() : state.sessions.records())

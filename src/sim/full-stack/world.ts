@@ -23,6 +23,7 @@ export type Invariant =
   | 'Timestamps'
   | 'ElapsedTime'
   | 'UniqueIdentifiers'
+  | 'Versions'
   | 'LeaderTask'
   | 'ExclusiveAccess'
   | 'DurableState'

@@ -1,3 +1,4 @@
+import type { ApplyContext } from 'quorate'
 import { simulate, type SimulateOptions, SimulationError } from 'quorate/sim'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 
@@ -53,6 +54,47 @@ test('reports the calls and faults of a correct state machine, and a hash that d
   expect(summary.calls.succeeded).toBeGreaterThan(5)
   expect(Object.keys(summary.faults)).toEqual(['skew'])
   expect((await simulate({ ...options, seed: 2 })).hash).not.toBe(summary.hash)
+})
+
+describe('an upgrade', () => {
+  /** Version 2 counts in tenths, and adds negative amounts. */
+  const tenths = (members: object = {}): Options => ({
+    ...counterWith(() => ({
+      version: 2,
+      commandVersion: (amount: number) => (amount < 0 ? 2 : 1),
+      migrate() {
+        this.total *= 10
+      },
+      apply(amount: number, context?: ApplyContext) {
+        return (this.total += context?.version === 2 ? 10 * amount : amount)
+      },
+      ...members,
+    })),
+    upgradeFrom: {
+      stateMachine: counterWith(() => ({
+        apply(amount: number) {
+          if (amount < 0) throw new RangeError('unknown command')
+          return (this.total += amount)
+        },
+      })).stateMachine as () => Counter,
+    },
+    workload: ({ propose, random }) => propose(random.between(-1, 3)),
+    durationMs: 4_000,
+  })
+
+  test.each([0, 2])('of a correct application passes with rollbacks and %i groups', async (groups) => {
+    const lines: string[] = []
+    await simulate({ ...base, ...tenths(), groups, faults: ['rollback'], log: (line) => lines.push(line) })
+    expect(lines.join()).toMatch(/is upgraded.*version 2 of the application is in effect/)
+  })
+
+  test.each<[string, object, RegExp]>([
+    ['a new command that declares no version', { commandVersion: undefined }, /unknown command/],
+    ['new behavior before the activation', { apply: () => -1 }, /different results/],
+    ['a migration that fails', { migrate: () => Promise.reject(new Error('no')) }, /migrate\(\) threw/],
+  ])('fails with %s', async (_, members, message) => {
+    expect((await failureOf(tenths(members))).message).toMatch(message)
+  })
 })
 
 describe('a faulty application', () => {

@@ -15,6 +15,7 @@ import { Computer } from '../computer.ts'
 import { copyImage, imageOf } from '../disk.ts'
 import { injectedFailure, type ObservedMachine, taggedCodec, type TaggedQuery } from '../observed-machine.ts'
 import { isJoinExcused, Process } from '../process.ts'
+import { Rollout } from '../rollout.ts'
 import { type MessageObserver, Wire } from '../transport.ts'
 import { toRandom, type World } from '../world.ts'
 import { type CatalogHistory, ObservedCatalog } from './catalog.ts'
@@ -31,6 +32,7 @@ export class HostDeployment {
   readonly world: World
   readonly app: Application
   readonly wire: Wire
+  readonly rollout: Rollout
   readonly groups: Groups
   readonly catalogs: CatalogHistory[] = []
   readonly hostIds: Map<number, NodeId> = new Map()
@@ -40,6 +42,7 @@ export class HostDeployment {
     this.world = world
     this.app = app
     this.wire = new Wire(world)
+    this.rollout = new Rollout(world, app)
     this.groups = new Groups(world, app)
   }
 
@@ -84,6 +87,7 @@ export class HostComputer extends Computer<HostProcess> {
 export class HostProcess extends Process {
   declare readonly name: string
   readonly computer: HostComputer
+  readonly release: Application
   /** The replicas that have been given a state machine and have not stopped, by id. */
   readonly replicas: Map<NodeId, ObservedReplica> = new Map()
   protected override readonly stopLimitMs = 6_000
@@ -105,6 +109,7 @@ export class HostProcess extends Process {
   constructor(deployment: HostDeployment, computer: HostComputer, rng: Rng) {
     super(deployment.world, deployment.wire, computer, rng)
     this.computer = computer
+    this.release = deployment.rollout.releaseOf(computer.number)
     this.#deployment = deployment
   }
 
@@ -118,7 +123,7 @@ export class HostProcess extends Process {
 
   async start(): Promise<void> {
     const { world, computer, clock, transport, logger } = this
-    const { all, app, groups } = this.#deployment
+    const { all, groups, rollout } = this.#deployment
     const initialMembers = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
     try {
       const wal = await computer.disk.open(this)
@@ -131,6 +136,7 @@ export class HostProcess extends Process {
         ...world.config.host,
         ...{ [internals]: this.#internals(wal) },
         name: this.name,
+        version: rollout.versionOf(this.release),
         members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
         join: all.filter((other) => other !== computer).map(({ address }) => address),
         clock,
@@ -148,7 +154,7 @@ export class HostProcess extends Process {
           this.replicas.delete(id)
         },
         onReplicaDeleted: (group, id) => this.#deleteDatabase(wal, group, id),
-        codecs: { command: taggedCodec, result: app.codecs.result },
+        codecs: { command: taggedCodec, result: this.release.codecs.result },
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
@@ -176,6 +182,7 @@ export class HostProcess extends Process {
   }
 
   protected override isExpected(error: unknown): boolean {
+    if (this.#deployment.rollout.explains(error, this)) return true
     return error instanceof WipedNodeError
       ? this.computer.wasWiped
       : error instanceof JoinError
@@ -193,6 +200,7 @@ export class HostProcess extends Process {
       if (error === null || this.#explainedErrors.has(error)) continue
       this.#explainedErrors.add(error)
       if (error.cause === injectedFailure) this.world.cover('state machine failed')
+      else if (this.#deployment.rollout.explains(error, this)) this.killSoon('crash', 'is restarted')
       else if (!this.computer.disk.explains(error, true))
         this.world.violated(
           'UnexpectedError',
@@ -217,7 +225,7 @@ export class HostProcess extends Process {
           stateMachine,
           wal.log(catalogLog),
         )
-        return this.#catalog
+        return this.#deployment.rollout.observe(this.number, id, this.#catalog)
       },
     }
   }

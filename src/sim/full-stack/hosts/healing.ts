@@ -129,7 +129,9 @@ export class Healing {
     if (leader.task?.isRunning !== true) return `the leader of ${name} does not start its whileLeader task`
     const hosts = this.#deployment.running[0]?.host.groups().find((info) => info.name === name)?.hosts ?? []
     for (const { node, label } of running) {
-      const { applied, confState } = node.status()
+      const { applied, confState, version } = node.status()
+      if (version < this.#deployment.rollout.versionOf())
+        return `${label} does not activate the latest version`
       if (applied !== history.committed) return `${label} does not catch up`
       if (
         isJoint(confState) ||

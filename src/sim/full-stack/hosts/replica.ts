@@ -45,7 +45,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
   group: Group | null = null
 
   constructor(groups: Groups, process: Owner, { groupName, id, log }: StoredReplica, rng: Rng) {
-    const { world, app } = groups
+    const { world } = groups
     const { number, clock, computer } = process
     this.id = id
     this.groupName = groupName
@@ -59,7 +59,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     this.#database = computer.disk.databases.get(id) ?? new Database()
     computer.disk.databases.set(id, this.#database)
     groups.replicaOpened(id, this.label, this.#database)
-    this.machine = new ObservedMachine(world, app, {
+    this.machine = new ObservedMachine(world, process.release, {
       number,
       clock,
       rng,

@@ -64,7 +64,9 @@ export function hostScenario(world: World, app: Application): Scenario {
           for (const { clients } of groups.active) clients.probeAllNodes(rng)
         },
       })
+      deployment.rollout.start(deployment.all)
       await world.sleep(world.config.faultPhaseMs)
+      deployment.rollout.finish(deployment.all)
       await new Healing(deployment, operator).run()
     },
     histories: () => groups.all.map(({ history }) => history),

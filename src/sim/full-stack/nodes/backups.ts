@@ -70,6 +70,8 @@ export async function checkBackup(
       stateMachine: machine.stateMachine,
       transport: noPeers,
       codecs: { command: taggedCodec, result: deployment.app.codecs.result },
+      // An activation would add to the commands of the cluster.
+      holdVersion: 1,
       logger: false,
     })
     // The observed machine has compared the restored state with the state of the cluster at the same position.

@@ -21,6 +21,7 @@ import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
 import { injectedFailure, ObservedMachine, taggedCodec } from '../observed-machine.ts'
 import { isJoinExcused, Process } from '../process.ts'
+import { Rollout } from '../rollout.ts'
 import { observeState } from '../system-log.ts'
 import { type MessageObserver, Wire } from '../transport.ts'
 import { type Invariant, toRandom, type World } from '../world.ts'
@@ -33,6 +34,7 @@ export class NodeDeployment {
   readonly world: World
   readonly app: Application
   readonly wire: Wire
+  readonly rollout: Rollout
   readonly all: NodeComputer[] = []
   readonly histories: History[] = []
   hasOperatorMistake = false
@@ -43,6 +45,7 @@ export class NodeDeployment {
     this.world = world
     this.app = app
     this.wire = new Wire(world)
+    this.rollout = new Rollout(world, app)
     this.initialStates = new CommandLog(world, app)
   }
 
@@ -151,6 +154,7 @@ export class NodeComputer extends Computer<NodeProcess> {
 export class NodeProcess extends Process implements MessageObserver {
   override readonly observer: MessageObserver = this
   readonly computer: NodeComputer
+  readonly release: Application
   readonly machine: ObservedMachine
   readonly #deployment: NodeDeployment
   readonly #forbidden = new WeakMap<object, Invariant>()
@@ -163,14 +167,17 @@ export class NodeProcess extends Process implements MessageObserver {
   #storage: WalStorage | null = null
   /** The state of the node's latest core, which the checkers need before `start` has resolved. */
   #core: Raft | null = null
+  /** A node has a temporary core until it is active. */
+  readonly #cores = new Set<unknown>()
   hasReportedMismatch = false
 
   constructor(deployment: NodeDeployment, computer: NodeComputer, rng: Rng) {
-    const { world, app, wire } = deployment
+    const { world, rollout, wire } = deployment
     super(world, wire, computer, rng)
     this.computer = computer
     this.#deployment = deployment
-    this.machine = new ObservedMachine(world, app, {
+    this.release = rollout.releaseOf(computer.number)
+    this.machine = new ObservedMachine(world, this.release, {
       number: computer.number,
       clock: this.clock,
       rng,
@@ -203,19 +210,25 @@ export class NodeProcess extends Process implements MessageObserver {
         ...{
           [internals]: {
             limits: world.config.limits,
-            observe: () => observeState(`node ${number}`, () => computer.history?.system),
+            observe: ({ id }: { id: NodeId }) =>
+              this.#deployment.rollout.observe(
+                number,
+                id,
+                observeState(`node ${number}`, () => computer.history?.system),
+              ),
           },
         },
         clock,
         stateMachine: this.machine.stateMachine,
         storage: this.#storage,
         transport: this.transport,
-        codecs: { command: taggedCodec, result: this.#deployment.app.codecs.result },
+        codecs: { command: taggedCodec, result: this.release.codecs.result },
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
           invariants: (core) => {
             this.#core = core as Raft
+            this.#cores.add(core)
             return invariants(core)
           },
           trace: (event) => this.history?.traced(event, number),
@@ -282,6 +295,7 @@ export class NodeProcess extends Process implements MessageObserver {
   }
 
   protected override isExpected(error: unknown): boolean {
+    if (this.#deployment.rollout.explains(error, this)) return true
     const { histories, hasOperatorMistake } = this.#deployment
     if (error instanceof JoinError) return isJoinExcused(error, hasOperatorMistake)
     if (error instanceof StateMachineError) return error.cause === injectedFailure
@@ -303,7 +317,14 @@ export class NodeProcess extends Process implements MessageObserver {
     if (computer.history === null) return
     // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster is running.
     const state = this.node?.status().state
-    if (this.#core === null || state === 'starting' || state === 'stopped') return
+    // A node that learns of its removal while it bootstraps reports `removed` before it has loaded its state.
+    if (
+      this.#core === null ||
+      (state === 'removed' && this.#cores.size < 2) ||
+      state === 'starting' ||
+      state === 'stopped'
+    )
+      return
     const image = computer.disk.image as LogImage
     this.world.observers.delete(this.#awaitCluster)
     this.history = computer.history
