@@ -7,6 +7,7 @@
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
+import { RefusedError } from '../node/api/errors.ts'
 import type { StateMachine } from '../node/api/state-machine.ts'
 import type { Membership } from '../node/state/membership.ts'
 import { GroupError } from './errors.ts'
@@ -273,6 +274,20 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   #newReplica(host: HostRef, state: Replica['state']): Replica {
     return { id: this.#nextId++, host, state }
+  }
+
+  /** @throws RefusedError if a group on that host would have no quorum without it, before or after its current move */
+  assertQuorumsWithout(name: string, isUp: (host: HostRef) => boolean): void {
+    for (const group of this.groups.values())
+      for (const excluded of ['joining', 'leaving']) {
+        const hosts = group.replicas.filter(({ state }) => state !== excluded).map(({ host }) => host)
+        const others = hosts.filter((host) => host.name !== name)
+        if (others.length < hosts.length && 2 * others.filter(isUp).length <= hosts.length)
+          throw new RefusedError(
+            'quorum-at-risk',
+            `Group ${group.name} would have no quorum without host ${name}; move or delete that group first`,
+          )
+      }
   }
 
   /**

@@ -253,7 +253,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       transport: multiplexer.catalogTransport(),
       environmentHealth: (): Health => (host === null ? 'starting' : host.#health.value),
       canEvict: ({ name }: Member) => !catalog.load.has(name),
-      assertCanRemove(name: string): void {
+      assertCanRemove(name: string, isRevoked: boolean): void {
+        const isUp = ({ id }: HostRef): boolean =>
+          host !== null && (id === host.#member.config.id || host.#member.peers.isActive(id))
+        if (isRevoked) return catalog.assertQuorumsWithout(name, isUp)
         if (catalog.load.has(name)) throw new RefusedError('invalid-conf-change', `Host ${name} has replicas`)
       },
     }
@@ -515,6 +518,15 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       this.#assertUnused(name)
       throw error
     }
+  }
+
+  /**
+   * Revokes the name of a host permanently, like {@link RaftNode.revoke}. The host may still have replicas, which the
+   * autopilot then replaces at once.
+   * @throws RefusedError (`quorum-at-risk`) if the catalog or a group would have no active quorum without that host
+   */
+  async revoke(name: string, options: CallOptions = {}): Promise<void> {
+    await this.#member.admin.revoke(name, beginRequest(this.#member, options))
   }
 
   /**

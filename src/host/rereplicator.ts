@@ -46,7 +46,7 @@ export class Rereplicator {
     this.#replicas = replicas
   }
 
-  /** On the leader of the catalog, replaces the replicas of the hosts that have been silent for `removalTimeoutMs`. */
+  /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or have been silent for `removalTimeoutMs`. */
   tick(): void {
     const { catalog, member } = this.#client
     const { config, core, applier, reports } = member
@@ -62,7 +62,7 @@ export class Rereplicator {
     const dead = hosts.filter((name) => {
       const id = ids.get(name)
       const silenceMs = id === undefined ? now - (this.#absentSince.get(name) ?? now) : reports.silenceMs(id)
-      return silenceMs >= removalTimeoutMs
+      return silenceMs >= removalTimeoutMs || applier.membership.revoked.has(name)
     })
     if (dead.length > 0 && core.leader === config.id) void this.#replace(dead)
   }

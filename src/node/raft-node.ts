@@ -316,7 +316,6 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   async revoke(name: string, options: CallOptions = noOptions): Promise<void> {
     const context = this.#begin(options)
     this.#node.config.assertCanChangeMembership({ revoke: name })
-    assertValid(validateChange({ revoke: name }), 'a member name', 'Pass the `name` of a node', name)
     await this.#node.admin.revoke(name, context)
   }
 

@@ -53,7 +53,9 @@ export class Strangers {
     // A node that has just been added knows no members until its first snapshot.
     if (confState.voters.length === 0) return true
     // All members that this node knows may have been replaced, so that none is left to confirm the leader.
-    return lifecycle.isRemoved || peers.hasNoQuorum || this.#leadsWithoutQuorum()
+    return (
+      lifecycle.isRemoved || (peers.activeLeader === null && peers.hasNoQuorum) || this.#leadsWithoutQuorum()
+    )
   }
 
   #confirm(voters: readonly Member[]): void {

@@ -1,6 +1,7 @@
 /** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
+import { argumentError, describeValue } from '../../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
 import {
   IncompleteChangeError,
@@ -10,6 +11,7 @@ import {
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
+import { isMemberName } from '../api/members.ts'
 import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
@@ -109,6 +111,12 @@ export class Admin {
   /** Revokes a name, and removes the member that has it. */
   async revoke(name: string, context: RequestContext): Promise<void> {
     const { applier } = this.#parts
+    if (!isMemberName(name))
+      throw argumentError(
+        `Cannot revoke ${describeValue(name)}, which is not a name`,
+        'Pass the `name` of a member',
+        name,
+      )
     await this.changeMembership({ revoke: name }, null, context).catch((error: unknown) => {
       // If the leader had that name, this node has closed the connection on which the response would have arrived.
       if (!applier.membership.revoked.has(name)) throw error
@@ -412,7 +420,7 @@ export class Admin {
           return applier.index === core.status().lastIndex
         }
         while (!isApplied()) await this.#until(isApplied, context, 'The leader has not applied its log')
-        for (const { nodeId } of removed) assertCanRemove(this.#nameOf(nodeId))
+        for (const { nodeId } of removed) assertCanRemove(this.#nameOf(nodeId), step.isRevocation === true)
       } finally {
         proposals.isPaused = false
       }

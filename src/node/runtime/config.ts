@@ -45,7 +45,7 @@ interface Environment {
    * Throws RefusedError if the applied state depends on a member. The leader calls it just before it appends the removal,
    * with its whole log applied. It is not called for a member that a new one with the same name replaces.
    */
-  readonly assertCanRemove: ((name: string) => void) | null
+  readonly assertCanRemove: ((name: string, isRevoked: boolean) => void) | null
   /** Returns the health of a node that could serve requests itself. */
   readonly environmentHealth: () => Health
   /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */

@@ -308,6 +308,7 @@ export interface Step {
   readonly promoted: readonly NodeId[]
   /** Whether a new member with the same name takes the place of the one that it removes. */
   readonly isReplacement?: boolean
+  readonly isRevocation?: boolean
 }
 
 /**
@@ -338,7 +339,9 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   if ('replace' in change) return stepsToReplace(change, membership)
   if ('evict' in change) return stepsToEvict(change, membership)
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
-  return isKnown ? [{ ...step(changesOf('RemoveNode', [change.remove])), isReplacement: 'isReplaced' in change }] : []
+  return isKnown
+    ? [{ ...step(changesOf('RemoveNode', [change.remove])), isReplacement: 'isReplaced' in change }]
+    : []
 }
 
 function stepsToEvict({ evict, voters }: Eviction, { confState }: Membership): readonly Step[] {
@@ -396,7 +399,7 @@ function stepsToRevoke(name: string, membership: Membership): readonly Step[] {
     member === undefined
       ? changesOf('UpdateNode', membership.confState.voters.slice(0, 1))
       : changesOf('RemoveNode', [member.id])
-  return [step(changes, { revoked: [name] })]
+  return [{ ...step(changes, { revoked: [name] }), isRevocation: true }]
 }
 
 function stepsToReplace(

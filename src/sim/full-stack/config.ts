@@ -57,6 +57,8 @@ export type FaultKind =
   | 'wipe'
   | 'recovery'
   | 'forgery'
+  | 'revocation'
+  | 'dnsChange'
   | 'createGroup'
   | 'deleteGroup'
   | 'stopGroup'
@@ -111,6 +113,9 @@ const commonSpecs = {
   corruptSnapshot: frequent,
   corruptLog: frequent,
 
+  /** Probability per query. The nodes then bootstrap by `expectedSize`. */
+  dnsChange: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
+
   burst: occasional,
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
 
@@ -137,6 +142,7 @@ const nodeSpecs = {
   wipe: { unit: 'interval', rates: [40_000, 20_000, 8_000] },
   recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },
   forgery: { unit: 'interval', rates: [1_000, 300] },
+  revocation: occasional,
 } as const
 
 const hostSpecs = {

@@ -7,6 +7,7 @@ import type { Transport, TransportHandler, TransportMessage } from '../../transp
 import { Network } from '../env/network.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
+import { type Dns, dnsName } from './dns.ts'
 import type { World } from './world.ts'
 
 export type PacketType = TransportMessage['type'] | 'request' | 'response'
@@ -28,7 +29,7 @@ export function formatAddress(computer: number, port: number = firstPort): strin
 }
 
 function computerOf(address: string): number {
-  return Number.parseInt(address.slice('host-'.length), 10)
+  return Number.parseInt(address.slice('host-'.length), 10) || 0
 }
 
 /** The network, and the transports that are listening on it. */
@@ -38,6 +39,9 @@ export class Wire {
   readonly listeners: Map<string, SimulatedTransport> = new Map()
   /** The type of packet that each computer currently neither sends nor receives. */
   readonly filters: Map<number, PacketType> = new Map()
+  /** The names that any node has revoked. */
+  readonly revoked: Set<string> = new Set()
+  dns: Dns | null = null
 
   constructor({ time, config, faults }: World) {
     this.network = new Network<Packet>(
@@ -92,6 +96,7 @@ export class SimulatedTransport implements Transport {
   handler: TransportHandler | null = null
   /** The fingerprint of the latest message. */
   fingerprint: number | undefined
+  revoked: readonly string[] = []
 
   constructor(world: World, wire: Wire, endpoint: Endpoint) {
     this.advertisedAddress = endpoint.name === undefined ? null : endpoint.address
@@ -112,6 +117,17 @@ export class SimulatedTransport implements Transport {
 
   setPeer(id: NodeId, address: string): void {
     this.#configured.set(id, address)
+  }
+
+  setRevoked(names: readonly string[]): void {
+    this.revoked = names
+    for (const name of names) this.#wire.revoked.add(name)
+  }
+
+  resolve(address: string): Promise<readonly string[]> {
+    return Promise.resolve(
+      (address === dnsName && this.#wire.dns?.resolve(this.#endpoint.number)) || [address],
+    )
   }
 
   send(messages: readonly TransportMessage[]): void {
@@ -164,10 +180,13 @@ export class SimulatedTransport implements Transport {
     )
   }
 
-  /** Returns the transport at an address, provided that it runs as node `id` or `id` is `null`. */
+  /** Returns the transport at an address, provided that it runs as node `id` or `id` is `null`, and neither side has revoked the other. */
   #listener(address: string, id: NodeId | null): SimulatedTransport | undefined {
     const peer = this.#wire.listeners.get(address)
-    return peer !== undefined && peer.#id === (id ?? peer.#id) ? peer : undefined
+    if (peer === undefined || peer.#id !== (id ?? peer.#id)) return undefined
+    const isRevoked =
+      peer.revoked.includes(this.#endpoint.name ?? '') || this.revoked.includes(peer.#endpoint.name ?? '')
+    return isRevoked ? undefined : peer
   }
 
   #exchange(

@@ -13,6 +13,7 @@ import type { Application } from '../application.ts'
 import type { TaggedCommand } from '../command-log.ts'
 import { Computer } from '../computer.ts'
 import { copyImage, imageOf } from '../disk.ts'
+import { Dns } from '../dns.ts'
 import { injectedFailure, type ObservedMachine, taggedCodec, type TaggedQuery } from '../observed-machine.ts'
 import { isJoinExcused, Process } from '../process.ts'
 import { Rollout } from '../rollout.ts'
@@ -43,6 +44,7 @@ export class HostDeployment {
     this.app = app
     this.wire = new Wire(world)
     this.rollout = new Rollout(world, app)
+    this.wire.dns = new Dns(world, this.all, () => this.catalogs.length > 0, 0)
     this.groups = new Groups(world, app)
   }
 
@@ -137,8 +139,10 @@ export class HostProcess extends Process {
         ...{ [internals]: this.#internals(wal) },
         name: this.name,
         version: rollout.versionOf(this.release),
-        members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
-        join: all.filter((other) => other !== computer).map(({ address }) => address),
+        ...(this.#deployment.wire.dns?.placement(this.number) ?? {
+          members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
+          join: all.filter((other) => other !== computer).map(({ address }) => address),
+        }),
         clock,
         transport,
         logger,

@@ -16,6 +16,7 @@ export const requiredCoverage: readonly string[] = [
   'catalog restored at a start',
   'catalog snapshot installed',
   'database resumed',
+  'DNS changed before the bootstrap',
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',
   'group created',

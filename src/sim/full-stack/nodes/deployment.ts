@@ -17,6 +17,7 @@ import type { Application } from '../application.ts'
 import type { SimulatedNode } from '../clients.ts'
 import { CommandLog } from '../command-log.ts'
 import { Computer } from '../computer.ts'
+import { Dns } from '../dns.ts'
 import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
 import { injectedFailure, ObservedMachine, taggedCodec } from '../observed-machine.ts'
@@ -46,6 +47,7 @@ export class NodeDeployment {
     this.app = app
     this.wire = new Wire(world)
     this.rollout = new Rollout(world, app)
+    if (world.config.isNamed) this.wire.dns = new Dns(world, this.all, () => this.histories.length > 0, 2)
     this.initialStates = new CommandLog(world, app)
   }
 
@@ -72,13 +74,34 @@ export class NodeDeployment {
   }
 
   /** Returns the history that a stored identity belongs to, which is a new one if it conflicts with all others. */
-  historyOf(cluster: Cluster): History {
+  historyOf(cluster: Cluster, computer: NodeComputer): History {
     let history = this.histories.findLast((known) => haveSameOrigin(known.cluster, cluster))
     if (history === undefined) {
+      this.#checkBootstrap(cluster, computer)
       history = new History(this.world, this.app, cluster)
       if (this.histories.push(history) > 1) this.world.cover('separate cluster bootstrapped')
     }
     return history
+  }
+
+  /** Checks that a computer was entitled to be the first one with this identity. */
+  #checkBootstrap({ initialMembers }: Cluster, { number, knowsMismatch }: NodeComputer): void {
+    const { world, wire, histories } = this
+    if (knowsMismatch && world.faults.isActive && initialMembers.length > 1)
+      world.violated(
+        'ClusterIsolation',
+        `node ${number} bootstrapped, although an initial member had disagreed`,
+      )
+    if ((wire.dns?.candidates ?? 0) === 0) return
+    world.cover('bootstrapped by expected size')
+    const earlier = histories.flatMap(({ cluster }) =>
+      cluster.initialMembers.map(({ storageId }) => storageId),
+    )
+    if (initialMembers.some(({ storageId }) => earlier.includes(storageId)))
+      world.violated(
+        'ClusterIsolation',
+        `node ${number} bootstrapped a second cluster from an overlapping set`,
+      )
   }
 }
 
@@ -94,6 +117,10 @@ export class NodeComputer extends Computer<NodeProcess> {
   contacts: readonly NodeComputer[] | null = null
   /** The latest failure to join, until the node has started. */
   joinError: JoinError | null = null
+  /** Whether the node has reported a mismatch with another of its initial members before it had a cluster. */
+  knowsMismatch = false
+  /** The names that the previous process had revoked, until the computer leaves its history. */
+  revoked: readonly string[] = []
   /** The process that sent each read context. */
   readonly readContexts: Map<string, NodeProcess> = new Map()
   #history: History | null = null
@@ -112,7 +139,7 @@ export class NodeComputer extends Computer<NodeProcess> {
   /** The options that place the node in a cluster, with the current addresses of the other computers. */
   get placement(): Pick<
     RaftNodeOptions<never, never, never, never>,
-    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
+    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'expectedSize' | 'role'
   > {
     const { name, role, initialMembers, contacts } = this
     const { all } = this.#deployment
@@ -120,6 +147,8 @@ export class NodeComputer extends Computer<NodeProcess> {
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
     // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
+    const byDns = contacts === null && this.#deployment.wire.dns?.placement(this.number)
+    if (byDns) return { name, ...byDns }
     const members = all.filter(({ number }) => initialMembers?.includes(number))
     return {
       name,
@@ -137,13 +166,15 @@ export class NodeComputer extends Computer<NodeProcess> {
   get history(): History | null {
     if (this.#history !== null) return this.#history
     const { cluster } = this.disk
-    this.#history = cluster && this.#deployment.historyOf(cluster)
+    this.#history = cluster && this.#deployment.historyOf(cluster, this)
     return this.#history
   }
 
   /** Detaches a stopped computer from its history, because its disk is about to be wiped or recovered. */
   leaveHistory(): void {
     this.#history = null
+    this.knowsMismatch = false
+    this.revoked = []
   }
 
   protected createProcess(rng: Rng): NodeProcess {
@@ -249,6 +280,7 @@ export class NodeProcess extends Process implements MessageObserver {
 
   override exited(): void {
     super.exited()
+    if (this.id !== 0) this.computer.revoked = this.transport.revoked
     this.world.observers.delete(this.#awaitCluster)
     if (this.task !== null) this.world.observers.delete(this.task.check)
     this.machine.discard()
@@ -256,6 +288,12 @@ export class NodeProcess extends Process implements MessageObserver {
   }
 
   identified(id: NodeId): void {
+    const forgotten = this.computer.revoked.find((name) => !this.transport.revoked.includes(name))
+    if (forgotten !== undefined && id === this.computer.id)
+      this.world.violated(
+        'RemovedNodeIsolation',
+        `node ${this.number} listens, but no longer refuses ${forgotten}`,
+      )
     this.id = id
     this.computer.id = id
     this.world.observers.add(this.#awaitCluster)
@@ -296,8 +334,8 @@ export class NodeProcess extends Process implements MessageObserver {
 
   protected override isExpected(error: unknown): boolean {
     if (this.#deployment.rollout.explains(error, this)) return true
-    const { histories, hasOperatorMistake } = this.#deployment
-    if (error instanceof JoinError) return isJoinExcused(error, hasOperatorMistake)
+    const { histories, hasOperatorMistake, wire } = this.#deployment
+    if (error instanceof JoinError) return isJoinExcused(error, hasOperatorMistake || wire.revoked.has(this.name ?? ''))
     if (error instanceof StateMachineError) return error.cause === injectedFailure
     return error instanceof WipedNodeError
       ? this.computer.wasWiped ||
@@ -326,6 +364,8 @@ export class NodeProcess extends Process implements MessageObserver {
     )
       return
     const image = computer.disk.image as LogImage
+    // An initial member stores its identity first, and takes part once it has written the initial snapshot.
+    if (image.last.index === 0 && computer.history.cluster.initialMembers.some((initial) => initial.id === id)) return
     this.world.observers.delete(this.#awaitCluster)
     this.history = computer.history
     this.history.storages.set(id, image)
@@ -338,7 +378,8 @@ export class NodeProcess extends Process implements MessageObserver {
     node.on('messageReceived', ({ message }) => {
       const invariant = this.#forbidden.get(message)
       if (invariant === undefined) return
-      const sender = invariant === 'ClusterIsolation' ? 'of another cluster' : 'which it knows as removed'
+      const sender =
+        invariant === 'ClusterIsolation' ? 'of another cluster' : 'which it knows not to be a member'
       world.violated(
         invariant,
         `node ${this.number} accepted a ${message.type} from node ${message.from}, ${sender}`,
@@ -350,8 +391,13 @@ export class NodeProcess extends Process implements MessageObserver {
       if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(id)))
         world.after(0, () => this.#checkRemoval())
     })
-    node.on('clusterMismatch', ({ message }) => {
+    node.on('clusterMismatch', ({ peer, message }) => {
+      const { computer } = this
       world.cover('cluster mismatch reported')
+      if (message.startsWith('waiting for an unreachable'))
+        world.cover('mismatch with an unreachable initial member')
+      if (computer.history === null && this.name === undefined && computer.initialMembers?.includes(peer))
+        computer.knowsMismatch = true
       this.hasReportedMismatch = true
       if (!this.#deployment.hasOperatorMistake)
         world.violated(

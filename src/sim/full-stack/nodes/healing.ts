@@ -170,8 +170,8 @@ export class Healing {
       const running = this.#deployment.find(id, history)?.running
       return running?.history === history && (running.name === undefined || running.address === address)
     }
-    const isSilent = ({ id, node, history: own, hasReportedMismatch }: RunningProcess): boolean => {
-      if (own === null || own === history || hasReportedMismatch) return false
+    const isSilent = ({ id, node, history: own, hasReportedMismatch, computer }: RunningProcess): boolean => {
+      if (this.#isRevoked(computer) || own === null || own === history || hasReportedMismatch) return false
       const { state, leader } = node.status()
       return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
     }
@@ -260,7 +260,9 @@ export class Healing {
     const { all, histories } = this.#deployment
     const hasJoined = ({ disk, running }: NodeComputer): boolean =>
       disk.cluster !== null || running?.node.health() === 'removed'
-    const joining = all.filter((computer) => !computer.isOff && !hasJoined(computer))
+    const joining = all.filter(
+      (computer) => !computer.isOff && !hasJoined(computer) && !this.#isRevoked(computer),
+    )
     for (const computer of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
       this.#world.note(`the operator points node ${computer.number} at the working cluster`)
       Object.assign(computer, { initialMembers: null, contacts: this.#membersOf(history) })
@@ -312,6 +314,11 @@ export class Healing {
     )
   }
 
+  /** The members do not talk to such a node, so it learns nothing from them. */
+  #isRevoked({ name = '' }: NodeComputer): boolean {
+    return this.#deployment.wire.revoked.has(name)
+  }
+
   #isFollowing(id: NodeId, history: History): boolean {
     const running = this.#deployment.find(id, history)?.running
     return running?.history === history && running.node.leader !== null
@@ -356,8 +363,14 @@ export class Healing {
 
   /** A removed node must learn of its removal, provided that it knows a current member. */
   async #checkRemovedNodes(history: History): Promise<void> {
-    const isUnaware = ({ id, node, history: own }: RunningProcess): boolean => {
-      if (own !== history || !history.removedAt.has(id) || this.#isLost(id, history)) return false
+    const isUnaware = ({ id, node, computer, history: own }: RunningProcess): boolean => {
+      if (
+        this.#isRevoked(computer) ||
+        own !== history ||
+        !history.removedAt.has(id) ||
+        this.#isLost(id, history)
+      )
+        return false
       const { state, confState } = node.status()
       return state !== 'removed' && memberIds(confState).some((peer) => history.members.includes(peer))
     }

@@ -19,6 +19,7 @@ import { isCallFailure } from '../clients.ts'
 import { describe } from '../describe.ts'
 import type { History } from '../history.ts'
 import { injectRepeatedly } from '../nemesis.ts'
+import { formatAddress } from '../transport.ts'
 import { toRandom, type World } from '../world.ts'
 import { checkBackup } from './backups.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
@@ -27,6 +28,7 @@ import { Turnover } from './turnover.ts'
 /** The operator adds no further computers during the fault phase. */
 const maxComputers = 8
 const timeoutMs = 3_000
+const unusedId = 999
 
 export class Operator {
   readonly #deployment: NodeDeployment
@@ -64,6 +66,7 @@ export class Operator {
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
+      revocation: (rng) => this.#onAnyNode(rng, (process) => this.#revoke(process, rng)),
     })
   }
 
@@ -113,10 +116,11 @@ export class Operator {
   #startInitialMembers(): void {
     const world = this.#world
     const { initialMembers } = this
-    for (const number of initialMembers) {
+    const candidates = this.#deployment.wire.dns?.candidates ?? 0
+    for (let number = 1; number <= Math.max(initialMembers.length, candidates); number++) {
       const rng = world.rng.fork('initial member', number)
-      const computer = this.#deployment.add(initialMembers)
-      if (initialMembers.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, number)) {
+      const computer = this.#deployment.add(candidates > 0 ? null : initialMembers)
+      if (candidates === 0 && initialMembers.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, number)) {
         const omitted = rng.pick(initialMembers.filter((other) => other !== number))
         computer.initialMembers = initialMembers.filter((other) => other !== omitted)
         world.note(
@@ -204,6 +208,15 @@ export class Operator {
     }
   }
 
+  /** Revokes the name of a member, of a former one, or of one that is joining. Its node keeps running. */
+  async #revoke({ number, node, computer }: RunningProcess, rng: Rng): Promise<void> {
+    const { name } = rng.pick(this.#deployment.all)
+    if (name === undefined) return
+    this.#world.note(`the operator asks node ${number} to revoke ${name}`)
+    await computer.process?.call('revoke()', timeoutMs, () => node.revoke(name, { timeoutMs }))
+    this.#world.cover('name revoked')
+  }
+
   async #transfer(process: RunningProcess, rng: Rng): Promise<void> {
     const { name, number } = rng.pick(this.#deployment.all)
     const target = rng.below(3) === 0 ? undefined : (name ?? number)
@@ -255,7 +268,7 @@ export class Operator {
     this.#world.after(ms, () => survivors.forEach((number) => network.isolate(number, false)))
   }
 
-  /** Sends forged input in the name of a removed node, to a node that has applied the removal. */
+  /** Sends forged input to a node that must refuse it: from a node that it has removed or revoked, or under an unused id. */
   #forge(rng: Rng): void {
     const { leaders, running } = this.#deployment
     const candidates = rng.below(2) === 0 ? leaders : running
@@ -265,8 +278,23 @@ export class Operator {
     const { id: to, term, applied, lastIndex, commit } = target.node.status()
     const removed = [...target.history.removedAt].filter(([id, index]) => id !== to && index <= applied)
     const { fingerprint } = target.transport
-    if (removed.length === 0 || fingerprint === undefined) return
-    const [from] = rng.pick(removed)
+    const { revoked } = target.transport
+    const isUpToDate =
+      target.node.health() === 'ready' && target.node.metrics().followers.every(({ isActive }) => isActive)
+    const senders = [
+      ...removed.map(([id]) => ['a removed node', id, undefined] as const),
+      ...(isUpToDate ? [['a stranger', unusedId, 'stranger'] as const] : []),
+    ]
+    if (fingerprint === undefined) return
+    if (revoked.length > 0 && rng.below(3) === 0) {
+      const name = rng.pick(revoked)
+      const join = { type: 'join', kind: 'RaftNode', name, address: formatAddress(0), timeoutMs } as const
+      const request = rng.pick<RpcRequest>([join, { type: 'applied', index: 1 }])
+      this.#world.cover('forged input from a revoked name')
+      return this.#expectRefusal(target, unusedId, name, request, new Uint8Array())
+    }
+    if (senders.length === 0) return
+    const [sender, from, name] = rng.pick(senders)
     const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'openSession' } })
     const header = { from, to, term: term + 1 }
     const forged = rng.pick<PeerMessage | RpcRequest>([
@@ -287,21 +315,32 @@ export class Operator {
       { type: 'transferLeadership', target: null, timeoutMs },
       { type: 'snapshot', transfer: 1, term: term + 1, offset: 0, last: null },
     ])
-    this.#world.note(`removed node ${from} sends a forged ${forged.type} to node ${to}`)
-    this.#world.cover('forged input from a removed node')
+    this.#world.note(`${sender} with the id ${from} sends a forged ${forged.type} to node ${to}`)
+    this.#world.cover(`forged input from ${sender}`)
     if ('from' in forged) {
       const message = { ...forged, fingerprint }
       target.mustIgnore(message, 'RemovedNodeIsolation')
       return handler.receive(message)
     }
+    this.#expectRefusal(target, from, name, forged, data)
+  }
+
+  #expectRefusal(
+    target: RunningProcess,
+    from: NodeId,
+    name: string | undefined,
+    forged: RpcRequest,
+    data: Uint8Array,
+  ): void {
+    const { handler, fingerprint } = target.transport
     const request = encodeRequest({ request: forged, fingerprint, payloads: [data] })
     const checkResponse = (response: Uint8Array): void => {
       if (!('error' in JSON.parse(decodeText(response))))
         this.#world.violated(
           'RemovedNodeIsolation',
-          `node ${to} served a ${forged.type} request of removed node ${from}`,
+          `node ${target.number} served a forged ${forged.type} request of node ${name ?? from}`,
         )
     }
-    this.#world.spawn(Promise.resolve(handler.handleRequest?.(from, request).then(checkResponse)))
+    this.#world.spawn(Promise.resolve(handler?.handleRequest?.(from, request, name).then(checkResponse)))
   }
 }

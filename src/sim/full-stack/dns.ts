@@ -1,0 +1,54 @@
+/** One DNS name for all computers, through which they bootstrap by `expectedSize`. Its answers change, and differ between them. */
+
+import type { Rng } from '../env/rng.ts'
+import type { Computer } from './computer.ts'
+import type { World } from './world.ts'
+
+export const dnsName = 'cluster:7000'
+
+export class Dns {
+  readonly #world: World
+  readonly #all: readonly Computer[]
+  readonly #hasCluster: () => boolean
+  readonly #rng: Rng
+  /** The answers that differ from the correct one, by the number of the computer that asks. */
+  readonly #answers = new Map<number, readonly Computer[]>()
+  /** The first this many computers have `expectedSize`. Any two sets of that size overlap, so only one may become a cluster. */
+  readonly candidates: number
+
+  constructor(world: World, all: readonly Computer[], hasCluster: () => boolean, maxSpares: number) {
+    const { voters } = world.config
+    this.#world = world
+    this.#all = all
+    this.#hasCluster = hasCluster
+    this.#rng = world.rng.fork('dns')
+    this.candidates = world.faults.rate('dnsChange') === 0 ? 0 : voters + Math.min(voters - 1, maxSpares)
+  }
+
+  /** Returns the options of a computer, or `null` if it does not use DNS. */
+  placement(number: number): { readonly join: readonly string[]; readonly expectedSize: number } | null {
+    return number <= this.candidates ? { join: [dnsName], expectedSize: this.#world.config.voters } : null
+  }
+
+  resolve(from: number): readonly string[] {
+    const { faults, config } = this.#world
+    if (faults.shouldInject('dnsChange', this.#rng, from)) this.#change()
+    const correct = this.#hasCluster() ? this.#all : this.#all.slice(0, config.voters)
+    const addresses = ((faults.isActive && this.#answers.get(from)) || correct).map(({ address }) => address)
+    // The first node has two addresses.
+    return [...addresses, ...addresses.slice(0, 1)]
+  }
+
+  /** Makes some computers see only each other. Usually they are as many as expected. */
+  #change(): void {
+    const rng = this.#rng
+    const listed = this.#all.slice(0, this.candidates)
+    const size = this.#world.config.voters + rng.pick([0, 0, 0, 0, 1, -1])
+    while (listed.length > size) listed.splice(rng.below(listed.length), 1)
+    for (const { number } of listed) this.#answers.set(number, listed)
+    this.#world.note(
+      `DNS now gives nodes [${listed.map(({ number }) => number).join()}] only their own addresses`,
+    )
+    if (!this.#hasCluster()) this.#world.cover('DNS changed before the bootstrap')
+  }
+}
