@@ -335,7 +335,8 @@ export class NodeProcess extends Process implements MessageObserver {
   protected override isExpected(error: unknown): boolean {
     if (this.#deployment.rollout.explains(error, this)) return true
     const { histories, hasOperatorMistake, wire } = this.#deployment
-    if (error instanceof JoinError) return isJoinExcused(error, hasOperatorMistake || wire.revoked.has(this.name ?? ''))
+    if (error instanceof JoinError)
+      return isJoinExcused(error, hasOperatorMistake || wire.revoked.has(this.name ?? ''))
     if (error instanceof StateMachineError) return error.cause === injectedFailure
     return error instanceof WipedNodeError
       ? this.computer.wasWiped ||
@@ -365,7 +366,11 @@ export class NodeProcess extends Process implements MessageObserver {
       return
     const image = computer.disk.image as LogImage
     // An initial member stores its identity first, and takes part once it has written the initial snapshot.
-    if (image.last.index === 0 && computer.history.cluster.initialMembers.some((initial) => initial.id === id)) return
+    if (
+      image.last.index === 0 &&
+      computer.history.cluster.initialMembers.some((initial) => initial.id === id)
+    )
+      return
     this.world.observers.delete(this.#awaitCluster)
     this.history = computer.history
     this.history.storages.set(id, image)

@@ -120,7 +120,11 @@ export class Operator {
     for (let number = 1; number <= Math.max(initialMembers.length, candidates); number++) {
       const rng = world.rng.fork('initial member', number)
       const computer = this.#deployment.add(candidates > 0 ? null : initialMembers)
-      if (candidates === 0 && initialMembers.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, number)) {
+      if (
+        candidates === 0 &&
+        initialMembers.length > 1 &&
+        world.faults.shouldInject('wrongBootstrap', rng, number)
+      ) {
         const omitted = rng.pick(initialMembers.filter((other) => other !== number))
         computer.initialMembers = initialMembers.filter((other) => other !== omitted)
         world.note(
