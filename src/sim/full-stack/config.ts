@@ -41,6 +41,8 @@ export type FaultKind =
   | 'shortWrite'
   | 'corruptSnapshot'
   | 'corruptLog'
+  | 'clone'
+  | 'rollback'
   | 'burst'
   | 'readProbe'
   | 'upgrade'
@@ -112,6 +114,8 @@ const commonSpecs = {
   shortWrite: perEvent,
   corruptSnapshot: frequent,
   corruptLog: frequent,
+  clone: frequent,
+  rollback: frequent,
 
   /** Probability per query. The nodes then bootstrap by `expectedSize`. */
   dnsChange: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },

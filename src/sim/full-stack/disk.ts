@@ -78,6 +78,16 @@ export abstract class Disk<W extends Wal = Wal> {
     return storage
   }
 
+  /** The latest storage, if any. */
+  get wal(): W | null {
+    return this.storage
+  }
+
+  /** Opens the WAL in a copy of this disk. */
+  openCopy(files: SimulatedFileSystem): Promise<W> {
+    return this.openWal(this.#walOptions(files))
+  }
+
   async close(): Promise<void> {
     await this.storage?.close()
   }

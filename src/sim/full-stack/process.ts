@@ -1,7 +1,7 @@
 /** One execution of a node or a host, from opening the storage until it exits. */
 
 import { describeCause, InvariantError, isRaftError } from '../../core/errors.ts'
-import { type JoinError, OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
+import { type JoinError, OutcomeUnknownError, ShutdownTimeoutError, ShutOutError } from '../../node/api/errors.ts'
 import type { Health } from '../../node/api/health.ts'
 import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
@@ -46,6 +46,9 @@ export abstract class Process implements DiskUser {
       world.log(() => `node ${this.number}: ${message}`)
       // A node only logs the failure of some operations, such as a snapshot, even if the cause is a violated invariant.
       if (err instanceof InvariantError) world.caught(err)
+      // Only a copy may be shut out, and `copies.ts` runs those.
+      if (err instanceof ShutOutError)
+        world.violated('OneProcess', `node ${this.number} runs on its own disk: ${message}`)
     }
     this.number = computer.number
     this.name = computer.name

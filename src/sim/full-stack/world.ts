@@ -32,6 +32,7 @@ export type Invariant =
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
   | 'SafeRemoval'
+  | 'OneProcess'
   | 'GroupLifecycle'
   | 'Quiescence'
   | 'StorageDurability'

@@ -5,6 +5,7 @@ import { catalogLog } from '../../../host/raft-host.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import type { Rng } from '../../env/rng.ts'
 import { describe, describeStatus } from '../describe.ts'
+import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
 import type { World } from '../world.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
@@ -54,6 +55,7 @@ export class Healing {
     await this.#cancelMove()
     await this.#checkDiskUse()
     await this.#balanceAndDrain()
+    await new Copies(this.#deployment).check()
     world.note('all hosts lose power')
     for (const computer of all) computer.kill('powerLoss')
     await this.#settle()

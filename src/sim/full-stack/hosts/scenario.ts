@@ -2,6 +2,7 @@
 
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
+import { Copies, copyCoverage } from '../copies.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
@@ -12,6 +13,7 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  ...copyCoverage,
   ...commonCoverage,
   'catalog restored at a start',
   'catalog snapshot installed',
@@ -53,6 +55,8 @@ export function hostScenario(world: World, app: Application): Scenario {
   return {
     async run() {
       operator.start()
+      const copies = new Copies(deployment)
+      copies.start()
       for (let i = 0; i < world.config.clients; i++)
         world.spawn(runClient(groups, world.rng.fork('client', i)))
       startNemesis(deployment, {
@@ -67,6 +71,7 @@ export function hostScenario(world: World, app: Application): Scenario {
       })
       deployment.rollout.start(deployment.all)
       await world.sleep(world.config.faultPhaseMs)
+      await copies.stop()
       deployment.rollout.finish(deployment.all)
       await new Healing(deployment, operator).run()
     },

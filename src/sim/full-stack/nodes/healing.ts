@@ -8,6 +8,7 @@ import type { MembershipChange } from '../../../node/state/membership.ts'
 import { type Clients, isCallFailure } from '../clients.ts'
 import { describeStatus } from '../describe.ts'
 import { haveSameOrigin, type History } from '../history.ts'
+import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
 import { firstPort } from '../transport.ts'
 import type { World } from '../world.ts'
@@ -52,6 +53,7 @@ export class Healing {
     if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
     if (world.config.isNamed) await this.#checkNameInUse(history)
     await this.#checkSnapshotFiles(history)
+    await new Copies(this.#deployment).check()
     world.note('all nodes lose power')
     for (const computer of this.#deployment.all) computer.kill('powerLoss')
     await this.#converge(history)

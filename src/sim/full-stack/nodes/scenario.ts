@@ -2,6 +2,7 @@
 
 import type { Application } from '../application.ts'
 import { Clients } from '../clients.ts'
+import { Copies, copyCoverage } from '../copies.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
@@ -11,6 +12,7 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  ...copyCoverage,
   ...commonCoverage,
   'address changed',
   'backup verified',
@@ -61,10 +63,13 @@ export function nodeScenario(world: World, app: Application): Scenario {
   return {
     async run() {
       operator.start()
+      const copies = new Copies(deployment)
+      copies.start()
       clients.start()
       startNemesis(deployment, clients)
       deployment.rollout.start(deployment.all)
       await world.sleep(world.config.faultPhaseMs)
+      await copies.stop()
       deployment.rollout.finish(deployment.all)
       await new Healing(deployment, operator, clients).run()
       operator.checkRefusals()
