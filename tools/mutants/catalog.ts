@@ -508,6 +508,20 @@ const tcpSuites = [
 ]
 
 export const fullStackMutants: readonly Mutant[] = [
+  {
+    id: 'N65',
+    description: 'a clone forgets at a restart that it was shut out',
+    file: 'src/node/cluster/incarnations.ts',
+    find: 'identity.setIncarnations({ shutOutFor: evidence })',
+    replace: 'identity.setIncarnations({})',
+  },
+  {
+    id: 'N66',
+    description: 'a restart does not outrank the previous process',
+    file: 'src/node/cluster/incarnations.ts',
+    find: 'generation: generation + 1',
+    replace: 'generation: Math.min(generation + 1, 2)',
+  },
   // Reads.
   {
     id: 'N01',
@@ -895,7 +909,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N46',
     description: 'a backup does not wait for the latest commands',
     file: 'src/node/raft-node.ts',
-    find: 'await reads.barrier(readTarget(options), this.#begin(options, readOptions))',
+    find: 'await reads.barrier(target, this.#begin(options, readOptions))',
     replace: 'await Promise.resolve()',
   },
   {
@@ -1072,6 +1086,23 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'N67',
+    description: 'the votes of an old copy count until it learns that it is shut out',
+    file: 'src/node/driver/driver.ts',
+    find: 'if (!isRelayed && !incarnations.accepts(from, incarnation)) return formation.greet(from)',
+    replace: '',
+    // In the simulator, a copy learns of it within a round trip.
+    suites: ['test/node/clones.test.ts'],
+  },
+  {
+    id: 'N68',
+    description: 'a host accepts the group traffic of an old copy of another host',
+    file: 'src/host/multiplexer.ts',
+    find: 'this.#catalog?.incarnations.accepts(peer, incarnation) === false',
+    replace: 'false',
+    suites: ['test/host/clones.test.ts'],
+  },
   {
     id: 'N83',
     description: "a leader takes over a peer's elapsed time after it has stamped entries",

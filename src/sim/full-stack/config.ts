@@ -42,7 +42,7 @@ export type FaultKind =
   | 'corruptSnapshot'
   | 'corruptLog'
   | 'clone'
-  | 'rollback'
+  | 'oldDisk'
   | 'burst'
   | 'readProbe'
   | 'upgrade'
@@ -115,7 +115,7 @@ const commonSpecs = {
   corruptSnapshot: frequent,
   corruptLog: frequent,
   clone: frequent,
-  rollback: frequent,
+  oldDisk: frequent,
 
   /** Probability per query. The nodes then bootstrap by `expectedSize`. */
   dnsChange: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },

@@ -61,7 +61,7 @@ export class Copies {
     }
     injectRepeatedly(this.#world, {
       clone: (rng) => inject(rng.pick(['a cold clone', 'a hot clone']), rng),
-      rollback: (rng) => inject('a rolled-back disk', rng),
+      oldDisk: (rng) => inject('a rolled-back disk', rng),
     })
   }
 
@@ -74,7 +74,7 @@ export class Copies {
   /** In a healed cluster, the copy must be shut out, even if it has all of the member's data. */
   async check(): Promise<void> {
     const { config, rng: root, time } = this.#world
-    if (config.faults.clone + config.faults.rollback === 0) return
+    if (config.faults.clone + config.faults.oldDisk === 0) return
     const rng = root.fork('copy')
     const deadline = time.now + limitMs
     await this.#inject(rng.pick(['a cold clone', 'a current clone']), rng, () => time.now >= deadline, true)

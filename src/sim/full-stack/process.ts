@@ -1,7 +1,12 @@
 /** One execution of a node or a host, from opening the storage until it exits. */
 
 import { describeCause, InvariantError, isRaftError } from '../../core/errors.ts'
-import { type JoinError, OutcomeUnknownError, ShutdownTimeoutError, ShutOutError } from '../../node/api/errors.ts'
+import {
+  type JoinError,
+  OutcomeUnknownError,
+  ShutdownTimeoutError,
+  ShutOutError,
+} from '../../node/api/errors.ts'
 import type { Health } from '../../node/api/health.ts'
 import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
