@@ -102,11 +102,15 @@ test('a session caches its last 1,000 results', () => {
 test('the least recently used session is evicted, in the same order after a restart', () => {
   const changes: RecordChanges = new Map()
   const original = new SessionTable([], changes)
-  for (const i of range(10_000)) original.open(i, 0)
+  const ids = range(10_000).map((i) => original.open(i, 0))
   execute(original, 1, 1, first)
   for (const sessions of [new SessionTable(stored(changes), null), original]) {
     sessions.open(++lastIndex, 0)
-    expect([1, 2, 3].map((id) => execute(sessions, id, 1, second))).toEqual([first, 'session-expired', 'new'])
+    expect(ids.slice(0, 3).map((id) => execute(sessions, id, 1, second))).toEqual([
+      first,
+      'session-expired',
+      'new',
+    ])
   }
 })
 

@@ -849,10 +849,10 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N82',
-    description: 'a session id is the index of its entry',
+    description: 'a session id depends only on the index of its entry',
     file: 'src/node/state/session-table.ts',
-    find: '(incarnation % idRange)',
-    replace: '0',
+    find: 'BigInt(incarnation)',
+    replace: '0n',
   },
   {
     id: 'N41',

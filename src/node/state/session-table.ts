@@ -7,6 +7,9 @@ import { idRange } from '../util/clock.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
+/** Spreads the ids of consecutive entries evenly over their range. It is odd, so no two indexes give the same id. */
+const idStride = 0x9_e377_9b97_f4a7n
+
 interface SessionState {
   readonly id: SessionId
   lastUsed: LogIndex
@@ -56,7 +59,7 @@ export class SessionTable {
    * @param incarnation - the random id of the proposer's process
    */
   open(index: LogIndex, incarnation: number): SessionId {
-    let id = 1 + (((incarnation % idRange) + (index % idRange)) % idRange)
+    let id = 1 + Number((BigInt(incarnation) + BigInt(index) * idStride) % BigInt(idRange))
     while (this.#sessions.has(id)) id++
     this.#touch({ id, lastUsed: index, acknowledged: 0, results: new Map() })
     const [oldest = 0] = this.#sessions.keys()
