@@ -43,6 +43,8 @@ export type FaultKind =
   | 'corruptLog'
   | 'clone'
   | 'oldDisk'
+  | 'powerLossInRepair'
+  | 'missingVolume'
   | 'burst'
   | 'readProbe'
   | 'upgrade'
@@ -119,6 +121,9 @@ const commonSpecs = {
 
   /** Probability per query. The nodes then bootstrap by `expectedSize`. */
   dnsChange: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
+  powerLossInRepair: { unit: 'ppm', rates: [300_000, 700_000] },
+  /** Once, after the fault phase. */
+  missingVolume: { unit: 'degree', rates: [1] },
 
   burst: occasional,
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },

@@ -1,8 +1,12 @@
 /** A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
 
-import { describeCause, isRaftError } from '../../core/errors.ts'
+import { isRaftError } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
+import { isCorruption } from '../../node/api/errors.ts'
+import type { Log } from '../../node/api/logger.ts'
 import { readMetadata } from '../../node/cluster/identity.ts'
+import { notEmbedded } from '../../node/operations/start.ts'
+import { MemberDirectory, type MemberKind } from '../../server/repair.ts'
 import type { FileCall } from '../../storage/fs/file-system.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { WalOptions } from '../../storage/wal/wal-options.ts'
@@ -19,6 +23,7 @@ type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'corruption'
 
 /** The process that uses a disk. */
 export interface DiskUser {
+  readonly name: string | undefined
   readonly clock: VirtualClock
   killSoon(how: 'powerLoss', what: string): void
 }
@@ -29,6 +34,7 @@ interface Wal {
 }
 
 const sectorSize = 512
+export const directory = '/data/raft'
 
 export abstract class Disk<W extends Wal = Wal> {
   readonly files: SimulatedFileSystem
@@ -40,13 +46,17 @@ export abstract class Disk<W extends Wal = Wal> {
   /** `null` while no process is running. Calls then complete at once and do not fail. */
   #user: DiskUser | null = null
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
-  protected storage: W | null = null
+  storage: W | null = null
   #stalledUntil = 0
   #noDescriptorsUntil = 0
   /** The path of each descriptor that has been read from and is still open. */
   readonly #readers = new Map<number, string>()
-  /** The flipped bit of each corrupted snapshot file. */
-  readonly #corrupted = new Map<string, number>()
+  /** The flipped bit of each corrupt file, and its value before. */
+  readonly #corrupted = new Map<string, { readonly bit: number; readonly value: number }>()
+  /** The new path of the directory, from the time at which a repair renames it until the next open. */
+  #setAsideAs: string | null = null
+  /** Called when a repair is about to rename the directory. */
+  onSetAside: () => void = () => {}
 
   constructor(world: World, computer: number) {
     this.world = world
@@ -58,19 +68,56 @@ export abstract class Disk<W extends Wal = Wal> {
     })
     this.files.fault = (call, path) => {
       this.#checkReaders(call, path)
+      if (call.op === 'rename' && call.from === directory) {
+        this.#setAsideAs = call.to
+        this.onSetAside()
+      }
       return this.#fault(call)
     }
   }
 
   get snapshotFiles(): readonly string[] {
-    return this.files.paths().filter((path) => path.includes('.snapshot'))
+    return this.files.paths().filter((path) => path.startsWith(`${directory}/snapshots/`))
   }
 
-  /** Opens the WAL for a process, or for a tool if `user` is `null`, and checks that no acknowledged write is lost. */
-  async open(user: DiskUser | null): Promise<W> {
+  get isCorrupt(): boolean {
+    return this.#corrupted.size > 0 && this.files.paths().some((path) => this.#corrupted.has(path))
+  }
+
+  /** Starts a node or a host in the same way as `openNode` and `openHost`. A node without a name cannot repair itself. */
+  async start<Member>(user: DiskUser, kind: MemberKind<W, Member>, onOpened: () => void): Promise<Member> {
+    this.#use(user)
+    const open = async (): Promise<W> => {
+      const storage = await this.#open()
+      onOpened()
+      return storage
+    }
+    const { name } = user
+    if (name === undefined) return open().then((storage) => kind.start(() => storage, notEmbedded))
+    const log: Log = (_, message) => {
+      this.world.log(() => `node ${this.computer}: ${message}`)
+      return true
+    }
+    return new MemberDirectory({ path: directory, name, fileSystem: this.files, log, open }).start(kind)
+  }
+
+  /** Opens the WAL for an operator's tool, after restoring any corrupt files. */
+  open(): Promise<W> {
+    this.restoreFiles()
+    this.#use(null)
+    return this.#open()
+  }
+
+  #use(user: DiskUser | null): void {
     this.#user = user
     this.exposedTo.clear()
     if (this.files.capacity < Infinity) this.exposedTo.add('ENOSPC')
+    if (this.isCorrupt) this.exposedTo.add('corruption')
+  }
+
+  /** Opens the WAL, and checks that no acknowledged write is lost. */
+  async #open(): Promise<W> {
+    this.#forgetIfSetAside()
     const storage = await this.openWal(this.#walOptions(this.files))
     if (storage.torn !== null) this.world.cover('torn write dropped')
     this.#checkRecovered(storage, 'a restart')
@@ -88,18 +135,27 @@ export abstract class Disk<W extends Wal = Wal> {
     return this.openWal(this.#walOptions(files))
   }
 
+  /** A power loss may have undone the renaming. */
+  #forgetIfSetAside(): void {
+    const path = this.#setAsideAs
+    this.#setAsideAs = null
+    if (path === null || !this.files.paths().some((file) => file.startsWith(`${path}/`))) return
+    this.world.cover('corrupt directory set aside')
+    this.#corrupted.clear()
+    this.logReplaced()
+    this.storage = null
+  }
+
   async close(): Promise<void> {
     await this.storage?.close()
   }
 
-  /** Returns whether an injected fault justifies a storage error. It restores the snapshots if they were corrupt. */
+  /** Returns whether an injected fault justifies a storage error. */
   explains(error: unknown, isStarting: boolean): boolean {
     const { exposedTo } = this
     const code = isRaftError(error) ? error.code : null
-    const isSnapshotCorrupt = code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(describeCause(error))
-    if (isSnapshotCorrupt && this.#repairSnapshots()) exposedTo.add('corruption')
     return (
-      (isSnapshotCorrupt && exposedTo.has('corruption')) ||
+      (isCorruption(error) && exposedTo.has('corruption')) ||
       (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
       (code === 'ERR_WAL_FAILED' && (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && isStarting)))
     )
@@ -123,12 +179,38 @@ export abstract class Disk<W extends Wal = Wal> {
     this.#readers.clear()
     this.files[how]()
     if (how === 'powerLoss') for (const database of this.allDatabases()) database.powerLoss(this.#rng)
+    if (how === 'powerLoss' && this.files.paths().includes(`${directory}.repair`))
+      this.world.cover('power loss during a repair')
+    this.#forgetIfSetAside()
   }
 
   wipe(): void {
     this.files.wipe()
     this.storage = null
     this.#corrupted.clear()
+  }
+
+  /** Makes the disk of a stopped process appear empty. Returns a function that brings back its contents, and only those. */
+  unmount(): () => void {
+    const { files, storage } = this
+    const rename = (from: string, to: string): void => {
+      files.callSync({ op: 'rename', from, to })
+      files.callSync({
+        op: 'syncDirectory',
+        file: files.callSync({ op: 'open', path: '/', mode: 'read' }) as number,
+      })
+      files.crash()
+    }
+    const mountDatabases = this.unmountDatabases()
+    this.restoreFiles()
+    rename('/data', '/volume')
+    this.storage = null
+    return () => {
+      rename('/data', '/unmounted')
+      rename('/volume', '/data')
+      this.storage = storage
+      mountDatabases()
+    }
   }
 
   stall(ms: number): void {
@@ -152,41 +234,59 @@ export abstract class Disk<W extends Wal = Wal> {
 
   /** Flips a bit in each complete snapshot file. */
   corruptSnapshots(rng: Rng): void {
-    for (const path of this.snapshotFiles) {
-      if (path.endsWith('.tmp') || this.#corrupted.has(path)) continue
-      const size = this.files.callSync({ op: 'size', path }) as number
-      if (size === 0) continue
-      const bit = rng.below(8 * size)
-      this.files.flipBit(path, bit)
-      this.#corrupted.set(path, bit)
+    for (const path of this.snapshotFiles) if (!path.endsWith('.tmp')) this.corrupt(path, rng)
+  }
+
+  /** Flips a bit in the durable part of a segment. */
+  corruptLog(rng: Rng): void {
+    const target = pickLogBit(this.files.durableCopy(), rng)
+    if (target !== null && this.files.paths().includes(target.path))
+      this.corrupt(target.path, rng, target.bit)
+  }
+
+  corrupt(path: string, rng: Rng, position?: number): void {
+    const size = this.files.callSync({ op: 'size', path }) as number
+    if (size === 0 || this.#corrupted.has(path)) return
+    const bit = position ?? rng.below(8 * size)
+    this.#corrupted.set(path, { bit, value: this.#readBit(path, bit) })
+    this.files.flipBit(path, bit)
+    this.exposedTo.add('corruption')
+  }
+
+  /** Undoes corruption, as if the operator had a copy of the files. */
+  restoreFiles(paths: readonly string[] = this.files.paths()): void {
+    for (const path of paths) {
+      const { bit, value } = this.#corrupted.get(path) ?? {}
+      this.#corrupted.delete(path)
+      // A file that is being deleted may have been truncated, and the end of a segment may have been written again.
+      if (bit !== undefined && this.#readBit(path, bit) === 1 - (value as number))
+        this.files.flipBit(path, bit)
     }
   }
 
-  /** Undoes `corruptSnapshots`, as if the files were restored from a backup. Returns false if none was corrupt. */
-  #repairSnapshots(): boolean {
-    const paths = this.snapshotFiles.filter((path) => this.#corrupted.has(path))
-    for (const path of paths) {
-      const bit = this.#corrupted.get(path) as number
-      // A file that is being deleted may have been truncated.
-      if (bit < 8 * (this.files.callSync({ op: 'size', path }) as number)) this.files.flipBit(path, bit)
-    }
-    const wasCorrupt = this.#corrupted.size > 0
-    this.#corrupted.clear()
-    return wasCorrupt
+  /** Returns the contents of a file, without injected faults. */
+  protected read(path: string): Uint8Array {
+    const user = this.#user
+    this.#user = null
+    const bytes = this.files.callSync({ op: 'readFile', path }) as Uint8Array
+    this.#user = user
+    return bytes
+  }
+
+  /** Returns -1 beyond the end of the file. */
+  #readBit(path: string, bit: number): number {
+    const byte = this.read(path)[bit >> 3]
+    return byte === undefined ? -1 : (byte >> (bit % 8)) & 1
   }
 
   /** Flips a bit in a copy of the log, which must then either fail to open or have every acknowledged write. */
   async checkCorruptedLog(rng: Rng): Promise<void> {
+    if (this.isCorrupt || this.#setAsideAs !== null) return
     const copy = this.files.durableCopy()
-    const segments = copy.paths().filter((path) => path.endsWith('.wal'))
-    const path = rng.below(2) === 0 ? segments.at(-1) : rng.pick(segments)
-    if (path === undefined) return
-    const bytes = copy.callSync({ op: 'readFile', path }) as Uint8Array
-    const used = bytes.findLastIndex((byte) => byte !== 0) + 1
-    if (used === 0) return
-    // Damage to the last record is the hardest to tell from a torn write.
-    const offset = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
-    copy.flipBit(path, 8 * offset + rng.below(8))
+    const target = pickLogBit(copy, rng)
+    if (target === null) return
+    const { path, bit } = target
+    copy.flipBit(path, bit)
     let storage: W
     try {
       storage = await this.openWal(this.#walOptions(copy))
@@ -194,7 +294,7 @@ export abstract class Disk<W extends Wal = Wal> {
       if (isRaftError(error) && error.code.startsWith('ERR_WAL_')) return
       throw error
     }
-    this.#checkRecovered(storage, `a bit flip at byte ${offset} of ${path}`)
+    this.#checkRecovered(storage, `a bit flip at byte ${bit >> 3} of ${path}`)
   }
 
   /** Checks that a log retains every entry that its database may lose. An empty snapshot only marks a compaction. */
@@ -208,6 +308,12 @@ export abstract class Disk<W extends Wal = Wal> {
   }
 
   protected abstract allDatabases(): Iterable<Database>
+
+  /** Replaces the databases with empty ones, and returns a function that undoes that. */
+  protected abstract unmountDatabases(): () => void
+
+  /** Called when a repair has renamed the directory of the WAL. */
+  protected abstract logReplaced(): void
 
   protected abstract openWal(options: WalOptions): Promise<W>
 
@@ -225,7 +331,7 @@ export abstract class Disk<W extends Wal = Wal> {
 
   #walOptions(fileSystem: SimulatedFileSystem): WalOptions {
     return {
-      directory: '/data',
+      directory,
       cluster: 'simulated',
       node: `host-${this.computer}`,
       segmentSize: this.world.config.segmentSize,
@@ -247,6 +353,14 @@ export abstract class Disk<W extends Wal = Wal> {
     if (isSync && faults.shouldInject('slowDisk', rng, this.computer)) delay *= 50
     if (faults.shouldInject('powerLossInIo', rng, this.computer))
       user.killSoon('powerLoss', 'loses power during I/O')
+    if (
+      call.op === 'rename' &&
+      call.to === `${directory}.repair` &&
+      faults.shouldInject('powerLossInRepair', rng, this.computer)
+    )
+      user.clock.schedule(rng.exponential(8 * config.syncMs * 1000), () =>
+        user.killSoon('powerLoss', 'loses power during a repair'),
+      )
     if (isReclamation(call) && faults.shouldInject('powerLossInReclamation', rng, this.computer))
       user.clock.schedule(rng.exponential(2 * config.syncMs * 1000), () =>
         user.killSoon('powerLoss', 'loses power during reclamation'),
@@ -285,6 +399,18 @@ export abstract class Disk<W extends Wal = Wal> {
     if (code !== undefined) this.exposedTo.add(code)
     return code
   }
+}
+
+function pickLogBit(files: SimulatedFileSystem, rng: Rng): { path: string; bit: number } | null {
+  const segments = files.paths().filter((path) => path.startsWith(`${directory}/`) && path.endsWith('.wal'))
+  if (segments.length === 0) return null
+  const path = rng.below(2) === 0 ? (segments.at(-1) as string) : rng.pick(segments)
+  const used =
+    (files.callSync({ op: 'readFile', path }) as Uint8Array).findLastIndex((byte) => byte !== 0) + 1
+  if (used === 0) return null
+  // Damage to the last record is the hardest to tell from a torn write.
+  const offset = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
+  return { path, bit: 8 * offset + rng.below(8) }
 }
 
 /** Returns whether a call opens a segment in order to relocate its entries, replaces the manifest or deletes a segment. */

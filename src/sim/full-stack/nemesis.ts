@@ -125,12 +125,12 @@ export function startNemesis(
     }),
     noDescriptors: lasting('cannot open files', 1_500, ({ disk }, ms) => disk.exhaustDescriptors(ms)),
     corruptSnapshot(rng) {
-      const { process, disk } = pickComputer(rng)
-      if (!process?.service) return
-      world.note(`a bit flips in the snapshot of node ${process.number}`)
-      disk.corruptSnapshots(rng)
+      const computer = pickComputer(rng)
+      if (!computer.process?.service) return
+      world.note(`a bit flips in the snapshot of node ${computer.number}`)
+      computer.disk.corruptSnapshots(rng)
+      if (rng.below(4) === 0) computer.kill('crash')
     },
-    corruptLog: (rng) => world.spawn(pickComputer(rng).disk.checkCorruptedLog(rng)),
     burst(rng) {
       const count = rng.between(20, 80)
       world.note(`${count} clients call at once`)

@@ -4,9 +4,12 @@ import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { Catalog } from '../../../host/catalog.ts'
-import { catalogLog, RaftHost } from '../../../host/raft-host.ts'
+import { catalogLog, catalogLogName, type RaftHost } from '../../../host/raft-host.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
 import { type Internals, internals } from '../../../node/api/internals.ts'
+import { readMetadata } from '../../../node/cluster/identity.ts'
+import { hostKind } from '../../../server/repair.ts'
+import type { AsyncStorage, SharedStorage } from '../../../storage/storage.ts'
 import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
@@ -74,6 +77,15 @@ export class HostComputer extends Computer<HostProcess> {
   constructor(deployment: HostDeployment, number: number) {
     super(deployment.world, number, `host-${number}`)
     this.disk = new HostDisk(deployment.world, number)
+    this.disk.onSetAside = () => {
+      const { catalog } = this.disk
+      const id = (catalog && readMetadata(catalog, {})?.node) ?? 0
+      if (deployment.catalogs.some(({ members }) => members.includes(id)))
+        deployment.world.violated(
+          'StorageDurability',
+          `host ${number} set its data aside while its id ${id} was a member`,
+        )
+    }
     this.#deployment = deployment
   }
 
@@ -128,15 +140,13 @@ export class HostProcess extends Process {
     const { all, groups, rollout } = this.#deployment
     const initialMembers = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
     try {
-      const wal = await computer.disk.open(this)
-      for (const [name, log] of computer.disk.logs) {
-        const { group, id } = parseLogName(name)
-        if (name !== catalogLog) groups.of(group, log)?.history.storages.set(id, imageOf(log))
-      }
-      this.host = await RaftHost.start({
+      const { disk } = computer
+      const wal = (): SharedWal => disk.storage as SharedWal
+      let catalog: AsyncStorage | undefined
+      const kind = hostKind({
         ...world.config.node,
         ...world.config.host,
-        ...{ [internals]: this.#internals(wal) },
+        ...{ [internals]: this.#internals(() => catalog as AsyncStorage) },
         name: this.name,
         version: rollout.versionOf(this.release),
         ...(this.#deployment.wire.dns?.placement(this.number) ?? {
@@ -146,18 +156,13 @@ export class HostProcess extends Process {
         clock,
         transport,
         logger,
-        storage: {
-          logs: () => wal.logs(),
-          log: (name) => wal.log(name),
-          deleteLog: (name) => this.#deleteLog(wal, name),
-        },
-        stateMachine: (group, id) => this.#openReplica(wal, group, id).machine.stateMachine,
+        stateMachine: (group, id) => this.#openReplica(wal(), group, id).machine.stateMachine,
         onReplicaStarted: (_, node) => this.replicas.get(node.id)?.started(node),
         onReplicaStopped: (_, id) => {
           this.replicas.get(id)?.stopped()
           this.replicas.delete(id)
         },
-        onReplicaDeleted: (group, id) => this.#deleteDatabase(wal, group, id),
+        onReplicaDeleted: (group, id) => this.#deleteDatabase(wal(), group, id),
         codecs: { command: taggedCodec, result: this.release.codecs.result },
         random: toRandom(this.rng.fork('node')),
         raft: {
@@ -170,6 +175,22 @@ export class HostProcess extends Process {
             (this.replicas.get(event.node) ?? this.#catalog)?.history?.traced(event, this.number),
         },
       })
+      const storage: SharedStorage = {
+        logs: () => wal().logs(),
+        log: (name) => wal().log(name),
+        deleteLog: (name) => this.#deleteLog(wal(), name),
+      }
+      const start: typeof kind.start = (_, embedding) => {
+        catalog = embedding.rejoin?.storage ?? storage.log(catalogLogName(storage))
+        return kind.start(() => storage, embedding)
+      }
+      this.host = await disk.start(this, { ...kind, start }, () => {
+        for (const [name, log] of disk.logs) {
+          const { group, id } = parseLogName(name)
+          if (name.includes('@')) groups.of(group, log)?.history.storages.set(id, imageOf(log))
+        }
+      })
+      if (catalogLogName(storage) !== catalogLog) world.cover('corrupt catalog replaced')
     } catch (error) {
       return this.failed(error)
     }
@@ -216,19 +237,13 @@ export class HostProcess extends Process {
     this.clock.setTimer(50, () => this.#checkReplicas(host))
   }
 
-  #internals(wal: SharedWal): Internals {
+  #internals(catalog: () => AsyncStorage): Internals {
     return {
       limits: this.world.config.limits,
       observe: ({ id, stateMachine }) => {
         if (!(stateMachine instanceof Catalog))
           return (this.replicas.get(id) as ObservedReplica).stateObserver
-        this.#catalog = new ObservedCatalog(
-          this.#deployment,
-          this.number,
-          id,
-          stateMachine,
-          wal.log(catalogLog),
-        )
+        this.#catalog = new ObservedCatalog(this.#deployment, this.number, id, stateMachine, catalog())
         return this.#deployment.rollout.observe(this.number, id, this.#catalog)
       },
     }

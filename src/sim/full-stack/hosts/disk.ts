@@ -2,11 +2,13 @@
 
 import { entrySize } from '../../../core/entry-size.ts'
 import type { NodeId } from '../../../core/types.ts'
+import { catalogLogName } from '../../../host/raft-host.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'
+import type { Rng } from '../../env/rng.ts'
 import type { Database } from '../database.ts'
-import { Disk, findLoss } from '../disk.ts'
+import { directory, Disk, findLoss } from '../disk.ts'
 
 /** An upper bound of the metadata, the configuration and the inline snapshot of a log. */
 const maxStateBytes = 4096
@@ -33,10 +35,40 @@ export class HostDisk extends Disk<SharedWal> {
     return new Map(storage?.logs().map((name) => [name, storage.log(name)]))
   }
 
+  get catalog(): AsyncStorage | undefined {
+    return this.storage === null ? undefined : this.logs.get(catalogLogName(this.storage))
+  }
+
+  /** The path of the catalog's snapshot, unless that is stored in the log. */
+  get catalogSnapshot(): string | undefined {
+    return this.catalog && this.#snapshotFile(this.catalog)
+  }
+
+  /** Spares the catalog's snapshot, whose corruption costs the host its id. See `corruptHost`. */
+  override corruptSnapshots(rng: Rng): void {
+    for (const [name, log] of this.logs) {
+      const path = name.includes('@') ? this.#snapshotFile(log) : undefined
+      if (path !== undefined) this.corrupt(path, rng)
+    }
+  }
+
+  restoreSnapshotOf(group: string): void {
+    const logs = [...this.logs].filter(([name]) => parseLogName(name).group === group)
+    this.restoreFiles(logs.flatMap(([, log]) => this.#snapshotFile(log) ?? []))
+  }
+
+  #snapshotFile(log: AsyncStorage): string | undefined {
+    const snapshot = log.snapshot()
+    const name = typeof snapshot === 'object' && Buffer.from(snapshot.data.subarray(8, 24)).toString('hex')
+    return this.snapshotFiles.find((path) => path.endsWith(`-${name}.snapshot`))
+  }
+
   /** Describes how the segments exceed the bound that `SharedWal` documents, or returns `null`. */
   get excess(): string | null {
     const { segments, diskBytes, liveBytes } = (this.storage as SharedWal).stats()
-    const files = this.files.paths().filter((path) => path.endsWith('.wal')).length
+    const files = this.files
+      .paths()
+      .filter((path) => path.startsWith(`${directory}/`) && path.endsWith('.wal')).length
     // The next segment is created in advance.
     if (files > segments + 1) return `${files} segment files instead of ${segments}`
     let maxLiveBytes = 0
@@ -66,6 +98,20 @@ export class HostDisk extends Disk<SharedWal> {
 
   override wipe(): void {
     super.wipe()
+    this.logReplaced()
+  }
+
+  protected unmountDatabases(): () => void {
+    const databases = [...this.databases]
+    this.logReplaced()
+    return () => {
+      this.logReplaced()
+      for (const [id, database] of databases) this.databases.set(id, database)
+    }
+  }
+
+  /** The host no longer knows of the databases. */
+  protected logReplaced(): void {
     this.databases.clear()
     this.#deletions.clear()
   }

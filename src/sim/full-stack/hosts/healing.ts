@@ -12,6 +12,7 @@ import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName, parseLogName } from './disk.ts'
 import type { Group, GroupMember } from './groups.ts'
 import type { Operator } from './operator.ts'
+import { missVolume } from './repair.ts'
 
 /** The simulated time within which a healed cluster must complete each step. */
 const limitMs = 30_000
@@ -41,6 +42,8 @@ export class Healing {
     for (const { clients } of groups.all) await clients.stop()
     await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
     endFaults(this.#deployment)
+    // A host may notice corrupt data only when it starts.
+    for (const computer of all) if (computer.disk.isCorrupt) computer.kill('crash')
     await this.#settle()
     this.#checkNames()
     if (all.some(({ wasWiped, running }) => wasWiped && running?.replicas.size !== 0))
@@ -62,6 +65,7 @@ export class Healing {
     await this.#serveAll()
     await this.#deleteGroups()
     await this.#removeHost()
+    if (world.config.faults.missingVolume > 0) await missVolume(this.#deployment)
     for (const computer of all) computer.isOff = true
     await Promise.all(this.#deployment.running.map((process) => process.stop(false)))
     await world.sleep(5)
@@ -111,6 +115,7 @@ export class Healing {
       if (readMetadata(storage, {})?.wasCorrupt !== true || current.includes(log)) return []
       return groups.active.includes(groups.of(parseLogName(log).group, storage) as Group) ? [log] : []
     })
+    if (setAside.length > 0) this.#world.cover('corrupt replica replaced')
     const catalogs = [...disk.logs.keys()].filter((log) => log.startsWith(catalogLog))
     if (!haveSameItems([...disk.logs.keys()], [...catalogs, ...current, ...setAside]))
       return `host ${number} keeps the logs ${[...disk.logs.keys()].join(', ')}`

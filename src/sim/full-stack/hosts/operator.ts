@@ -2,8 +2,7 @@
 
 import { describeCause } from '../../../core/errors.ts'
 import { GroupError } from '../../../host/errors.ts'
-import { catalogLog } from '../../../host/raft-host.ts'
-import { RefusedError } from '../../../node/api/errors.ts'
+import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import type { CallOptions } from '../../../node/api/options.ts'
 import type { Rng } from '../../env/rng.ts'
@@ -11,7 +10,8 @@ import { isCallFailure } from '../clients.ts'
 import { describe } from '../describe.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import type { World } from '../world.ts'
-import type { HostDeployment, RunningHost } from './deployment.ts'
+import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
+import { corruptHost, mustReplace } from './repair.ts'
 
 const maxComputers = 6
 const timeoutMs = 3_000
@@ -60,6 +60,10 @@ export class Operator {
       failedMachine: (rng) => this.#failMachine(rng),
       addHost: () => this.#addHost(),
       wipeHost: (rng) => this.#wipe(rng),
+      corruptLog: (rng) => {
+        world.spawn(rng.pick(this.#deployment.all).disk.checkCorruptedLog(rng.fork('copy')))
+        this.#wipe(rng, (computer) => corruptHost(this.#deployment, computer, rng))
+      },
     })
   }
 
@@ -233,7 +237,10 @@ export class Operator {
   }
 
   async startGroup(process: RunningHost, group: string): Promise<void> {
+    if (mustReplace(this.#deployment, process, group)) return
     this.#world.note(`the operator starts ${group} on host ${process.number}`)
+    if (isCorruption(process.host.replicas().find((replica) => replica.group === group)?.error))
+      process.computer.disk.restoreSnapshotOf(group)
     await process
       .call('startGroup()', 60_000, () => process.host.startGroup(group))
       .catch((error: unknown) => {
@@ -256,10 +263,10 @@ export class Operator {
   }
 
   /** Wipes one disk per run, which leaves the catalog and each group a quorum. */
-  #wipe(rng: Rng): void {
+  #wipe(rng: Rng, corrupt?: (computer: HostComputer) => void): void {
     const { all } = this.#deployment
     const initialMembers = all.map(({ disk }) => {
-      const log = disk.logs.get(catalogLog)
+      const log = disk.catalog
       return log && readMetadata(log, {})?.cluster?.initialMembers
     })
     // An initial member's loss cannot be detected by a host that has never heard of its storage.
@@ -268,10 +275,11 @@ export class Operator {
       initialMembers.every((one) => describe(one) === describe(initialMembers[0]))
     if (!this.#mayWipe || !isAgreed || all.some(({ wasWiped }) => wasWiped)) return
     const computer = rng.pick(all)
+    computer.wasWiped = true
+    if (corrupt !== undefined) return corrupt(computer)
     this.#world.note(`the operator wipes the disk of host ${computer.number}`)
     computer.kill('crash')
     computer.disk.wipe()
-    computer.wasWiped = true
   }
 }
 

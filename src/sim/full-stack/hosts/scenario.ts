@@ -17,6 +17,7 @@ export const requiredCoverage: readonly string[] = [
   ...commonCoverage,
   'catalog restored at a start',
   'catalog snapshot installed',
+  'corrupt replica replaced',
   'database resumed',
   'DNS changed before the bootstrap',
   'fatal: WalError ERR_WAL_FAILED',

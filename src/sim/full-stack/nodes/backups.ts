@@ -58,7 +58,7 @@ export async function checkBackup(
   const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
   const machine = new ObservedMachine(world, deployment.app, owner)
   try {
-    const storage = await disk.open(null)
+    const storage = await disk.open()
     const used = world.identifiers.highest
     await restoreBackup(storage, { id: 1, backup: chunks, random, clock })
     world.identifiers.skipped((disk.image as LogImage).last, used)

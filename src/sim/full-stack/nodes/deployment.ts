@@ -4,12 +4,12 @@ import { isRaftError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { JoinError, StateMachineError, WipedNodeError } from '../../../node/api/errors.ts'
+import { isCorruption, JoinError, StateMachineError, WipedNodeError } from '../../../node/api/errors.ts'
 import { internals } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
 import type { RaftNodeOptions } from '../../../node/api/options.ts'
-import { RaftNode } from '../../../node/raft-node.ts'
-import type { WalStorage } from '../../../storage/wal/wal-storage.ts'
+import { nodeKind } from '../../../server/repair.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { TransportMessage } from '../../../transport/transport.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import type { Rng } from '../../env/rng.ts'
@@ -123,6 +123,8 @@ export class NodeComputer extends Computer<NodeProcess> {
   revoked: readonly string[] = []
   /** The process that sent each read context. */
   readonly readContexts: Map<string, NodeProcess> = new Map()
+  /** The cluster that the node must rejoin, because it has set its corrupt data aside. */
+  repairing: History | null = null
   #history: History | null = null
 
   constructor(deployment: NodeDeployment, number: number, initialMembers: readonly number[] | null) {
@@ -133,6 +135,19 @@ export class NodeComputer extends Computer<NodeProcess> {
     this.initialMembers = initialMembers
     this.disk = new NodeDisk(world, number)
     world.observers.add(this.disk.checkCompaction)
+    this.disk.onSetAside = () => {
+      const { owner } = this.disk
+      if (owner !== null && this.history?.members.includes(owner) === true)
+        world.violated(
+          'StorageDurability',
+          `node ${number} set its data aside while its id ${owner} was a member`,
+        )
+    }
+    this.disk.onReplaced = () => {
+      const { history } = this
+      this.leaveHistory()
+      this.repairing = history
+    }
     this.#deployment = deployment
   }
 
@@ -175,6 +190,16 @@ export class NodeComputer extends Computer<NodeProcess> {
     this.#history = null
     this.knowsMismatch = false
     this.revoked = []
+    this.repairing = null
+  }
+
+  checkRejoined(): void {
+    if (this.repairing === null) return
+    const { world } = this.#deployment
+    if (this.history !== this.repairing)
+      world.violated('ClusterIsolation', `node ${this.number} did not rejoin its cluster after a repair`)
+    world.cover('corrupt member replaced')
+    this.repairing = null
   }
 
   protected createProcess(rng: Rng): NodeProcess {
@@ -195,7 +220,7 @@ export class NodeProcess extends Process implements MessageObserver {
   task: LeaderTask | null = null
   /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
   history: History | null = null
-  #storage: WalStorage | null = null
+  #storage: AsyncStorage | null = null
   /** The state of the node's latest core, which the checkers need before `start` has resolved. */
   #core: Raft | null = null
   /** A node has a temporary core until it is active. */
@@ -233,9 +258,7 @@ export class NodeProcess extends Process implements MessageObserver {
     const { number, computer, clock, world } = this
     let node: SimulatedNode
     try {
-      this.#storage = await computer.disk.open(this)
-      computer.history?.storages.set(computer.id ?? 0, computer.disk.image as LogImage)
-      node = await RaftNode.start({
+      const kind = nodeKind({
         ...world.config.node,
         ...computer.placement,
         ...{
@@ -251,7 +274,6 @@ export class NodeProcess extends Process implements MessageObserver {
         },
         clock,
         stateMachine: this.machine.stateMachine,
-        storage: this.#storage,
         transport: this.transport,
         codecs: { command: taggedCodec, result: this.release.codecs.result },
         random: toRandom(this.rng.fork('node')),
@@ -266,6 +288,12 @@ export class NodeProcess extends Process implements MessageObserver {
         },
         logger: this.logger,
       })
+      const { disk } = computer
+      node = await disk.start(this, kind, () => {
+        this.#storage = disk.storage
+        computer.history?.storages.set(disk.owner ?? 0, disk.image as LogImage)
+      })
+      computer.checkRejoined()
     } catch (error) {
       return this.failed(error)
     }
@@ -326,6 +354,7 @@ export class NodeProcess extends Process implements MessageObserver {
   protected override failed(error: unknown): void {
     super.failed(error)
     if (error instanceof JoinError) this.computer.joinError = error
+    if (isCorruption(error) && this.name === undefined) this.computer.disk.restoreFiles()
     // A named node rejoins at its next start.
     if (error instanceof WipedNodeError && this.name === undefined) this.computer.isOff = true
     if (isRaftError(error) && error.code === 'ERR_WAL_FAILED' && this.node !== null && !this.isStopping)
@@ -353,7 +382,8 @@ export class NodeProcess extends Process implements MessageObserver {
   /** Attaches the checkers as soon as the node takes part in a cluster, before it handles its first event. */
   readonly #awaitCluster = (): void => {
     const { id, computer } = this
-    if (computer.history === null) return
+    // During a repair, the disk still has the log of the old id.
+    if (computer.history === null || computer.disk.owner !== id) return
     // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster is running.
     const state = this.node?.status().state
     // A node that learns of its removal while it bootstraps reports `removed` before it has loaded its state.

@@ -1,14 +1,19 @@
 /** The disk of a single node, with one `WalStorage` and one database. */
 
+import { decodeText } from '../../../codec/bytes.ts'
+import type { NodeId } from '../../../core/types.ts'
 import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
+import { recordFile } from '../../../server/member-record.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'
 import { WalStorage } from '../../../storage/wal/wal-storage.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import { Database } from '../database.ts'
-import { Disk, findLoss, imageOf } from '../disk.ts'
+import { directory, Disk, findLoss, imageOf } from '../disk.ts'
 
 export class NodeDisk extends Disk<WalStorage> {
   database: Database = new Database()
+  /** Called when a repair has replaced the log with an empty one. */
+  onReplaced: () => void = () => {}
   /** The latest metadata that was parsed. */
   #identity: { readonly bytes: Uint8Array | null; readonly cluster: Cluster | null } = {
     bytes: null,
@@ -21,6 +26,22 @@ export class NodeDisk extends Disk<WalStorage> {
     if (bytes !== this.#identity.bytes)
       this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, {})?.cluster ?? null }
     return this.#identity.cluster
+  }
+
+  /** The id of the node whose log this is. */
+  get owner(): NodeId | null {
+    return (this.storage && readMetadata(this.storage, {})?.node) ?? null
+  }
+
+  /** Whether the record from which a repair learns the cluster is stored, and is not from before a recovery. */
+  get hasRecord(): boolean {
+    const path = `${directory}/${recordFile}`
+    const { cluster } = this
+    return (
+      cluster !== null &&
+      this.files.paths().includes(path) &&
+      decodeText(this.read(path)).includes(`"id":${cluster.id},`)
+    )
   }
 
   /** The writes that the storage has acknowledged, or `null` if it has never been opened. */
@@ -39,6 +60,17 @@ export class NodeDisk extends Disk<WalStorage> {
 
   protected allDatabases(): Iterable<Database> {
     return [this.database]
+  }
+
+  protected unmountDatabases(): () => void {
+    const { database } = this
+    this.database = new Database()
+    return () => void (this.database = database)
+  }
+
+  protected logReplaced(): void {
+    this.database.mayBeIncomplete = true
+    this.onReplaced()
   }
 
   protected openWal(options: WalOptions): Promise<WalStorage> {

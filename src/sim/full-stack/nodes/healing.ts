@@ -14,6 +14,7 @@ import { firstPort } from '../transport.ts'
 import type { World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
+import { awaitRepairs, missVolume } from './repair.ts'
 
 /** The simulated time within which a healed cluster must complete each step. */
 const limitMs = 30_000
@@ -36,6 +37,7 @@ export class Healing {
     const world = this.#world
     this.#stopFaults()
     await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
+    await awaitRepairs(this.#deployment)
     const history = await this.#findWorkingCluster()
     // The clients keep running briefly, so that successful calls observe the state after the faults.
     await world.sleep(300)
@@ -63,6 +65,7 @@ export class Healing {
     await this.#clients.stop()
     await this.#checkSnapshotFiles(history)
     await this.#converge(history)
+    if (world.config.faults.missingVolume > 0) await missVolume(this.#deployment, history)
     await this.#stopAll()
     await this.#compactAlone(world.rng.fork('alone').pick(this.#membersOf(history)))
   }
@@ -86,7 +89,7 @@ export class Healing {
     await this.#stopAll()
     // Each open copies the last record to a new segment, so it takes several rounds to delete every earlier write.
     for (let round = 0; round < 3; round++) {
-      const storage = await computer.disk.open(null)
+      const storage = await computer.disk.open()
       const index = computer.disk.image?.snapshot?.index ?? 0
       if (index >= storage.firstIndex()) storage.compact(index)
       await storage.writeMetadata(storage.metadata() as Uint8Array)
@@ -269,6 +272,10 @@ export class Healing {
       this.#world.note(`the operator points node ${computer.number} at the working cluster`)
       Object.assign(computer, { initialMembers: null, contacts: this.#membersOf(history) })
       computer.kill('crash')
+      // A repair joins only the cluster that it started in.
+      if ((computer.repairing ?? history) === history) continue
+      computer.leaveHistory()
+      computer.disk.wipe()
     }
     if (!(await this.#world.waitFor(() => joining.every(hasJoined), limitMs)))
       this.#failLiveness(`node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`)

@@ -86,7 +86,7 @@ export class Operator {
     if (parent === null || computer.isOff) return false
     computer.kill('crash')
     disk.heal()
-    const storage = await disk.open(null)
+    const storage = await disk.open()
     const image = disk.image as LogImage
     const lastIndex = image.last.index
     const clock = offlineClock(this.#world)

@@ -9,6 +9,7 @@ import type { World } from '../world.ts'
 import { NodeDeployment } from './deployment.ts'
 import { Healing } from './healing.ts'
 import { Operator } from './operator.ts'
+import { startCorruption } from './repair.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
@@ -21,6 +22,7 @@ export const requiredCoverage: readonly string[] = [
   'checksum computed',
   'cluster mismatch reported',
   'conflict truncated',
+  'corrupt member replaced',
   'database resumed',
   'evicted member rejoined',
   'fatal: WalError ERR_WAL_CORRUPT',
@@ -44,6 +46,7 @@ export const requiredCoverage: readonly string[] = [
   'name revoked',
   'node learned of its removal',
   'node left',
+  'power loss during a repair',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
   'separate cluster bootstrapped',
@@ -66,6 +69,7 @@ export function nodeScenario(world: World, app: Application): Scenario {
       const copies = new Copies(deployment)
       copies.start()
       clients.start()
+      startCorruption(deployment)
       startNemesis(deployment, clients)
       deployment.rollout.start(deployment.all)
       await world.sleep(world.config.faultPhaseMs)

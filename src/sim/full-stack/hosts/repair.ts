@@ -1,0 +1,54 @@
+/** Corrupt data and a missing volume on hosts. A host must replace each replica whose group has a quorum without it. */
+
+import { isCorruption } from '../../../node/api/errors.ts'
+import { concatChunks } from '../../../node/util/chunks.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
+
+const limitMs = 30_000
+
+/** Corrupts the shared log or the catalog's snapshot. The host must then rejoin, like one that was wiped. */
+export function corruptHost({ world }: HostDeployment, computer: HostComputer, rng: Rng): void {
+  const { disk, number } = computer
+  const { catalogSnapshot } = disk
+  if (catalogSnapshot !== undefined && rng.below(2) === 0) {
+    world.note(`a bit flips in the snapshot of the catalog on host ${number}`)
+    disk.corrupt(catalogSnapshot, rng)
+  } else {
+    world.note(`a bit flips in the log of host ${number}`)
+    disk.corruptLog(rng)
+  }
+  if (rng.below(3) > 0) computer.kill('crash')
+}
+
+/** Returns whether a replica has failed because of corrupt data, and the others of its group have a quorum. */
+export function mustReplace({ groups }: HostDeployment, { host }: RunningHost, name: string): boolean {
+  if (!isCorruption(host.replicas().find(({ group }) => group === name)?.error)) return false
+  const group = groups.active.findLast((candidate) => candidate.name === name)
+  const voters = group?.history.members.filter((id) => group.history.isVoter(id)) ?? []
+  return 2 * voters.filter((id) => group?.running.some((replica) => replica.id === id)).length > voters.length
+}
+
+/** Starts a host once without its volume, which replaces it. Back on that volume, it must give a backup of each group. */
+export async function missVolume({ world, running }: HostDeployment): Promise<void> {
+  if (running.length < 3) return
+  const { computer, host } = world.rng.fork('volume').pick(running)
+  const stored = host.replicas().map(({ group }) => group)
+  const restart = async (swap: () => void, health: string): Promise<void> => {
+    computer.kill('powerLoss')
+    swap()
+    if (!(await world.waitFor(() => computer.running?.host.health() === health, limitMs)))
+      world.violated('Liveness', `host ${computer.number} does not become ${health} on the other volume`)
+  }
+  world.note(`host ${computer.number} starts without its volume, and then with it`)
+  computer.wasWiped = true
+  let mount = (): void => {}
+  await restart(() => (mount = computer.disk.unmount()), 'ready')
+  await restart(mount, 'removed')
+  const process = computer.running as RunningHost
+  for (const group of stored)
+    await process.call('backup()', limitMs, async () =>
+      concatChunks((await process.host.group(group)).backup({ consistency: 'local' })),
+    )
+  if (stored.length > 0) world.cover('backup from a replaced member')
+}

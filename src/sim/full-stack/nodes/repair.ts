@@ -1,0 +1,85 @@
+/** Corrupt data and a missing volume on single nodes. A named node must repair itself whenever the others have a quorum. */
+
+import { concatChunks } from '../../../node/util/chunks.ts'
+import type { History } from '../history.ts'
+import { injectRepeatedly } from '../nemesis.ts'
+import type { NodeComputer, NodeDeployment } from './deployment.ts'
+
+const limitMs = 30_000
+
+export function startCorruption(deployment: NodeDeployment): void {
+  const { world, all } = deployment
+  injectRepeatedly(world, {
+    corruptLog(rng) {
+      const computer = rng.pick(all)
+      const { disk } = computer
+      world.spawn(disk.checkCorruptedLog(rng.fork('copy')))
+      // A repair without a quorum only takes the node out of the run, so it is rare.
+      if (!disk.hasRecord || !(mustRepair(deployment, computer) || rng.below(8) === 0)) return
+      world.note(`a bit flips in the log of node ${computer.number}`)
+      disk.corruptLog(rng)
+      if (rng.below(3) > 0) computer.kill('crash')
+    },
+  })
+  const restoreIfStuck = (): void => {
+    for (const computer of all) {
+      if (computer.running !== null || !computer.disk.isCorrupt || mustRepair(deployment, computer)) continue
+      world.note(`node ${computer.number} cannot repair itself, and the operator restores its files`)
+      computer.kill('crash')
+      computer.disk.restoreFiles()
+    }
+    world.after(1_000, restoreIfStuck)
+  }
+  world.after(1_000, restoreIfStuck)
+}
+
+/** Returns whether the other voters of a node's cluster have a quorum without an operator's help. */
+function mustRepair({ all, hasOperatorMistake }: NodeDeployment, computer: NodeComputer): boolean {
+  const { history, name } = computer
+  if (history === null || name === undefined || hasOperatorMistake) return false
+  const intact = all.filter(
+    (other) => other !== computer && other.history === history && !other.isOff && !other.disk.isCorrupt,
+  )
+  // The latest change may not have reached every voter.
+  const voterSets = [...history.configurations.values()]
+    .slice(-2)
+    .flatMap(({ voters, votersOutgoing }) =>
+      votersOutgoing.length > 0 ? [voters, votersOutgoing] : [voters],
+    )
+  return [history.members.filter((id) => history.isVoter(id)), ...voterSets].every(
+    (voters) => 2 * intact.filter(({ id }) => voters.includes(id ?? 0)).length > voters.length,
+  )
+}
+
+/** Restarts the nodes with corrupt files, and waits until none of them is down because of those. */
+export async function awaitRepairs({ world, all }: NodeDeployment): Promise<void> {
+  const corrupt = all.filter(({ disk, isOff }) => disk.isCorrupt && !isOff)
+  for (const computer of corrupt) computer.kill('crash')
+  const isDown = ({ disk, running, isOff }: NodeComputer): boolean =>
+    disk.isCorrupt && running === null && !isOff
+  if (!(await world.waitFor(() => !corrupt.some(isDown), 2 * limitMs)))
+    world.violated('Liveness', `node ${corrupt.find(isDown)?.number} does not repair its corrupt data`)
+}
+
+/** Starts a member once without its volume, which replaces it. Back on that volume, it must give a local backup. */
+export async function missVolume(deployment: NodeDeployment, history: History): Promise<void> {
+  const { world, all, histories } = deployment
+  const voters = all.filter(({ id, running }) => running !== null && history.isVoter(id ?? 0))
+  if (!world.config.isNamed || voters.length < 3 || histories.length > 1) return
+  const computer = world.rng.fork('volume').pick(voters)
+  const restart = async (swap: () => void, health: string): Promise<void> => {
+    computer.kill('powerLoss')
+    computer.leaveHistory()
+    swap()
+    if (!(await world.waitFor(() => computer.running?.node.health() === health, limitMs)))
+      world.violated('Liveness', `node ${computer.number} does not become ${health} on the other volume`)
+  }
+  world.note(`node ${computer.number} starts without its volume, and then with it`)
+  computer.wasWiped = true
+  let mount = (): void => {}
+  await restart(() => (mount = computer.disk.unmount()), 'ready')
+  await restart(mount, 'removed')
+  const process = computer.running
+  await process?.call('backup()', limitMs, () => concatChunks(process.node.backup({ consistency: 'local' })))
+  world.cover('backup from a replaced member')
+}
