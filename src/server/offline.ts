@@ -1,20 +1,21 @@
 /** Disaster recovery on the directory or the storage of a stopped member. */
 
 import { existsSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
-import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { OptionsError } from '../core/errors.ts'
 import type { ConfState } from '../core/types.ts'
 import { isObject } from '../core/validate.ts'
 import type { BackupInfo } from '../node/snapshots/backup-format.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
+import { type Cluster, readMetadata } from '../node/cluster/identity.ts'
 import * as recovery from '../node/operations/recover.ts'
 import * as restore from '../node/operations/restore.ts'
+import { nodeFileSystem } from '../storage/fs/node-fs.ts'
+import { runAsync } from '../storage/fs/steps.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
-import { recordFile } from './member-record.ts'
+import { recordFile, writeRecord } from './member-record.ts'
 
 /** Takes the place of {@link DirectoryOptions} for a member that is started with `RaftNode.start`. */
 export interface StorageOptions {
@@ -87,8 +88,11 @@ export async function recoverCluster(
   const { acceptDataLoss } = options
   return withStorage(options, 'existing', async (storage) => {
     const previous = await recovery.recoverCluster(storage, { acceptDataLoss })
-    // The record names the old cluster. The next start writes a new one.
-    await rm(join(toWalOptions(options).directory, recordFile), { force: true })
+    // Otherwise a repair would return to the old cluster.
+    const { directory, fileSystem = nodeFileSystem } = toWalOptions(options)
+    const cluster = readMetadata(storage, {})?.cluster as Cluster
+    const record = { name: options.name, cluster, peers: [], index: 0 }
+    await runAsync(fileSystem, writeRecord(`${directory}/${recordFile}`, record))
     return previous
   })
 }

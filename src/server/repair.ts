@@ -136,7 +136,7 @@ export class MemberDirectory<Storage extends Closable> {
       if (damage === null || !(error instanceof JoinError)) throw error
       const message = `${problem}. This member cannot be replaced with a new one. ${withoutFix(error)}`
       const fix =
-        'Its data is kept. Start it again while a majority of the voters is running without it. If no such majority is left, call `recoverCluster` on an intact member, or restore a backup'
+        'Its data is kept. Start it again while a majority of the voters is running without it. If no such majority is left, call `recoverCluster` on an intact member or restore a backup, and then start this one with an empty directory'
       throw new WalError('ERR_WAL_CORRUPT', message, { file: path }, error, fix)
     }
   }

@@ -173,10 +173,25 @@ export class Snapshots {
       version: number,
     ) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
-    const { tasks, core, applier } = this.#parts
+    const { lifecycle, tasks, core, applier, peers } = this.#parts
     // After a restart, the state is that of the last snapshot until the node has replayed its log.
     const index = Math.max(1, core.status().commit)
-    const isPossible = (): boolean => this.#canTake() && applier.index >= index
+    const isPossible = (): boolean => {
+      const hasNoState = applier.index === 0 || applier.awaitsInitialState
+      // A node that has been removed or shut out would wait for a leader forever.
+      if (
+        hasNoState &&
+        !lifecycle.isServing &&
+        lifecycle.isRunning &&
+        !applier.isBusy &&
+        applier.index >= core.status().commit
+      )
+        throw new RefusedError(
+          lifecycle.isRemoved ? 'removed' : 'shut-out',
+          `Cannot take a backup: node ${peers.nameOf(this.#options.id)} has no committed state, and will receive none`,
+        )
+      return this.#canTake() && applier.index >= index
+    }
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
     const { version } = applier
     const copy = this.#exclusively(() => this.#snapshotter.takeCopy())

@@ -99,8 +99,8 @@ interface Catalogs {
   readonly world: World
   readonly app: Application
   readonly catalogs: CatalogHistory[]
-  /** The id with which each host has last started, by number. */
-  readonly hostIds: Map<number, NodeId>
+  /** The ids with which each host has started, oldest first, by number. */
+  readonly hostIds: Map<number, readonly NodeId[]>
 }
 
 /** The catalog's node in one process. */
@@ -121,7 +121,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     this.#label = `the catalog of host ${host}`
     this.#catalog = catalog
     this.#log = log
-    owner.hostIds.set(host, id)
+    owner.hostIds.set(host, [...new Set([...(owner.hostIds.get(host) ?? []), id])])
     const apply = catalog.apply.bind(catalog)
     catalog.apply = (...args: [CatalogCommand]) => {
       const copy = structuredClone(args)
@@ -159,7 +159,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
 
   /** Only a host that has come back under a new id may leave replicas behind. */
   #checkPlacement({ index, membership }: SystemState): void {
-    const ids = [...this.#owner.hostIds.values()]
+    const ids = Array.from(this.#owner.hostIds.values(), (all) => all.at(-1))
     for (const { name, replicas } of this.#catalog.groups.values())
       for (const { host } of replicas)
         if (!isMember(membership.confState, host.id) && ids.includes(host.id))

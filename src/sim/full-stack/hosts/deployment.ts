@@ -39,7 +39,7 @@ export class HostDeployment {
   readonly rollout: Rollout
   readonly groups: Groups
   readonly catalogs: CatalogHistory[] = []
-  readonly hostIds: Map<number, NodeId> = new Map()
+  readonly hostIds: Map<number, readonly NodeId[]> = new Map()
   readonly all: HostComputer[] = []
 
   constructor(world: World, app: Application) {

@@ -1,6 +1,6 @@
 /** Corrupt data and a missing volume on hosts. A host must replace each replica whose group has a quorum without it. */
 
-import { isCorruption } from '../../../node/api/errors.ts'
+import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import { concatChunks } from '../../../node/util/chunks.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
@@ -46,9 +46,13 @@ export async function missVolume({ world, running }: HostDeployment): Promise<vo
   await restart(() => (mount = computer.disk.unmount()), 'ready')
   await restart(mount, 'removed')
   const process = computer.running as RunningHost
-  for (const group of stored)
-    await process.call('backup()', limitMs, async () =>
-      concatChunks((await process.host.group(group)).backup({ consistency: 'local' })),
-    )
+  const backUp = async (group: string): Promise<void> => {
+    const node = await process.host.group(group)
+    await concatChunks(node.backup({ consistency: 'local' })).catch((error: unknown) => {
+      // The power loss may have undone the commit index of a group that was created just now.
+      if (!(error instanceof RefusedError) || node.status().commit > 2) throw error
+    })
+  }
+  for (const group of stored) await process.call('backup()', limitMs, () => backUp(group))
   if (stored.length > 0) world.cover('backup from a replaced member')
 }
