@@ -1367,9 +1367,9 @@ export const hostMutants: readonly Mutant[] = [
   {
     id: 'H03',
     description: 'a host that has lost its data keeps the ids of its earlier replicas',
-    file: 'src/host/catalog.ts',
-    find: "host.id !== current.id && state !== 'leaving'",
-    replace: 'false',
+    file: 'src/host/replicas.ts',
+    find: "host.id === this.#hostId && state !== 'leaving'",
+    replace: "host.name === this.#options.name && state !== 'leaving'",
   },
   {
     id: 'H04',
@@ -1487,7 +1487,7 @@ export const hostMutants: readonly Mutant[] = [
     id: 'H19',
     description: 'the replicas of a host that has lost its data are not replaced',
     file: 'src/host/catalog.ts',
-    find: "if (group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))",
+    find: "if (!isKept && group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))",
     replace: '',
   },
 

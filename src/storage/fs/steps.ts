@@ -7,7 +7,7 @@
 import { dirname, resolve as resolvePath } from 'node:path'
 import { describeCause } from '../../core/errors.ts'
 import type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from './file-system.ts'
-import { errorCode, isTransient, WalError } from './wal-error.ts'
+import { errorCode, isOutOfDescriptors, isTransient, WalError } from './wal-error.ts'
 
 /** A generator that yields file system calls and is resumed with their results. */
 export type FileSteps<Result = void> = Generator<FileCall, Result, unknown>
@@ -65,6 +65,23 @@ export function* makeDirectory(path: string): FileSteps {
   for (let current = resolvePath(path); current !== top;) {
     current = dirname(current)
     yield* syncDirectory(current)
+  }
+}
+
+/**
+ * Syncs the directories above the parent of `path`. An earlier attempt may have created them, and failed before it synced
+ * them. A power loss would then lose everything that is stored there later.
+ */
+export function* syncAncestors(path: string): FileSteps {
+  for (let current = dirname(resolvePath(path)); current !== dirname(current); current = dirname(current)) {
+    try {
+      yield* syncDirectory(dirname(current))
+    } catch (error) {
+      // This process cannot have created an entry in a directory that it may not open, or that cannot be synced.
+      if (errorCode(error) === 'EIO' || errorCode(error) === 'ENOSPC' || isOutOfDescriptors(error))
+        throw error
+      return
+    }
   }
 }
 

@@ -3,7 +3,7 @@
 import { defaultChunkSize, listSnapshots, type ResolvedOptions } from '../file-snapshot-store.ts'
 import type { DirectoryLock, FileSystem } from '../fs/file-system.ts'
 import { randomHex } from '../fs/random-id.ts'
-import { makeDirectory, runSync, type FileSteps, withLockCheck } from '../fs/steps.ts'
+import { makeDirectory, runSync, type FileSteps, syncAncestors, withLockCheck } from '../fs/steps.ts'
 import { toWalError } from '../fs/wal-error.ts'
 import { ReadCache, TailCache } from './entry-cache.ts'
 import type { WalKind } from './format.ts'
@@ -62,6 +62,7 @@ export function* openWal(options: ResolvedWalOptions, kind: WalKind): FileSteps<
       isLocked: true,
     })
     const { index, torn } = recovered
+    if (recovered.manifest.segments.length === 0) yield* syncAncestors(directory)
     const snapshotOptions = {
       directory: `${directory}/snapshots`,
       chunkSize: defaultChunkSize,

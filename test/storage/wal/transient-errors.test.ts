@@ -162,3 +162,13 @@ test('opens a log whose leftover files cannot be deleted', async () => {
   await writeEntries(reopened, 10)
   await expectDurable(disk, reopened)
 })
+
+test('a log survives a power loss although an earlier open failed to sync the directories that it created', async () => {
+  const disk = new SimulatedFileSystem()
+  const options = { directory: '/var/data/raft' }
+  disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
+  await expect(openOn(disk, options)).rejects.toThrow('EMFILE')
+  disk.fault = null
+  await writeEntries(await openOn(disk, options), 1)
+  expect((await openOn(disk.durableCopy(), options)).lastIndex()).toBe(1)
+})
