@@ -46,7 +46,7 @@ export abstract class Disk<W extends Wal = Wal> {
   /** `null` while no process is running. Calls then complete at once and do not fail. */
   #user: DiskUser | null = null
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
-  storage: W | null = null
+  protected storage: W | null = null
   #stalledUntil = 0
   #noDescriptorsUntil = 0
   /** The path of each descriptor that has been read from and is still open. */

@@ -141,7 +141,7 @@ export class HostProcess extends Process {
     const initialMembers = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
     try {
       const { disk } = computer
-      const wal = (): SharedWal => disk.storage as SharedWal
+      const wal = (): SharedWal => disk.wal as SharedWal
       let catalog: AsyncStorage | undefined
       const kind = hostKind({
         ...world.config.node,

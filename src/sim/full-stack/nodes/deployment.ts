@@ -290,7 +290,7 @@ export class NodeProcess extends Process implements MessageObserver {
       })
       const { disk } = computer
       node = await disk.start(this, kind, () => {
-        this.#storage = disk.storage
+        this.#storage = disk.wal
         computer.history?.storages.set(disk.owner ?? 0, disk.image as LogImage)
       })
       computer.checkRejoined()
