@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { planVoters } from '../../src/node/operations/autopilot.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
-import { outcomeOf, stallDisk } from './helpers.ts'
+import { forgeRequest, outcomeOf, recordRequests, stallDisk } from './helpers.ts'
 
 // The election timeout is 150 ms, so `voterTimeoutMs` is 1,500.
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
@@ -66,6 +66,22 @@ describe('voters', () => {
     }
     await expectAfter(cluster, 7000, '789|', 9)
     expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest('a late report of a dead voter does not make its replacement ready', async (cluster) => {
+    await bootstrap(cluster, 3)
+    const reports = recordRequests(cluster, 'report')
+    await cluster.sleep(200)
+    cluster.crash(3)
+    const added = add(cluster, 4)
+    await cluster.sleep(500)
+    await forgeRequest(
+      cluster.host(2),
+      3,
+      reports.findLast(({ from }) => from === 3)!,
+    )
+    await added
+    expect(roles(cluster, 4)).toBe('124|3')
   })
 
   clusterTest('three become five in one change, without dead or permanent learners', async (cluster) => {

@@ -101,8 +101,12 @@ export class Autopilot {
     const { lifecycle, tasks, applier, reports } = this.#parts
     const start = clock.now()
     const limitMs = Math.min(autopilot?.voterTimeoutMs ?? 0, 20 * electionTimeoutMs) + 10 * electionTimeoutMs
-    const isAlive = (id: NodeId): boolean =>
-      reports.silenceMs(id) < clock.now() - start && canServe(this.#options, this.#parts, id)
+    // Only a response to a later request proves that a voter is alive. Any other report may have been delayed.
+    const responded = new Set<NodeId>()
+    reports.onReceived((peer, _, sentAt) => {
+      if (this.#isAwaitingVote && sentAt !== null && sentAt >= start) responded.add(peer)
+    })
+    const isAlive = (id: NodeId): boolean => responded.has(id) && canServe(this.#options, this.#parts, id)
     const isDecided = (): boolean => {
       const { confState } = applier.membership
       const { voters } = confState
