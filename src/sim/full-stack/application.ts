@@ -59,5 +59,5 @@ export function execute(
 ): unknown {
   if (id >= 0) return machine.apply(codecs.command.decode(bytes), context)
   const pending: unknown = machine.migrate?.(context)
-  return isThenable(pending) ? pending.then(() => {}) : undefined
+  return isThenable(pending) ? pending.then(() => undefined) : undefined
 }
