@@ -134,7 +134,7 @@ clusterTest('restarts, crash loops and delayed requests shut no member out', asy
     await writeFor(cluster, 2)
     for (const id of ids) await cluster.restart(id)
     await cluster.converged()
-    for (const deliver of [...delayed]) await deliver()
+    for (const deliver of delayed.slice()) await deliver()
   }
   expect(shutOut(cluster, [1, 2, 3])).toEqual([])
   await cluster.sleep(5 * timeoutMs)
