@@ -84,6 +84,10 @@ export class Ledger {
     return this.#start + this.#committed.length
   }
 
+  get commits(): number {
+    return this.#committed.length
+  }
+
   /** Returns the term of the entry committed at `index`, or null if there is none. */
   committedTerm(index: LogIndex): Term | null {
     if (index === this.#start) return this.#startTerm

@@ -75,7 +75,6 @@ export class Clients {
     remote?: RemoteSession
     readonly local: WeakMap<Target, Session<TaggedCommand, unknown>>
   } = { local: new WeakMap() }
-  #nextCommandId = 1
   #isStopped = false
   #turns = 0
 
@@ -139,7 +138,7 @@ export class Clients {
 
   async #propose(turn: Turn, value: unknown): Promise<unknown> {
     const command = {
-      id: this.#nextCommandId++,
+      id: this.#world.nextCommandId++,
       bytes: this.#service.app.codecs.command.encode(value).slice(),
     }
     const proposal = { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
@@ -237,7 +236,7 @@ export class Clients {
     commands.keyed.add(proposal.command.id)
     const outcome = await this.#retry(proposal, first, () => ({ idempotencyKey }))
     if (proposal.turn.client.rng.below(8) > 0) return outcome
-    const other = { ...proposal.command, id: this.#nextCommandId++ }
+    const other = { ...proposal.command, id: this.#world.nextCommandId++ }
     this.#callInBackground(first, 'propose()', async () => {
       const result = await first.node.propose(other, { idempotencyKey }).then(
         (applied) => applied.result,

@@ -66,6 +66,8 @@ export class CommandLog {
   readonly #queries = new Map<number, ServedQuery[]>()
   #nextComparedPosition = 0
   #checkedPosition = 0
+  /** The position of the backup from which the cluster was restored. The timestamp may decrease there. */
+  #timeResetAt = 0
   /** The highest position that a completed call has observed. */
   observed = 0
 
@@ -80,8 +82,9 @@ export class CommandLog {
   }
 
   /** Starts this log with the commands of `parent` whose entries it contains. */
-  inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
+  inherit(parent: CommandLog, contains: (entry: EntryId) => boolean, resetsTime = false): void {
     this.#commands = parent.#commands.filter(contains)
+    if (resetsTime) this.#timeResetAt = this.#commands.length
     for (const [i, { id }] of this.#commands.entries())
       if (!this.#positions.has(id)) this.#positions.set(id, i + 1)
     for (const id of parent.keyed) this.keyed.add(id)
@@ -112,7 +115,7 @@ export class CommandLog {
       this.#world.violated('StateMachineSafety', problem)
     }
     const previous = this.#commands[position - 1]
-    if (previous !== undefined && !(timestamp >= previous.timestamp))
+    if (previous !== undefined && position !== this.#timeResetAt && !(timestamp >= previous.timestamp))
       this.#world.violated(
         'Timestamps',
         `the timestamp decreased from ${previous.timestamp} at index ${previous.index} to ${timestamp} at index ${index}`,

@@ -156,6 +156,11 @@ const nodeSpecs = {
 
 const hostSpecs = {
   ...commonSpecs,
+  transfer: frequent,
+  snapshot: frequent,
+  backup: occasional,
+  newAddress: occasional,
+  lateInitialMember: nodeSpecs.lateInitialMember,
   createGroup: frequent,
   deleteGroup: frequent,
   stopGroup: frequent,

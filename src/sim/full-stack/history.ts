@@ -79,6 +79,11 @@ export class History {
     return this.#ledger.committed
   }
 
+  /** The number of entries that this cluster has committed. */
+  get commits(): number {
+    return this.#ledger.commits
+  }
+
   committedTerm(index: LogIndex): Term | null {
     return this.#ledger.committedTerm(index)
   }
@@ -93,6 +98,15 @@ export class History {
     const contains = ({ index, term }: EntryId): boolean => index <= lastIndex && log.holds(index, term)
     this.commands.inherit(parent.commands, contains)
     this.system.inherit(parent.system, contains)
+  }
+
+  /** Starts this history at `position`, with the commands in a backup that `parent` took at `index`. */
+  restore(parent: History, index: LogIndex, position: EntryId): void {
+    this.#ledger.skipTo(position.index, position.term)
+    const contains = (entry: EntryId): boolean => entry.index <= index
+    this.commands.inherit(parent.commands, contains, true)
+    this.system.inherit(parent.system, contains)
+    this.#world.cover('group created from a backup')
   }
 
   /** Checks a trace event of a node that runs on the computer `number`. */

@@ -45,7 +45,7 @@ export async function run(
     hash,
     simulatedMs: Math.floor(time.now),
     steps: time.scheduler.steps,
-    commits: scenario.histories().reduce((sum, { committed }) => sum + committed, 0),
+    commits: scenario.histories().reduce((sum, { commits }) => sum + commits, 0),
     calls: world.calls,
     faults: faults.counts,
     coverage,

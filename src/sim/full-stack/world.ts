@@ -80,6 +80,8 @@ export class World {
   readonly applyStalls: Map<number, number> = new Map()
   /** Called between any two events. */
   readonly observers: Set<() => void> = new Set()
+  /** The ids are unique across groups, because a restored group inherits the commands of another. */
+  nextCommandId = 1
   readonly #log: ((line: string) => void) | null
   #failure: Failure | null = null
   #diagnose: Diagnosis | undefined

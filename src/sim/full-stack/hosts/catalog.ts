@@ -45,6 +45,11 @@ export class CatalogHistory extends History {
     this.#expected.set(1, this.#latest)
   }
 
+  /** The groups after the latest command that any host has applied. */
+  get groups(): Catalog['groups'] {
+    return this.#reference.groups
+  }
+
   /** @param apply - repeats what the entry has done to `catalog`, if it has a command */
   applied(
     label: string,

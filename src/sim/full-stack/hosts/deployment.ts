@@ -268,7 +268,12 @@ export class HostProcess extends Process {
     const label = `replica ${id} of ${group} on host ${this.number}`
     if (this.replicas.has(id)) world.violated('GroupLifecycle', `${label} was deleted while it was running`)
     world.log(() => `${label} is deleted`)
-    this.#deployment.groups.replicaDeleted(group, id, wal.log(logName(group, id)))
+    this.#deployment.groups.replicaDeleted(
+      group,
+      id,
+      wal.log(logName(group, id)),
+      this.#deployment.catalogs.at(-1),
+    )
     await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(world.config.syncMs), resolve))
     this.computer.disk.databases.delete(id)
     this.#maybeLosePower()

@@ -1,6 +1,7 @@
 /** The groups of a run, and the checks of their creation and deletion. */
 
-import type { NodeId } from '../../../core/types.ts'
+import type { LogIndex, NodeId } from '../../../core/types.ts'
+import type { Catalog } from '../../../host/catalog.ts'
 import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Application } from '../application.ts'
@@ -8,6 +9,7 @@ import { Clients, type Target } from '../clients.ts'
 import { CommandLog } from '../command-log.ts'
 import type { Computer } from '../computer.ts'
 import type { Database } from '../database.ts'
+import { imageOf } from '../disk.ts'
 import { haveSameOrigin, History } from '../history.ts'
 import type { LeaderTask } from '../leader-task.ts'
 import type { World } from '../world.ts'
@@ -27,8 +29,8 @@ export class Groups {
   readonly all: Group[] = []
   /** Compares the initial states of replicas that do not belong to a group yet. */
   readonly initialStates: CommandLog
-  /** The names that have been passed to `deleteGroup`, whatever the outcome. */
-  readonly namesToDelete: Set<string> = new Set()
+  /** The backups from which the operator creates groups, by the name of the new group. */
+  readonly backups: Map<string, { readonly history: History; readonly index: LogIndex }> = new Map()
   /** The number of Raft messages that replicas have sent. */
   messages = 0
   /** The database with which each replica first started, or `null` once the replica has been deleted. */
@@ -47,8 +49,9 @@ export class Groups {
 
   /** Returns the group that a log belongs to, or `null` if its replica has not joined one. */
   of(name: string, log: AsyncStorage): Group | null {
-    const cluster = readMetadata(log, {})?.cluster ?? null
-    if (cluster === null) return null
+    const { cluster = null, isFromBackup = false } = readMetadata(log, {}) ?? {}
+    // An interrupted restore is repeated with another identity.
+    if (cluster === null || (isFromBackup && log.lastIndex() === 0)) return null
     // Replica ids are never reused, so the initial members identify a group.
     const known = this.all.find(
       ({ history }) => history.cluster.initialMembers[0]?.id === cluster.initialMembers[0]?.id,
@@ -57,6 +60,8 @@ export class Groups {
       if (this.all.some((group) => group.name === name)) this.world.cover('group recreated')
       const group = new Group(this.world, this.app, name, cluster)
       this.all.push(group)
+      const backup = isFromBackup ? this.backups.get(name) : undefined
+      if (backup !== undefined) group.history.restore(backup.history, backup.index, imageOf(log).last)
       return group
     }
     if (known.name !== name || !haveSameOrigin(known.history.cluster, cluster))
@@ -77,9 +82,18 @@ export class Groups {
   }
 
   /** Checks that a host deletes a voter only together with its group. */
-  replicaDeleted(name: string, id: NodeId, log: AsyncStorage): void {
+  replicaDeleted(
+    name: string,
+    id: NodeId,
+    log: AsyncStorage,
+    catalog: Pick<Catalog, 'groups'> | undefined,
+  ): void {
     this.#databases.set(id, null)
-    if (!this.namesToDelete.has(name) && this.of(name, log)?.history.isVoter(id) === true)
+    const history = this.of(name, log)?.history
+    if (
+      history?.isVoter(id) === true &&
+      catalog?.groups.get(name)?.id === history.cluster.initialMembers[0]?.id
+    )
       this.world.violated('GroupLifecycle', `replica ${id} was deleted while it was a voter of ${name}`)
   }
 }

@@ -11,6 +11,7 @@ import type { World } from '../world.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName, parseLogName } from './disk.ts'
 import type { Group, GroupMember } from './groups.ts'
+import { prepareRestore } from './maintenance.ts'
 import type { Operator } from './operator.ts'
 import { missVolume } from './repair.ts'
 
@@ -57,6 +58,7 @@ export class Healing {
     await this.#replaceLeader()
     await this.#cancelMove()
     await this.#checkDiskUse()
+    await this.#restoreGroup()
     await this.#balanceAndDrain()
     await new Copies(this.#deployment).check()
     world.note('all hosts lose power')
@@ -315,6 +317,15 @@ export class Healing {
     await this.#await(() =>
       firstProblem(all, ({ number, disk: { excess } }) => excess && `host ${number} keeps ${excess}`),
     )
+  }
+
+  async #restoreGroup(): Promise<void> {
+    const rng = this.#rng.fork('restore')
+    const attempt = rng.below(3) === 0 ? await prepareRestore(this.#deployment, this.#operator, rng) : null
+    if (attempt === null) return
+    await this.#await(async () => ((await attempt()) ? null : 'a backup cannot be restored'))
+    await this.#settle()
+    await this.#serveAll()
   }
 
   async #balanceAndDrain(): Promise<void> {

@@ -43,7 +43,12 @@ export class Operator {
   start(): void {
     const world = this.#world
     const initialMembers = Array.from({ length: world.config.voters }, () => this.#deployment.add())
-    for (const computer of initialMembers) computer.start()
+    for (const computer of initialMembers) {
+      const rng = world.rng.fork('initial member', computer.number)
+      const delay = rng.below(3) === 0 ? rng.exponential(world.faults.rate('lateInitialMember')) : 0
+      if (delay > 0) world.note(`host ${computer.number} starts ${delay} ms late`)
+      world.after(Math.min(delay, world.config.faultPhaseMs), () => computer.start())
+    }
     for (const name of [...this.names.keys()].slice(0, world.config.groups))
       world.spawn(this.#createInitialGroup(name, world.rng.fork(name)))
     const onAnyHost = (action: (process: RunningHost, rng: Rng) => Promise<unknown>) => (rng: Rng) => {
@@ -99,7 +104,6 @@ export class Operator {
     const { groups } = this.#deployment
     const earlier = groups.all.filter((group) => group.name === name)
     this.#world.note(`the operator asks host ${process.number} to delete ${name}`)
-    groups.namesToDelete.add(name)
     await this.#changeName(name, 'deleted', ['exists', 'deleted'], () =>
       call(process, 'deleteGroup', (options) => process.host.deleteGroup(name, options)),
     )

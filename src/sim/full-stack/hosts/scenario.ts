@@ -9,12 +9,15 @@ import type { World } from '../world.ts'
 import { HostDeployment } from './deployment.ts'
 import type { Groups } from './groups.ts'
 import { Healing } from './healing.ts'
+import { startMaintenance } from './maintenance.ts'
 import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
   ...copyCoverage,
   ...commonCoverage,
+  'address changed',
+  'backup verified',
   'catalog restored at a start',
   'catalog snapshot installed',
   'corrupt replica replaced',
@@ -23,6 +26,7 @@ export const requiredCoverage: readonly string[] = [
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',
   'group created',
+  'group created from a backup',
   'group deleted',
   'group recreated',
   'host drained',
@@ -43,6 +47,7 @@ export const requiredCoverage: readonly string[] = [
   'quiesced leader turned off',
   'replica on a host that joined',
   'replica stopped',
+  'restore of a group interrupted',
   'snapshot installed',
   'state machine failed',
   'torn write dropped',
@@ -58,6 +63,7 @@ export function hostScenario(world: World, app: Application): Scenario {
       operator.start()
       const copies = new Copies(deployment)
       copies.start()
+      startMaintenance(deployment, operator)
       for (let i = 0; i < world.config.clients; i++)
         world.spawn(runClient(groups, world.rng.fork('client', i)))
       startNemesis(deployment, {

@@ -6,11 +6,13 @@ import { restoreBackup } from '../../../node/operations/restore.ts'
 import type { Transport } from '../../../transport/transport.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import type { Rng } from '../../env/rng.ts'
+import type { Target } from '../clients.ts'
+import type { Computer } from '../computer.ts'
 import type { History } from '../history.ts'
-import type { NodeDeployment, RunningProcess } from './deployment.ts'
+import type { NodeDeployment } from './deployment.ts'
 import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
 import { NodeDisk } from './disk.ts'
-import { toRandom } from '../world.ts'
+import { toRandom, type World } from '../world.ts'
 
 const timeoutMs = 3_000
 /** The number of the temporary computer in messages. */
@@ -23,15 +25,10 @@ const noPeers: Transport = {
   stop: () => Promise.resolve(),
 }
 
-/** Reads a backup slowly, and sometimes abandons it. A complete one must include every call that preceded it. */
-export async function checkBackup(
-  deployment: NodeDeployment,
-  process: RunningProcess,
-  rng: Rng,
-): Promise<void> {
-  const { world } = deployment
-  const { commands } = process.history as History
-  const floor = commands.observed
+type Source = Target & { readonly computer: Computer }
+
+/** Reads a backup slowly. Returns `null` if it fails, or if the reader abandons it. */
+export async function readBackup(world: World, process: Source, rng: Rng): Promise<Uint8Array[] | null> {
   const chunks: Uint8Array[] = []
   world.note(`the operator takes a backup of node ${process.number}`)
   const backup = process.node.backup({ timeoutMs })
@@ -41,17 +38,29 @@ export async function checkBackup(
       const next = await process.call('backup()', 2 * timeoutMs, async () =>
         isAbandoned ? backup.return?.() : backup.next(),
       )
-      if (isAbandoned) return
-      if (next?.done !== false) break
+      if (isAbandoned) return null
+      if (next?.done !== false) return chunks
       chunks.push(next.value.slice())
       await world.sleep(rng.exponential(10))
     }
   } catch (error) {
     // The node stores a backup in a snapshot file first.
     if (!process.computer.disk.explainsFailedSnapshot(error)) throw error
-    return
+    return null
   }
+}
 
+/** A complete backup must include every call that preceded it. */
+export async function checkBackup(
+  deployment: Pick<NodeDeployment, 'world' | 'app'>,
+  process: Source,
+  rng: Rng,
+): Promise<void> {
+  const { world } = deployment
+  const { commands } = process.history as History
+  const floor = commands.observed
+  const chunks = await readBackup(world, process, rng)
+  if (chunks === null) return
   const clock = world.time.createClock()
   const random = toRandom(rng.fork('restore'))
   const disk = new NodeDisk(world, scratchComputer)
