@@ -1,7 +1,7 @@
 /** The fixed limits of a host. The simulator lowers them, so that a short run reaches each one. */
 
-import { defaultLimits, type Limits } from '../node/api/internals.ts'
-import type { SnapshotPolicy } from '../node/api/options.ts'
+import { defaultLimits, type Internals, type Limits } from '../node/api/internals.ts'
+import type { RaftNodeOptions, SnapshotPolicy } from '../node/api/options.ts'
 
 export interface HostLimits extends Limits {
   /** The bytes of entries and requests that are in flight to one other host. */
@@ -20,6 +20,12 @@ export interface HostLimits extends Limits {
   readonly maxJoiningReplicas: number
   /** The `snapshots` option applies only to groups. */
   readonly catalogSnapshots: SnapshotPolicy
+}
+
+export interface HostInternals extends Internals {
+  readonly limits?: Partial<HostLimits>
+  /** The `raft` option applies only to groups. */
+  readonly catalogRaft?: RaftNodeOptions<never, never, never, never>['raft']
 }
 
 export const defaultHostLimits: HostLimits = {

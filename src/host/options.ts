@@ -20,7 +20,7 @@ import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'
 import { catalogConfig, hostConfig, type HostConfig, hostLogFormat } from './config.ts'
-import { defaultHostLimits } from './limits.ts'
+import { defaultHostLimits, type HostInternals } from './limits.ts'
 
 /**
  * Options of {@link RaftHost.start}. `members`, `join`, `expectedSize`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
@@ -171,12 +171,14 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   })
   // Otherwise an invalid `raft` option would fail each replica instead of the host.
   resolveOptions({ ...replica.raft, id: 1, storage: placeholders.storage })
-  const limits = { ...defaultHostLimits, ...internalsOf(input).limits }
+  const internals: HostInternals = internalsOf(input)
+  const limits = { ...defaultHostLimits, ...internals.limits }
   // These options are meant for the application's commands and state.
   const catalog = resolveNodeOptions({
     ...shared,
     ...placeholders,
     snapshots: limits.catalogSnapshots,
+    raft: internals.catalogRaft,
     codecs: undefined,
     leases: undefined,
     forward: undefined,

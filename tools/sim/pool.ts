@@ -23,7 +23,9 @@ export async function runAll(
   const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
   const worker = join(folder, 'worker.mjs')
   await bundle(null, worker, 'tools/sim/worker.ts')
-  const children = Array.from({ length: workers }, () => fork(worker, { execArgv: [] }))
+  // A run creates many errors and short-lived objects. The replay of a failure in this process has stack traces.
+  const execArgv = ['--stack-trace-limit=0', '--max-semi-space-size=64']
+  const children = Array.from({ length: workers }, () => fork(worker, { execArgv }))
   try {
     await Promise.all(
       children.map(async (child) => {

@@ -118,6 +118,10 @@ export function startNemesis(
       world.after(ms, () => network.isolate(leader.number, false))
     },
     clockJump: (rng) => world.clocks.jump(pickComputer(rng), deployment.all, rng),
+    stalledApply: lasting('has a stalled state machine', 5 * electionTimeoutMs, ({ number }, ms, rng) => {
+      world.applyStalls.set(number, world.time.now + ms)
+      clients.burst(4, rng)
+    }),
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
       disk.fill(rng.pick([0, 100, 5_000]))

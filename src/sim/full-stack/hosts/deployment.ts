@@ -1,12 +1,14 @@
 /** One cluster of `RaftHost`s, one on each computer. */
 
+import { OptionsError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { Catalog } from '../../../host/catalog.ts'
+import type { HostInternals } from '../../../host/limits.ts'
 import { catalogLog, catalogLogName, type RaftHost } from '../../../host/raft-host.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
-import { type Internals, internals } from '../../../node/api/internals.ts'
+import { internals } from '../../../node/api/internals.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import { hostKind } from '../../../server/repair.ts'
 import type { AsyncStorage, SharedStorage } from '../../../storage/storage.ts'
@@ -167,12 +169,8 @@ export class HostProcess extends Process {
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
-          invariants: (core) => {
-            if ((core as Raft).id === this.#catalog?.id) this.#catalog.attach(core as Raft)
-            return invariants(core)
-          },
-          trace: (event) =>
-            (this.replicas.get(event.node) ?? this.#catalog)?.history?.traced(event, this.number),
+          invariants,
+          trace: (event) => this.replicas.get(event.node)?.history?.traced(event, this.number),
         },
       })
       const storage: SharedStorage = {
@@ -226,6 +224,8 @@ export class HostProcess extends Process {
       this.#explainedErrors.add(error)
       if (error.cause === injectedFailure) this.world.cover('state machine failed')
       else if (this.#deployment.rollout.explains(error, this)) this.killSoon('crash', 'is restarted')
+      else if (error instanceof OptionsError && this.#deployment.groups.backups.has(group))
+        this.world.cover('restore of a group interrupted')
       else if (!this.computer.disk.explains(error, true))
         this.world.violated(
           'UnexpectedError',
@@ -237,9 +237,17 @@ export class HostProcess extends Process {
     this.clock.setTimer(50, () => this.#checkReplicas(host))
   }
 
-  #internals(catalog: () => AsyncStorage): Internals {
+  #internals(catalog: () => AsyncStorage): HostInternals {
     return {
       limits: this.world.config.limits,
+      catalogRaft: {
+        ...this.world.config.node.raft,
+        invariants: (core) => {
+          if ((core as Raft).id === this.#catalog?.id) this.#catalog.attach(core as Raft)
+          return invariants(core)
+        },
+        trace: (event) => this.#catalog?.history?.traced(event, this.number),
+      },
       observe: ({ id, stateMachine }) => {
         if (!(stateMachine instanceof Catalog))
           return (this.replicas.get(id) as ObservedReplica).stateObserver

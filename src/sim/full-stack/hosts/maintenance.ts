@@ -71,7 +71,6 @@ export async function prepareRestore(
   if (rng.below(2) === 0)
     powerLoss = world.sleep(rng.between(0, 40 + 8 * (minDelayMs + meanDelayMs + syncMs))).then(() => {
       world.note(`host ${computer.number} loses power`)
-      if (!groups.all.some((group) => group.name === name)) world.cover('restore of a group interrupted')
       computer.kill('powerLoss')
     })
   return async () => {
