@@ -4,10 +4,26 @@ import type { ConfState, Term } from '../../core/types.ts'
 import type { ApplyContext } from '../../node/api/state-machine.ts'
 import { maxClockErrorMs } from '../../node/cluster/agreed-clock.ts'
 import type { Clock } from '../../node/util/clock.ts'
+import type { FaultInjector } from '../env/faults.ts'
 import type { Rng } from '../env/rng.ts'
-import { wallEpoch } from '../env/virtual-clock.ts'
-import type { Computer } from './computer.ts'
-import type { World } from './world.ts'
+import { type VirtualClock, type VirtualTime, wallEpoch } from '../env/virtual-clock.ts'
+import type { Config, FaultKind } from './config.ts'
+
+/** The services of the run that owns this object. */
+interface World {
+  readonly config: Config
+  readonly time: VirtualTime
+  readonly rng: Rng
+  readonly faults: FaultInjector<FaultKind>
+  cover(point: string): void
+  note(message: string): void
+  violated(invariant: 'Timestamps' | 'ElapsedTime', message: string): never
+}
+
+interface Computer {
+  readonly number: number
+  readonly process: { readonly clock: VirtualClock } | null
+}
 
 /** What the completed calls have revealed about the elapsed time of one cluster. */
 interface Progress {

@@ -447,7 +447,7 @@ function usesPrivateFields(machine: object): boolean {
 
 const determinismAdvice =
   'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers ' +
-  'and other external input into the command, take the time from context.timestamp, and do not modify the state in query().'
+  'and other external input into the command, take the time from context.elapsed or context.timestamp, and do not modify the state in query().'
 const snapshotAdvice =
   'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
   'field, preserving the order of collections. If the difference is in data that is not replicated, exclude it with the `state` option.'

@@ -1,7 +1,12 @@
 /** Checks that no index, term or session id is used twice, across all clusters of a run. */
 
 import type { EntryId } from '../../core/types.ts'
-import type { World } from './world.ts'
+
+/** The services of the run that owns this object. */
+interface World {
+  cover(point: string): void
+  violated(invariant: 'UniqueIdentifiers', message: string): never
+}
 
 export class Identifiers {
   readonly #world: World

@@ -14,7 +14,6 @@ export interface Scenario {
 export const commonCoverage: readonly string[] = [
   'timestamp checked despite a wrong clock',
   'timestamp is current after the faults',
-  'timestamp followed a majority of wrong clocks',
   ...rolloutCoverage,
   'apply stalled',
   'backup from a replaced member',

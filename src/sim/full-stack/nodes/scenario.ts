@@ -53,6 +53,7 @@ export const requiredCoverage: readonly string[] = [
   'snapshot installed',
   'switched off after its removal',
   'three voters became five',
+  'timestamp followed a majority of wrong clocks',
   'torn write dropped',
   'voter exchanged',
   'voters replaced without the operator',
