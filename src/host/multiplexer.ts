@@ -207,7 +207,7 @@ export class Multiplexer {
           })
         isReportedLost = isLost
         for (const { ticker, routes } of this.#endpoints.values())
-          for (const [peer, route] of routes) if (route === host) ticker.peerInterrupted(peer)
+          for (const [peer, route] of routes) if (route === host) ticker.peerInterrupted(peer, link?.isUp)
       },
       initialEpoch: randomId(random),
       timeoutTicks: Math.ceil(raft.electionTick / raft.heartbeatTick),

@@ -157,15 +157,19 @@ export class ReplicaTicker extends HostTicker {
   /**
    * Reports that a peer has stopped, or that the connection to its host was lost or restored. A quiesced replica relies on
    * it instead of heartbeats.
+   * @param isReachable - whether the peer may well be running, because its host responds
    */
-  peerInterrupted(peer: NodeId): void {
+  peerInterrupted(peer: NodeId, isReachable = false): void {
     const { id, clock, pacer } = this.#options
     const { core, peers } = this.#parts
+    // After a delayed batch, only this side sees an interruption, and the follower does not make contact. A leader that stayed
+    // quiesced would report it as missing until the next request.
+    const isInDoubt = isReachable && peers.isActive(peer)
     peers.forget(peer)
     this.#contactAt = clock.now()
     if (!this.#isQuiesced) return
     const isUnaffected = core.leader === id ? this.#hasActiveQuorum() : peers.activeLeader !== null
-    if (!isUnaffected) pacer.add(this.#resume)
+    if (!isUnaffected || (isInDoubt && core.leader === id)) pacer.add(this.#resume)
   }
 
   readonly #resume = (): void => {

@@ -1421,8 +1421,8 @@ export const hostMutants: readonly Mutant[] = [
     id: 'H10',
     description: "quiesced followers do not resume when their leader's host fails",
     file: 'src/host/multiplexer.ts',
-    find: 'if (route === host) ticker.peerInterrupted(peer)',
-    replace: 'if (false) ticker.peerInterrupted(peer)',
+    find: 'if (route === host) ticker.peerInterrupted(',
+    replace: 'if (false) ticker.peerInterrupted(',
   },
   {
     id: 'H11',
@@ -1489,6 +1489,41 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/catalog.ts',
     find: "if (!isKept && group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))",
     replace: '',
+  },
+  {
+    id: 'H60',
+    description: 'a new replica becomes a voter before it has restored the state',
+    file: 'src/node/operations/admin.ts',
+    find: 'if (confirmed < round.applied) {',
+    replace: 'if (false) {',
+  },
+  {
+    id: 'H61',
+    description: 'a replica is placed on a host whose removal precedes it in the log',
+    file: 'src/host/catalog.ts',
+    find: 'return removed === undefined',
+    replace: 'return removed === undefined || true',
+  },
+  {
+    id: 'H62',
+    description: 'the leader removes a host on which a replica has just been placed',
+    file: 'src/node/operations/admin.ts',
+    find: 'assertCanRemove !== null && removed.length > 0',
+    replace: 'assertCanRemove !== null && false',
+  },
+  {
+    id: 'H63',
+    description: 'a replica whose peers have all moved does not look for them in the catalog',
+    file: 'src/host/replicas.ts',
+    find: 'replica.running?.formation.greet(id)',
+    replace: '',
+  },
+  {
+    id: 'H64',
+    description: 'the target of a group without a quorum is changed when its host is dead',
+    file: 'src/host/rereplicator.ts',
+    find: 'led.has(group.name)',
+    replace: 'true',
   },
 
   // The shared WAL.

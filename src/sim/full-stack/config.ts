@@ -69,6 +69,10 @@ export type FaultKind =
   | 'moveReplica'
   | 'addHost'
   | 'wipeHost'
+  | 'deadHost'
+  | 'removeHost'
+  | 'leaveHost'
+  | 'failedRestore'
   | 'balanceLeaders'
   | 'drain'
   | 'failedMachine'
@@ -167,6 +171,10 @@ const hostSpecs = {
   moveReplica: { unit: 'interval', rates: [4_000, 2_000, 1_000, 400] },
   addHost: occasional,
   wipeHost: { unit: 'interval', rates: [8_000, 4_000] },
+  deadHost: occasional,
+  removeHost: frequent,
+  leaveHost: frequent,
+  failedRestore: { unit: 'ppm', rates: [100_000, 400_000] },
   balanceLeaders: frequent,
   drain: occasional,
   failedMachine: frequent,
@@ -242,7 +250,7 @@ export interface Config extends NetworkConfig {
   readonly node: NodeSettings
   readonly host: Pick<
     RaftHostOptions<never, never>,
-    'quiesceAfterMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
+    'autopilot' | 'quiesceAfterMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
   >
 }
 
@@ -337,6 +345,14 @@ export function randomConfig(
       },
     },
     host: {
+      autopilot: rng
+        .fork('host autopilot')
+        .pick([
+          false,
+          {},
+          { voterTimeoutMs: 3 * electionTimeoutMs, removalTimeoutMs: 4 * electionTimeoutMs },
+          { voterTimeoutMs: 5 * electionTimeoutMs, removalTimeoutMs: 10 * electionTimeoutMs },
+        ]),
       quiesceAfterMs: heartbeatIntervalMs * rng.pick([1, 3, 3]),
       maxConcurrentSnapshots: rng.pick([1, 4]),
       maxHostPendingBytes: rng.pick([4_000, 2 ** 28, 2 ** 28]),

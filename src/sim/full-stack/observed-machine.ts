@@ -57,6 +57,8 @@ interface Owner {
   readonly commands: () => CommandLog
   /** Called halfway through a restore and at its end. */
   readonly duringRestore?: () => void
+  /** Throws to make a restore fail. */
+  readonly beforeRestore?: () => void
 }
 
 /** The record in which a database stores `position`, next to the records of the node. */
@@ -282,6 +284,7 @@ export class ObservedMachine {
       )
     database.mayBeIncomplete = true
     await this.#delay()
+    this.#owner.beforeRestore?.()
     await this.#guard(
       'restore',
       () => machine.restoreFrom?.(this.#halves(data), context) ?? machine.restore?.(data, context),

@@ -74,6 +74,8 @@ export class HostComputer extends Computer<HostProcess> {
   readonly disk: HostDisk
   /** Makes the host lose power once in a later deletion, even after the fault phase. */
   losesPowerInDeletion = false
+  /** Keeps the host from starting, independently of the faults that use `isOff`. */
+  isDead = false
   readonly #deployment: HostDeployment
 
   constructor(deployment: HostDeployment, number: number) {
@@ -93,6 +95,10 @@ export class HostComputer extends Computer<HostProcess> {
 
   get running(): RunningHost | null {
     return this.process?.host ? (this.process as RunningHost) : null
+  }
+
+  override start(): void {
+    if (!this.isDead) super.start()
   }
 
   protected createProcess(rng: Rng): HostProcess {

@@ -31,6 +31,8 @@ export class Groups {
   readonly initialStates: CommandLog
   /** The backups from which the operator creates groups, by the name of the new group. */
   readonly backups: Map<string, { readonly history: History; readonly index: LogIndex }> = new Map()
+  /** The replicas that have restored a state at some time. */
+  readonly restored: Set<NodeId> = new Set()
   /** The number of Raft messages that replicas have sent. */
   messages = 0
   /** The database with which each replica first started, or `null` once the replica has been deleted. */

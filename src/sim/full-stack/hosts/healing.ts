@@ -8,6 +8,7 @@ import { describe, describeStatus } from '../describe.ts'
 import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
 import type { World } from '../world.ts'
+import type { Departures } from './departures.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName, parseLogName } from './disk.ts'
 import type { Group, GroupMember } from './groups.ts'
@@ -26,9 +27,11 @@ export class Healing {
   readonly #deployment: HostDeployment
   readonly #world: World
   readonly #operator: Operator
+  readonly #departures: Departures
   readonly #rng: Rng
 
-  constructor(deployment: HostDeployment, operator: Operator) {
+  constructor(deployment: HostDeployment, operator: Operator, departures: Departures) {
+    this.#departures = departures
     this.#deployment = deployment
     this.#world = deployment.world
     this.#operator = operator
@@ -45,6 +48,7 @@ export class Healing {
     endFaults(this.#deployment)
     // A host may notice corrupt data only when it starts.
     for (const computer of all) if (computer.disk.isCorrupt) computer.kill('crash')
+    this.#departures.end()
     await this.#settle()
     this.#checkNames()
     if (all.some(({ wasWiped, running }) => wasWiped && running?.replicas.size !== 0))
@@ -57,6 +61,8 @@ export class Healing {
     await this.#delayFollower()
     await this.#replaceLeader()
     await this.#cancelMove()
+    await this.#movePeers()
+    await this.#loseHost()
     await this.#checkDiskUse()
     await this.#restoreGroup()
     await this.#balanceAndDrain()
@@ -66,6 +72,7 @@ export class Healing {
     await this.#settle()
     await this.#serveAll()
     await this.#deleteGroups()
+    await this.#leave()
     await this.#removeHost()
     if (world.config.faults.missingVolume > 0) await missVolume(this.#deployment)
     for (const computer of all) computer.isOff = true
@@ -76,6 +83,7 @@ export class Healing {
   /** Waits until the hosts match the catalog, and every group has converged and quiesced. It makes no call to a group. */
   async #settle(): Promise<void> {
     await this.#await(async () => {
+      this.#departures.replaceRemoved()
       for (const process of this.#deployment.running)
         for (const { group, state } of process.host.replicas())
           if (state === 'stopped' || state === 'failed')
@@ -94,8 +102,15 @@ export class Healing {
     const catalog = host.groups()
     if (describe(catalog) !== describe(this.#members[0]?.running?.host.groups()))
       return `host ${number} has another catalog`
-    if (host.hosts().filter(({ role }) => role === 'voter').length !== this.#members.length)
-      return `host ${number} does not know all hosts as voters`
+    const { length: count } = this.#members
+    const minVoters = this.#world.config.host.autopilot === false ? count : Math.min(count, 3)
+    if (
+      host.hosts().length !== count ||
+      host.hosts().filter(({ role }) => role === 'voter').length < minVoters
+    )
+      return `host ${number} does not know all hosts, or has too few voters`
+    const [degraded] = host.degradedGroups()
+    if (degraded !== undefined) return `host ${number} reports ${describe(degraded)}`
     const moving = catalog.find(({ isMoving, hosts, target }) => isMoving || !haveSameItems(hosts, target))
     if (moving !== undefined) return `the move of ${moving.name} does not complete`
     const expected = catalog.filter(({ hosts }) => hosts.includes(name)).map((group) => group.name)
@@ -238,7 +253,6 @@ export class Healing {
     if (candidates.length === 0) return
     const group = this.#rng.pick(candidates)
     const leader = leaderOf(group.running) as GroupMember
-    const followers = group.running.filter((replica) => replica !== leader)
     const computer = this.#deployment.all[leader.number - 1] as HostComputer
     const process = computer.running as RunningHost
     const how = this.#rng.pick([
@@ -260,7 +274,7 @@ export class Healing {
       await process.call('stopGroup()', limitMs, () =>
         process.host.stopGroup(group.name, { transfer: false }),
       )
-    const voters = (): readonly GroupMember[] => (how === 'restarted' ? group.running : followers)
+    const voters = (): readonly GroupMember[] => group.running.filter((replica) => replica !== leader)
     await this.#await(() =>
       (leaderOf(voters()) ?? leader) === leader ? `${group.name} does not replace its quiesced leader` : null,
     )
@@ -303,6 +317,69 @@ export class Healing {
     await world.sleep(this.#rng.between(100, 1_200))
     await this.#succeed(process, 'setReplicas()', () => host.setReplicas(name, hosts, { timeoutMs }))
     await moved
+    await this.#settle()
+  }
+
+  /** While one replica of three is down, the other two move. It must then find the quiesced group without a request. */
+  async #movePeers(): Promise<void> {
+    const { running } = this.#deployment
+    const [absent, process] = [this.#rng.pick(running), this.#rng.pick(running)]
+    const group = process.host.groups().find(({ hosts }) => hosts.length === 3 && hosts.includes(absent.name))
+    if (group === undefined || running.length < 4 || process === absent) return
+    const { name, hosts } = group
+    const [first, second] = hosts.filter((host) => host !== absent.name)
+    const spare = running.find((other) => !hosts.includes(other.name))?.name
+    this.#world.note(`all other replicas of ${name} move while ${absent.name} is down`)
+    absent.computer.isDead = true
+    absent.computer.kill('powerLoss')
+    // The replica that returns to the first host has a new id.
+    for (const target of [
+      [absent.name, spare, second],
+      [absent.name, spare, first],
+    ] as string[][])
+      await this.#await(async () => {
+        // The autopilot may replace the absent host in the meantime.
+        await this.#operator.attempt(
+          process.call('setReplicas()', timeoutMs, () =>
+            process.host.setReplicas(name, target, { timeoutMs }),
+          ),
+        )
+        const info = process.host.groups().find((one) => one.name === name)
+        return info?.hosts.includes(absent.name) === false || haveSameItems(info?.hosts ?? [], target)
+          ? null
+          : `${name} does not move`
+      })
+    await this.#world.sleep(1_000)
+    this.#departures.end()
+    await this.#settle()
+    this.#world.cover('peers moved while a replica was down')
+  }
+
+  /** A host dies. Exactly the groups with a quorum and a spare host must move, and the host must be able to return. */
+  async #loseHost(): Promise<void> {
+    const world = this.#world
+    const { running } = this.#deployment
+    const { removalTimeoutMs } = world.config.host.autopilot || {}
+    if (removalTimeoutMs === undefined || running.length < 4) return
+    const { name: dead, computer } = this.#rng.pick(running)
+    const { host } = this.#rng.pick(running.filter(({ name }) => name !== dead))
+    const affected = host.groups().filter(({ hosts }) => hosts.includes(dead))
+    const kept = affected.filter(({ hosts }) => hosts.length < 3 || hosts.length === running.length)
+    world.note(`${dead} dies`)
+    computer.isDead = true
+    computer.kill('powerLoss')
+    await world.sleep(2 * removalTimeoutMs)
+    await this.#await(() => {
+      const remaining = host.groups().filter(({ hosts, isMoving }) => isMoving || hosts.includes(dead))
+      return describe(remaining) === describe(kept) ? null : `the wrong groups remain on ${dead}`
+    })
+    if (kept.length < affected.length) world.cover('dead host re-replicated')
+    // A voter keeps its place while no learner can take it.
+    if (kept.length === 0 && host.hosts().find(({ name }) => name === dead)?.role !== 'voter') {
+      await this.#await(() => (host.hosts().length < running.length ? null : `${dead} is not evicted`))
+      world.cover('dead host evicted')
+    }
+    this.#departures.end()
     await this.#settle()
   }
 
@@ -387,6 +464,21 @@ export class Healing {
     this.#checkNames()
   }
 
+  /** A host whose groups all have a spare host must be able to leave, and must rejoin when it is started again. */
+  async #leave(): Promise<void> {
+    const { running } = this.#deployment
+    const process = this.#rng.pick(running)
+    const hasSpares = process.host.groups().every(({ hosts }) => hosts.length < running.length)
+    if (running.length < 2 || !hasSpares || this.#rng.below(2) > 0) return
+    await this.#await(async () => {
+      await this.#operator.attempt(this.#departures.leave(process, this.#rng))
+      const isBlocked = process.host.groups().some(({ target }) => target.length === running.length)
+      return process.host.health() === 'stopped' || isBlocked ? null : `${process.name} does not leave`
+    })
+    await this.#world.sleep(100)
+    await this.#settle()
+  }
+
   /** Moves all replicas away from a host and removes it. The others must then work without it. */
   async #removeHost(): Promise<void> {
     const { all, running } = this.#deployment
@@ -395,14 +487,27 @@ export class Healing {
     const process = this.#rng.pick(running.filter((other) => other.name !== name))
     const { host } = process
     this.#world.note(`the operator moves all replicas away from ${name} and removes it`)
-    for (const group of host.groups()) {
-      const hosts = new Set([...group.hosts.filter((other) => other !== name), process.name])
-      if (group.hosts.includes(name))
-        await this.#succeed(process, 'setReplicas()', () =>
-          host.setReplicas(group.name, [...hosts], { timeoutMs }),
-        )
+    const evacuate = async (): Promise<void> => {
+      for (const group of host.groups()) {
+        const hosts = new Set([...group.target.filter((other) => other !== name), process.name])
+        if (group.target.includes(name))
+          await this.#succeed(process, 'setReplicas()', () =>
+            host.setReplicas(group.name, [...hosts], { timeoutMs }),
+          )
+      }
     }
-    await this.#succeed(process, 'removeHost()', () => host.removeHost(name, { timeoutMs }))
+    await evacuate()
+    const remove = (): Promise<void> => host.removeHost(name, { timeoutMs })
+    await Promise.all([
+      this.#departures.race(name, this.#rng),
+      this.#operator.attempt(process.call('removeHost()', timeoutMs, remove)),
+    ])
+    await this.#await(async () => {
+      if (!host.hosts().some((other) => other.name === name)) return null
+      await evacuate()
+      await this.#operator.attempt(process.call('removeHost()', timeoutMs, remove))
+      return 'removeHost() does not succeed'
+    })
     await this.#await(() =>
       running.every((other) => other.name === name || other.host.hosts().length < all.length)
         ? null

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../../core/types.ts'
 import type { StateObserver } from '../../../node/api/internals.ts'
+import type { SystemState } from '../../../node/state/system-state.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { VirtualClock } from '../../env/virtual-clock.ts'
@@ -65,6 +66,10 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
       rng,
       database: this.#database,
       commands: () => this.#storedGroup?.history.commands ?? groups.initialStates,
+      beforeRestore: () => {
+        if (!groups.restored.has(id) && world.faults.shouldInject('failedRestore', rng, number))
+          throw injectedFailure
+      },
       duringRestore: () => {
         if (world.faults.shouldInject('crashInRestore', rng, number))
           process.killSoon(rng.pick(['crash', 'powerLoss']), 'fails during a restore')
@@ -76,8 +81,15 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     return this.group?.history ?? null
   }
 
-  get stateObserver(): StateObserver {
-    return observeState(this.label, () => this.#storedGroup?.history.system)
+  get stateObserver(): StateObserver<SystemState> {
+    const observer = observeState(this.label, () => this.#storedGroup?.history.system)
+    return {
+      ...observer,
+      loaded: (state: SystemState) => {
+        this.#groups.restored.add(this.id)
+        observer.loaded(state)
+      },
+    }
   }
 
   get label(): string {
@@ -92,6 +104,15 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     node.on('clusterMismatch', ({ message }) =>
       this.#world.violated('ClusterIsolation', `${this.label} reported a mismatch: ${message}`),
     )
+    node.on('membershipChanged', ({ confState }) => {
+      const { initialMembers } = history().cluster
+      for (const voter of confState.voters)
+        if (!this.#groups.restored.has(voter) && !initialMembers.some(({ id }) => id === voter))
+          this.#world.violated(
+            'GroupLifecycle',
+            `replica ${voter} became a voter before it had restored the state`,
+          )
+    })
     node.on('messageSent', ({ message }) => {
       this.#groups.messages++
       this.history?.durability.sent(this.id, message)

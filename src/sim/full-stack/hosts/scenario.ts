@@ -6,6 +6,7 @@ import { Copies, copyCoverage } from '../copies.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
+import { Departures } from './departures.ts'
 import { HostDeployment } from './deployment.ts'
 import type { Groups } from './groups.ts'
 import { Healing } from './healing.ts'
@@ -23,6 +24,8 @@ export const requiredCoverage: readonly string[] = [
   'corrupt replica replaced',
   'database resumed',
   'DNS changed before the bootstrap',
+  'dead host evicted',
+  'dead host re-replicated',
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',
   'group created',
@@ -31,13 +34,17 @@ export const requiredCoverage: readonly string[] = [
   'group recreated',
   'host drained',
   'host exited during a move',
+  'host left',
   'host removed',
+  'host removed during faults',
   'leaders balanced',
   'lease read on a replaced quiesced leader',
   'log deleted',
   'move cancelled',
   'move completed',
   'move redirected',
+  'peers moved while a replica was down',
+  'placement ordered after a removal',
   'power loss after relocation',
   'quiesced group called during faults',
   'quiesced leader isolated',
@@ -58,12 +65,14 @@ export function hostScenario(world: World, app: Application): Scenario {
   const deployment = new HostDeployment(world, app)
   const { groups } = deployment
   const operator = new Operator(deployment)
+  const departures = new Departures(deployment, operator)
   return {
     async run() {
       operator.start()
       const copies = new Copies(deployment)
       copies.start()
       startMaintenance(deployment, operator)
+      departures.start()
       for (let i = 0; i < world.config.clients; i++)
         world.spawn(runClient(groups, world.rng.fork('client', i)))
       startNemesis(deployment, {
@@ -80,7 +89,7 @@ export function hostScenario(world: World, app: Application): Scenario {
       await world.sleep(world.config.faultPhaseMs)
       await copies.stop()
       deployment.rollout.finish(deployment.all)
-      await new Healing(deployment, operator).run()
+      await new Healing(deployment, operator, departures).run()
     },
     histories: () => groups.all.map(({ history }) => history),
     discard() {
