@@ -165,6 +165,17 @@ describe('a node with corrupt data', () => {
       expect(rig.files('a')).toEqual(before)
     })
 
+  rigTest('keeps its snapshot if all other files are missing', async (rig) => {
+    await rig.node('a', {})
+    rig.kill('a')
+    for (const path of rig.disk('a').paths())
+      if (!path.endsWith('.snapshot')) rig.disk('a').callSync({ op: 'remove', path })
+    const file = rig.disk('a').callSync({ op: 'open', path: '/data/raft', mode: 'read' }) as number
+    rig.disk('a').callSync({ op: 'syncDirectory', file })
+    await expect(rig.node('a', {})).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
+    expect(rig.disk('a').paths()).toHaveLength(1)
+  })
+
   rigTest('never bootstraps, whichever call of the repair a power loss interrupts', async (rig) => {
     const [, b] = await rig.grow()
     const { clusterId } = b.status()
@@ -173,7 +184,7 @@ describe('a node with corrupt data', () => {
       const lost = new Promise<true>((resolve) => {
         let calls = -Infinity
         rig.disk('a').fault = (call, path) => {
-          if (call.op === 'open' && path.endsWith('.repair.tmp')) calls = 0
+          if (call.op === 'list' && path === '/data') calls = 0
           // Only these calls decide what survives.
           if (!/^(rename|remove|sync|makeDirectory)/.test(call.op) || calls++ !== limit) return undefined
           rig.kill('a')
