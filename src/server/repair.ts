@@ -106,13 +106,14 @@ export class MemberDirectory<Storage extends Closable> {
       })
     let damage: unknown = null
     try {
-      const storage = (this.#storage = await open())
+      const storage = await open()
+      this.#storage = storage
       const hasCluster = (readMetadata(kind.membershipLog(storage), { name })?.cluster ?? null) !== null
       // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty log.
       if (!(await this.#run(this.#load())) || hasCluster) return await start(null)
     } catch (error) {
       // A transport starts only once. The next start finds the same damage before it listens.
-      if (!isCorruption(error) || (hasListened as boolean)) throw error
+      if (!isCorruption(error) || hasListened) throw error
       damage = error
       await this.#run(this.#load())
     }
@@ -161,7 +162,8 @@ export class MemberDirectory<Storage extends Closable> {
       await storage?.close()
       const path = await this.#run(this.#setAside(record))
       log('warn', `moved the corrupt data to ${path}; it is no longer used, and can be deleted`, { path })
-      storage = this.#storage = await open()
+      storage = await open()
+      this.#storage = storage
     }
     await this.#run(this.#save(record))
     return kind.membershipLog(storage)

@@ -10,7 +10,7 @@ import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
 import type { TestHost } from '../support/host-cluster.ts'
-import { bootstrapCluster, type Member, type Node } from './nodes.ts'
+import { bootstrapCluster } from './nodes.ts'
 
 type Options = Partial<
   Pick<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'members' | 'join' | 'stateMachine'>
@@ -239,7 +239,7 @@ describe('a node with corrupt data', () => {
 
   test('is repaired by openNode', async () => {
     const cluster = await bootstrapCluster()
-    const [member, old] = [cluster.members[0] as Member, cluster.nodes[0] as Node]
+    const [member, old] = [cluster.members[0], cluster.nodes[0]]
     await old.propose(5)
     await old.stop()
     const path = `${member.directory}/raft/MANIFEST`
