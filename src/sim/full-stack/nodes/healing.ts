@@ -1,6 +1,6 @@
 /** The liveness checks that follow the fault phase. */
 
-import { isJoint, memberIds } from '../../../core/conf-state.ts'
+import { isJoint } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { IncompleteChangeError } from '../../../node/api/errors.ts'
 import type { Member } from '../../../node/api/members.ts'
@@ -196,6 +196,11 @@ export class Healing {
     const isLost = (id: NodeId): boolean =>
       id === cutOff || (this.#isLost(id, history) && !this.#isFollowing(id, history))
     const pendingWork = (): string | null => this.#operator.turnover.pendingWork(history, isLost)
+    for (const process of this.#deployment.running) {
+      if (!history.evicted.includes(process.id) || this.#canFindMember(process, history)) continue
+      this.#world.note(`the operator restarts node ${process.number} with the current addresses`)
+      Object.assign(process.computer, { contacts: null }).kill('crash')
+    }
     if (!(await this.#world.waitFor(() => pendingWork() === null, limitMs)))
       this.#failLiveness(pendingWork() as string)
   }
@@ -224,12 +229,16 @@ export class Healing {
     if (this.#world.config.node.autopilot === false || rng.below(3) > 0) return
     for (let count = 0; count < 2; count++) await this.#addNode(history)
     await this.#awaitAutopilot(history)
+    await this.#converge(history)
     const members = this.#membersOf(history)
     if (members.length < 3) return
     const { id, number } = rng.pick(members)
     this.#world.note(`node ${number} is cut off`)
-    network.isolate(number, true)
+    // The end of a fault from before the healing would otherwise reconnect the node.
+    const isolate = (): void => network.isolate(number, true)
+    this.#world.observers.add(isolate)
     await this.#awaitAutopilot(history, id)
+    this.#world.observers.delete(isolate)
     network.isolate(number, false)
     await this.#awaitAutopilot(history)
   }
@@ -372,7 +381,8 @@ export class Healing {
 
   /** A removed node must learn of its removal, provided that it knows a current member. */
   async #checkRemovedNodes(history: History): Promise<void> {
-    const isUnaware = ({ id, node, computer, history: own }: RunningProcess): boolean => {
+    const isUnaware = (process: RunningProcess): boolean => {
+      const { id, node, computer, history: own } = process
       if (
         this.#isRevoked(computer) ||
         own !== history ||
@@ -380,11 +390,20 @@ export class Healing {
         this.#isLost(id, history)
       )
         return false
-      const { state, confState } = node.status()
-      return state !== 'removed' && memberIds(confState).some((peer) => history.members.includes(peer))
+      return node.status().state !== 'removed' && this.#canFindMember(process, history)
     }
     if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware), limitMs)))
       this.#failLiveness('a removed node does not learn of its removal')
+  }
+
+  /** Returns whether a node knows a live member at its current address. */
+  #canFindMember({ node, name }: RunningProcess, history: History): boolean {
+    const members = this.#membersOf(history).filter(({ isOff }) => !isOff)
+    return node
+      .members()
+      .some(({ id, address }) =>
+        members.some((live) => live.id === id && (name === undefined || live.address === address)),
+      )
   }
 
   async #checkSnapshotFiles(history: History): Promise<void> {
