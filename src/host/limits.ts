@@ -18,6 +18,7 @@ export interface HostLimits extends Limits {
   readonly maxConcurrentTransfers: number
   /** The number of replicas that one host receives at a time from hosts that are dead or leaving. */
   readonly maxJoiningReplicas: number
+  readonly maxReplicasPerCommand: number
   /** The `snapshots` option applies only to groups. */
   readonly catalogSnapshots: SnapshotPolicy
 }
@@ -42,5 +43,6 @@ export const defaultHostLimits: HostLimits = {
   maxConcurrentMoveSteps: 16,
   maxConcurrentTransfers: 64,
   maxJoiningReplicas: 16,
+  maxReplicasPerCommand: 500,
   catalogSnapshots: {},
 }

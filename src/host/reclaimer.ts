@@ -11,7 +11,6 @@ import { activeHosts } from './catalog.ts'
 import type { CatalogClient } from './mover.ts'
 import type { Replicas } from './replicas.ts'
 
-const maxReplicasPerCommand = 500
 /** The pause between two rounds doubles up to this many election timeouts, because each round visits all groups. */
 const maxPauseTimeouts = 8
 /** The first rounds may meet an election. A group is reported once the pause has reached this length. */
@@ -75,6 +74,7 @@ export class Reclaimer {
           "If this host's volume was missing, starting the host on it gives local backups",
         { groups: blocked },
       )
+    const { maxReplicasPerCommand } = this.#replicas.limits
     while (kept.length + replaced.length > 0) {
       const batch = {
         kept: kept.splice(-maxReplicasPerCommand),

@@ -926,6 +926,64 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'address !== null && address !== self.address',
     replace: 'false',
   },
+  {
+    id: 'N90',
+    description: "a snapshot's header is encoded after an asynchronous serialize()",
+    file: 'src/node/state/applier.ts',
+    find: 'serialize(header, source, resume)',
+    replace: 'serialize(encodeHeader(this.#state), source, resume)',
+  },
+  {
+    id: 'N91',
+    description: 'idempotency keys expire by the local clock',
+    file: 'src/node/state/applier.ts',
+    find: 'keys.lookUp(idempotencyKey, command, elapsed)',
+    replace: 'keys.lookUp(idempotencyKey, command, elapsed + this.#clock.wallTime() - timestamp)',
+  },
+  {
+    id: 'N92',
+    description: 'restored sessions are evicted in the order of their ids',
+    file: 'src/node/state/session-table.ts',
+    find: 'sessions.sort((a, b) => a.lastUsed - b.lastUsed)',
+    replace: 'sessions',
+  },
+  {
+    id: 'N93',
+    description: 'the record of an evicted key stays in the database',
+    file: 'src/node/state/idempotency-keys.ts',
+    find: '      this.#changes?.set(`key/${index}`, null)\n',
+    replace: '',
+  },
+  {
+    id: 'N94',
+    description: 'restored keys do not count toward the size limit',
+    file: 'src/node/state/idempotency-keys.ts',
+    find: '      this.#add(index, new Uint8Array(record))\n',
+    replace: '      this.#add(index, new Uint8Array(record))\n    this.#bytes = 0\n',
+  },
+  {
+    id: 'N96',
+    description: 'a restore keeps the records that the snapshot lacks',
+    file: 'src/node/state/database.ts',
+    find: 'new Map((await this.#records()).map(([key]) => [key, null]))',
+    replace: 'new Map()',
+  },
+  {
+    id: 'N97',
+    description: 'a command whose result was evicted can be applied again',
+    file: 'src/node/state/session-table.ts',
+    find: 'this.#acknowledge(session, Math.min(...session.results.keys()))',
+    replace:
+      'const oldest = Math.min(...session.results.keys())\n    session.results.delete(oldest)\n    this.#changes?.set(`result/${id}/${oldest}`, null)',
+  },
+  {
+    id: 'N99',
+    description: 'a view is not released if serialize() fails',
+    file: 'src/node/state/applier.ts',
+    find: "        view = captured\n        resume()\n        source = await callStateMachine('serialize', () => captured.serialize())\n",
+    replace:
+      "        resume()\n        source = await callStateMachine('serialize', () => captured.serialize())\n        view = captured\n",
+  },
   // The WAL and its snapshot store.
   {
     id: 'W40',
@@ -1567,6 +1625,28 @@ export const hostMutants: readonly Mutant[] = [
     description: 'the snapshot files of a deleted log are kept',
     file: 'src/storage/wal/shared-wal.ts',
     find: 'if (committer.isOpen) await this.snapshots.destroy()',
+    replace: '',
+  },
+  {
+    id: 'H90',
+    description: 'a restored catalog derives the next replica id from the live replicas',
+    file: 'src/host/catalog.ts',
+    find: 'this.#nextId = state.nextId',
+    replace:
+      'this.#nextId = Math.max(firstReplicaId, ...state.groups.flatMap(({ replicas }) => replicas.map(({ id }) => id + 1)))',
+  },
+  {
+    id: 'H91',
+    description: 'a restored catalog forgets the names of deleted groups',
+    file: 'src/host/catalog.ts',
+    find: 'this.#deleted = new Set(state.deleted)',
+    replace: 'this.#deleted = new Set()',
+  },
+  {
+    id: 'H92',
+    description: 'a catalog that installs a snapshot counts its earlier replicas twice',
+    file: 'src/host/catalog.ts',
+    find: '    this.#load.clear()\n',
     replace: '',
   },
 ]

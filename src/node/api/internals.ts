@@ -26,6 +26,8 @@ export interface Limits {
   /** The time after which a snapshot no longer counts toward the limit, so that one that hangs does not block all others. */
   readonly maxSnapshotSlotMs: number
   readonly backupFrameBytes: number
+  /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
+  readonly maxGreetedPeers: number
 }
 
 const MIB = 1024 * 1024
@@ -46,6 +48,7 @@ export const defaultLimits: Limits = {
   maxSnapshotChunkBytes: MIB,
   maxSnapshotSlotMs: 60_000,
   backupFrameBytes: 256 * 1024,
+  maxGreetedPeers: 1024,
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */

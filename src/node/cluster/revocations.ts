@@ -5,14 +5,12 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { revokedBy } from '../state/membership.ts'
 
-type Options = Config<'storage' | 'transport' | 'watchesPeers'>
+type Options = Config<'storage' | 'transport' | 'watchesPeers' | 'limits'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'index' | 'membership'>
 }
-
-const pageBytes = 1024 * 1024
 
 export class Revocations {
   readonly #options: Options
@@ -47,7 +45,7 @@ export class Revocations {
     this.add(membership.revoked)
     const end = (storage.hardState()?.commit ?? 0) + 1
     for (let next = index + 1; next < end;) {
-      const page = storage.entries(next, end, pageBytes)
+      const page = storage.entries(next, end, this.#options.limits.maxCommittedBytesPerReady)
       if (typeof page === 'string') return
       for (const entry of page) if (entry.type !== 'EntryNormal') this.add(revokedBy(entry))
       next += page.length

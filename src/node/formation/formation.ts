@@ -69,9 +69,6 @@ interface Parts {
   readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
 }
 
-/** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
-const maxGreetedPeers = 1024
-
 export class Formation {
   readonly #options: Options
   readonly #parts: Parts
@@ -166,7 +163,9 @@ export class Formation {
     const { id, clock } = this.#options
     const { lifecycle, tasks, applier } = this.#parts
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
-    const hasRoom = this.#nextHelloAt.size < maxGreetedPeers || isMember(applier.membership.confState, peer)
+    const hasRoom =
+      this.#nextHelloAt.size < this.#options.limits.maxGreetedPeers ||
+      isMember(applier.membership.confState, peer)
     const isDue = peer !== id && !this.#nextHelloAt.has(peer) && hasRoom
     if (lifecycle.isStarted && lifecycle.shutOut === null && isDue)
       void tasks.spawn(this.#exchangeHellos(peer))

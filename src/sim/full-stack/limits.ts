@@ -21,6 +21,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxSnapshotChunkBytes: [200, 1_000],
   maxSnapshotSlotMs: [5, 200],
   backupFrameBytes: [64, 500],
+  maxGreetedPeers: [8],
   linkWindowBytes: [500, 5_000],
   maxLinkQueueBytes: [2_000, 10_000],
   linkBatchBytes: [1, 300],
@@ -31,6 +32,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxConcurrentMoveSteps: [1, 2],
   maxConcurrentTransfers: [1],
   maxJoiningReplicas: [1, 2],
+  maxReplicasPerCommand: [1, 2],
   catalogSnapshots: [
     { everyEntries: 2, trailingEntries: 0, minRatio: 0, maxRetainedBytes: 0 },
     { everyEntries: 5, trailingEntries: 0, minRatio: 0 },

@@ -247,6 +247,13 @@ export class ObservedMachine {
     const assertOpen = (): void => {
       if (isReleased) this.#overlapped('serialize() or release', 'on a view that it had released')
     }
+    const assertReleased = (): void => {
+      if (!isReleased)
+        this.#world.violated(
+          'BoundedResources',
+          `node ${this.#source.node} did not release a view that failed`,
+        )
+    }
     const chunks = (): SnapshotBytes => this.#chunks(header, () => view.serialize(), assertOpen)
     const release = (): Awaitable<void> => {
       assertOpen()
@@ -260,7 +267,12 @@ export class ObservedMachine {
       serialize: async () => {
         await this.#sleep(meanMs)
         if (this.#position > position) this.#world.cover('command applied during serialize()')
-        this.#maybeFailSnapshot()
+        try {
+          this.#maybeFailSnapshot()
+        } catch (error) {
+          this.#owner.clock.setTimer(1_000, assertReleased)
+          throw error
+        }
         return chunks()
       },
       release: () => this.#sleep(1).then(release),
