@@ -91,7 +91,7 @@ export class MemberDirectory<Storage extends Closable> {
   /** @throws WalError `ERR_WAL_CORRUPT` if the data is corrupt, and the cluster does not replace this member */
   async start<Member>(kind: MemberKind<Storage, Member>): Promise<Member> {
     const { path, name, log, open } = this.#settings
-    let hasListened = false
+    let hasListened = false as boolean
     const start = (rejoin: Rejoin | null): Promise<Member> =>
       kind.start(() => this.#storage as Storage, {
         rejoin,
