@@ -99,8 +99,7 @@ test.each(['replaced', 'restarted', 'drawn into another set'])(
         } else if (event === 'restarted') await cluster.restart(3, { name: 'n3', ...placement })
         else {
           cluster.crash(3)
-          for (const [a, b] of [1, 2].flatMap((a) => [3, 4, 5].map((b) => [a, b])))
-            cluster.network.cut(`host-${b}`, `host-${a}`)
+          for (const a of [1, 2]) for (const b of [3, 4, 5]) cluster.network.cut(`host-${b}`, `host-${a}`)
           cluster.resolve = (name, from) =>
             Promise.resolve(name === 'app' ? addressesOf(from < 3 ? [1, 2, 3] : [3, 4, 5]) : [name])
           const starts = Promise.all([3, 4, 5].map((host) => start(cluster, host)))

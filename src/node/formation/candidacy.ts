@@ -197,7 +197,7 @@ function setOf(vote: Vote | null): string {
 
 function namesOf(nodes: readonly { readonly name?: string | undefined }[]): string {
   return nodes
-    .map(({ name }) => name)
+    .map(({ name = '' }) => name)
     .sort()
     .join(', ')
 }

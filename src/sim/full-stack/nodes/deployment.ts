@@ -94,10 +94,10 @@ export class NodeDeployment {
       )
     if ((wire.dns?.candidates ?? 0) === 0) return
     world.cover('bootstrapped by expected size')
-    const earlier = histories.flatMap(({ cluster }) =>
-      cluster.initialMembers.map(({ storageId }) => storageId),
+    const earlier = new Set(
+      histories.flatMap(({ cluster }) => cluster.initialMembers.map(({ storageId }) => storageId)),
     )
-    if (initialMembers.some(({ storageId }) => earlier.includes(storageId)))
+    if (initialMembers.some(({ storageId }) => earlier.has(storageId)))
       world.violated(
         'ClusterIsolation',
         `node ${number} bootstrapped a second cluster from an overlapping set`,
