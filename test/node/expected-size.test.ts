@@ -81,6 +81,25 @@ clusterTest('nodes that have seen a running cluster never bootstrap another', as
   )
 })
 
+clusterTest(
+  'a node that has agreed on two sets in turn becomes part of only one cluster',
+  async (cluster) => {
+    let queries = 0
+    cluster.resolve = async (name, from) => {
+      if (name !== 'app') return [name]
+      // Nodes 1 and 2 see that node 3 agrees with them while it waits for its second answer.
+      if (from === 3 && ++queries === 2) await cluster.sleep(300)
+      return addressesOf(from < 3 || (from === 3 && queries === 1) ? [1, 2, 3] : [3, 4, 5])
+    }
+    cluster.intercept = () => Promise.reject(new Error('lost'))
+    for (const host of [1, 2, 4, 5, 3]) await start(cluster, host)
+    await cluster.sleep(1500)
+    expect(clusterIds(cluster)).toHaveLength(1)
+    cluster.intercept = (_, send) => send()
+    await expectOneCluster(cluster)
+  },
+)
+
 test.each(['replaced', 'restarted', 'drawn into another set'])(
   'one cluster forms if a node is %s at any point of the agreement',
   async (event) => {

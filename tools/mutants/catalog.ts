@@ -755,25 +755,11 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'false',
   },
   {
-    id: 'N70',
-    description: 'candidates bootstrap as soon as they see the same set, without a vote',
-    file: 'src/node/formation/candidacy.ts',
-    find: "return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }",
-    replace: 'return cluster',
-  },
-  {
     id: 'N71',
     description: 'a member that is up to date accepts a stranger as its leader',
     file: 'src/node/cluster/strangers.ts',
     find: 'if (confState.voters.length === 0) return true',
     replace: 'if (confState.voters.length >= 0) return true',
-  },
-  {
-    id: 'N72',
-    description: 'a restarted node accepts a revoked name until it has replayed its log',
-    file: 'src/node/cluster/revocations.ts',
-    find: 'this.add(revokedBy(entry))',
-    replace: 'void entry',
   },
   // Asynchronous and on-disk state machines.
   {
@@ -1401,6 +1387,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: '(operation.confIndex ?? Infinity) >= state.membership.confIndex',
     replace: 'operation.version > 0',
     suites: ['test/node/versions.test.ts'],
+  },
+  {
+    id: 'N70',
+    description: 'candidates bootstrap as soon as they see the same set, without a vote',
+    file: 'src/node/formation/candidacy.ts',
+    find: "return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }",
+    replace: 'return cluster',
+    suites: ['test/node/expected-size.test.ts'],
+  },
+  {
+    id: 'N72',
+    description: 'a restarted node accepts a revoked name until it has replayed its log',
+    file: 'src/node/cluster/revocations.ts',
+    find: 'this.add(revokedBy(entry))',
+    replace: 'void entry',
+    suites: ['test/node/strangers.test.ts'],
   },
 ]
 

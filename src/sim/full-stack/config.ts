@@ -124,7 +124,7 @@ const commonSpecs = {
   oldDisk: frequent,
 
   /** Probability per query. The nodes then bootstrap by `expectedSize`. */
-  dnsChange: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
+  dnsChange: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
   powerLossInRepair: { unit: 'ppm', rates: [300_000, 700_000] },
   /** Once, after the fault phase. */
   missingVolume: { unit: 'degree', rates: [1] },

@@ -32,7 +32,7 @@ export class Dns {
 
   resolve(from: number): readonly string[] {
     const { faults, config } = this.#world
-    if (faults.shouldInject('dnsChange', this.#rng, from)) this.#change()
+    if (faults.shouldInject('dnsChange', this.#rng, from)) this.#change(from)
     const correct = this.#hasCluster() ? this.#all : this.#all.slice(0, config.voters)
     const addresses = ((faults.isActive && this.#answers.get(from)) || correct).map(({ address }) => address)
     // The first node has two addresses.
@@ -40,11 +40,16 @@ export class Dns {
   }
 
   /** Makes some computers see only each other. Usually they are as many as expected. */
-  #change(): void {
+  #change(from: number): void {
     const rng = this.#rng
     const listed = this.#all.slice(0, this.candidates)
     const size = this.#world.config.voters + rng.pick([0, 0, 0, 0, 1, -1])
-    while (listed.length > size) listed.splice(rng.below(listed.length), 1)
+    // Two clusters are most likely if the computer that asks moves to a set without its previous peers.
+    const previous = this.#answers.get(from) ?? listed.slice(0, this.#world.config.voters)
+    while (listed.length > size) {
+      const peers = listed.filter((computer) => computer.number !== from && previous.includes(computer))
+      listed.splice(listed.indexOf(rng.pick(peers.length > 0 && rng.below(8) > 0 ? peers : listed)), 1)
+    }
     for (const { number } of listed) this.#answers.set(number, listed)
     this.#world.note(
       `DNS now gives nodes [${listed.map(({ number }) => number).join()}] only their own addresses`,
