@@ -149,9 +149,13 @@ test('replicas with identical options bootstrap through one DNS name, over TLS',
     host === 'app.test' ? done(null, records) : real(host, options, done)
   const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never)
   onTestFinished(() => spy.mockRestore())
+  // Each poll makes a TLS handshake with every address, and all four nodes share this process.
+  const timing = { electionTimeoutMs: 1000, heartbeatIntervalMs: 100 }
   const open = async (name: string, listen: string) => {
     const tls = writeFiles(issue(name))
-    return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open()
+    return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open(
+      timing,
+    )
   }
   const node = await open('a', `127.0.0.1:${port}`)
   await open('b', `127.0.0.2:${port}`)
