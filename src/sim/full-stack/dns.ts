@@ -1,8 +1,12 @@
 /** One DNS name for all computers, through which they bootstrap by `expectedSize`. Its answers change, and differ between them. */
 
 import type { Rng } from '../env/rng.ts'
-import type { Computer } from './computer.ts'
 import type { World } from './world.ts'
+
+interface Computer {
+  readonly number: number
+  readonly address: string
+}
 
 export const dnsName = 'cluster:7000'
 

@@ -5,7 +5,7 @@ import type { Connection } from './connection.ts'
 import { connectionError, revokedError } from './errors.ts'
 
 /** The limit for all strangers together, in both directions. A node that joins uses two or three connections. */
-export const maxStrangerConnections = 128
+const maxStrangerConnections = 128
 
 interface Registration {
   readonly peer: NodeId
