@@ -178,7 +178,7 @@ export class Candidacy {
         return { round, vote: { ...vote, phase: 'withdrawn' } }
     }
     const missing = members.filter((member) => !voted.includes(member))
-    return `${namesOf(members)} have agreed, and ${namesOf(missing) || 'a majority'} must confirm that`
+    return `${namesOf(members)} have agreed, and ${namesOf(missing) || 'a majority'} must confirm that. If most of them are gone for good, delete this node's directory`
   }
 }
 

@@ -35,9 +35,11 @@ export class Dns {
   }
 
   resolve(from: number): readonly string[] {
-    const { faults, config } = this.#world
+    const { faults, config, time } = this.#world
     if (faults.shouldInject('dnsChange', this.#rng, from)) this.#change(from)
-    const correct = this.#hasCluster() ? this.#all : this.#all.slice(0, config.voters)
+    // Candidates that have voted and moved find each other only if DNS lists them for a while.
+    const listsAll = this.#hasCluster() || (!faults.isActive && time.now % 8_000 >= 6_000)
+    const correct = listsAll ? this.#all : this.#all.slice(0, config.voters)
     const addresses = ((faults.isActive && this.#answers.get(from)) || correct).map(({ address }) => address)
     // The first node has two addresses.
     return [...addresses, ...addresses.slice(0, 1)]

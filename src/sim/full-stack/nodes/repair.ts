@@ -34,9 +34,9 @@ export function startCorruption(deployment: NodeDeployment): void {
 }
 
 /** Returns whether the other voters of a node's cluster have a quorum without an operator's help. */
-function mustRepair({ all, hasOperatorMistake }: NodeDeployment, computer: NodeComputer): boolean {
+function mustRepair({ all, hasOperatorMistake, wire }: NodeDeployment, computer: NodeComputer): boolean {
   const { history, name } = computer
-  if (history === null || name === undefined || hasOperatorMistake) return false
+  if (history === null || name === undefined || hasOperatorMistake || wire.revoked.has(name)) return false
   const intact = all.filter(
     (other) => other !== computer && other.history === history && !other.isOff && !other.disk.isCorrupt,
   )
@@ -67,6 +67,8 @@ export async function missVolume(deployment: NodeDeployment, history: History): 
   const voters = all.filter(({ id, running }) => running !== null && history.isVoter(id ?? 0))
   if (!world.config.isNamed || voters.length < 3 || histories.length > 1) return
   const computer = world.rng.fork('volume').pick(voters)
+  // The members that it first joined through may be gone.
+  if (computer.contacts !== null) computer.contacts = voters
   const restart = async (swap: () => void, health: string): Promise<void> => {
     computer.kill('powerLoss')
     computer.leaveHistory()
