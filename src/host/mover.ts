@@ -104,9 +104,10 @@ export class Mover {
       else await this.#addJoining(group, replica, context)
     } catch (error) {
       if (controller.signal.aborted) return
-      // A group whose steps time out must leave turns for the others.
-      const elapsedMs = clock.now() - startedAt
-      this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, elapsedMs))
+      // A group whose steps time out must leave turns for the others. If there are enough, a slow restore is not kept waiting.
+      const isContended = this.#steps.size >= this.#replicas.limits.maxConcurrentMoveSteps
+      const pauseMs = Math.min(clock.now() - startedAt, isContended ? Infinity : electionTimeoutMs)
+      this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, pauseMs))
       if (core.leader === node.id)
         config.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
     } finally {

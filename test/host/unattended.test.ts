@@ -28,10 +28,10 @@ describe('moves', () => {
         if (ending === 'fails') throw new Error('no space left on device')
       }
       await cluster.start('d', { stateMachine: () => Object.assign(new ListMachine(), { restore }) })
-      const move = track(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 30_000 }))
+      const move = track(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 15_000 }))
       await cluster.sleep(11_000)
       await (await b.group('g')).propose('x')
-      await cluster.sleep(20_000)
+      await cluster.sleep(10_000)
       expect([move.outcome === 'ok', stored(cluster, 'b')]).toEqual(
         ending === 'fails' ? [false, 1] : [true, 0],
       )
