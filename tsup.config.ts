@@ -51,6 +51,9 @@ export default defineConfig([
     ...common,
     format: 'cjs',
     entry: entryPoints,
+    // This second copy of the code would otherwise take the package over its size limit. Names are kept.
+    minifyWhitespace: true,
+    esbuildOptions: (options) => void (options.lineLimit = 160),
     dts: {
       // The declarations use these libraries, which the consumer's `lib` may lack.
       banner: '/// <reference lib="es2020" />\n/// <reference lib="esnext.disposable" />',

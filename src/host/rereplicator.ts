@@ -19,7 +19,7 @@ import type { Replicas } from './replicas.ts'
 
 /** After a round that could do nothing, the next one follows this many election timeouts later. */
 const idleTimeouts = 10
-const unfitHealth: readonly (Health | undefined)[] = ['disk-stalled', 'apply-stalled', 'stopped']
+const unfitHealth = /* @__PURE__ */ new Set<Health | undefined>(['disk-stalled', 'apply-stalled', 'stopped'])
 
 interface Plan {
   readonly moves: CatalogCommand[]
@@ -163,7 +163,7 @@ export class Rereplicator {
     const spares = responses.flatMap(({ host: name, isDraining }) => {
       const id = findMember(member.applier.membership, name)?.id
       if (id === undefined || isDraining || sources.includes(name)) return []
-      if (unfitHealth.includes(member.reports.latest(id)?.health)) return []
+      if (unfitHealth.has(member.reports.latest(id)?.health)) return []
       return [{ host: { name, id }, load: catalog.load.get(name) ?? 0, joining: 0 }]
     })
     // The limit is per destination, so that a host on which restores hang does not block the others.

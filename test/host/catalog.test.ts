@@ -9,7 +9,7 @@ const [a, b, c] = [
 ] as const
 
 const newCatalog = () =>
-  new Catalog(() => initialMembership([a, b, c].map((host) => ({ ...host, address: null }))))
+  new Catalog(() => initialMembership([a, b, c].map(({ id, name }) => ({ id, name, address: null }))))
 
 function create(catalog: Catalog, group: string) {
   return catalog.apply({ type: 'create', group, hosts: [a], reuseName: false, isRestored: false })

@@ -96,7 +96,7 @@ describe('removing a host', () => {
   const reasonOf = (call: Promise<unknown>) =>
     call.then(
       () => 'ok',
-      ({ reason }: GroupError) => reason,
+      (error: unknown) => (error as GroupError).reason,
     )
   const placements = {
     createGroup: (host: TestHost) => host.createGroup('new', { hosts: ['b', 'c', 'd'] }),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
-import { internals } from '../../src/node/api/internals.ts'
+import { withInternals } from '../../src/node/api/internals.ts'
 import { IdempotencyKeys } from '../../src/node/state/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts'
 import { SessionTable } from '../../src/node/state/session-table.ts'
@@ -157,7 +157,7 @@ describe('Session', () => {
 })
 
 describe('idempotency keys', () => {
-  const retention = (keyRetentionMs: number): object => ({ [internals]: { limits: { keyRetentionMs } } })
+  const retention = (keyRetentionMs: number): object => withInternals({ limits: { keyRetentionMs } })
 
   clusterTest('deduplicate across nodes and restarts, until they expire', async (cluster) => {
     await cluster.bootstrap(3, retention(2000))

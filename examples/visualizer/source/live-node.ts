@@ -110,6 +110,9 @@ export class LiveNode {
   #handleEvent(event: NodeLine): void {
     const { id: node } = this
     switch (event.type) {
+      case 'healthChanged':
+      case 'clockChanged':
+        return
       case 'messageSent':
         return this.#handleSent(decodeMessage(event.message))
       case 'messageReceived':

@@ -53,6 +53,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   snapshotInstalled: { index: 0 },
   membershipChanged: { index: 0, confState },
   healthChanged: {},
+  clockChanged: {},
   removed: {},
   clusterMismatch: { message: '' },
   stateMismatch: { peer: 0, index: 0 },

@@ -65,7 +65,12 @@ export interface Internals {
 }
 
 /** The key of {@link Internals} in the options of a node or a host. */
-export const internals: unique symbol = Symbol('internals')
+const internals: unique symbol = Symbol('internals')
+
+/** Returns an object to spread into the options of a node or a host. */
+export function withInternals(value: Internals): object {
+  return { [internals]: value }
+}
 
 export function internalsOf(options: object): Internals {
   return (options as { readonly [internals]?: Internals })[internals] ?? {}

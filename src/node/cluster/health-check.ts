@@ -25,7 +25,7 @@ interface Parts {
 }
 
 /** The number of election timeouts without progress that make a stall. By default that is half of a request's timeout. */
-export const stallTimeouts = 5
+const stallTimeouts = 5
 
 /** The problems that are logged here, with a duration. The other values of `Health` are logged by their own parts. */
 const problems: Readonly<Partial<Record<Health, string>>> = {

@@ -40,21 +40,24 @@ export interface ClusterStatus {
 }
 
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
-const workingHealth: readonly (Health | null)[] = ['ready', 'starting', 'electing', 'no-quorum']
+const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing', 'no-quorum'])
 
 export function clusterStatusOf({ core, applier, peers, reports, versions }: Parts): ClusterStatus {
   const { membership } = applier
   const { commit } = core.status()
-  const members = membersOf(membership).map((member): MemberStatus => {
-    const report = reports.latest(member.id)
-    const silenceMs = Math.round(reports.silenceMs(member.id))
-    const isAlive = reports.isAlive(member.id)
+  const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
+    const report = reports.latest(id)
+    const silenceMs = Math.round(reports.silenceMs(id))
+    const isAlive = reports.isAlive(id)
     // A live member's own figure is used, because its applied index is older than this node's commit index.
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
     const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
     const health = isAlive ? (report?.health ?? null) : null
     return {
-      ...member,
+      id,
+      name,
+      address,
+      role,
       isAlive,
       silenceMs,
       health,
@@ -64,7 +67,7 @@ export function clusterStatusOf({ core, applier, peers, reports, versions }: Par
     }
   })
   const tolerance = (voters: readonly NodeId[]): number =>
-    members.filter(({ id, health }) => voters.includes(id) && workingHealth.includes(health)).length -
+    members.filter(({ id, health }) => voters.includes(id) && workingHealth.has(health)).length -
     (Math.floor(voters.length / 2) + 1)
   const { voters, votersOutgoing } = membership.confState
   const leader = peers.activeLeader

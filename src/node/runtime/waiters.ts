@@ -108,7 +108,7 @@ export class Waiters {
    * Cancels up to `limit` of the requests whose deadline has passed. Returns false if some remain.
    * @param explanation - a known cause of delays, to include in the errors
    */
-  expire(now: number, explanation: string | null = null, limit: number = Infinity): boolean {
+  expire(now: number, explanation: string | null = null, limit: number = Number.MAX_SAFE_INTEGER): boolean {
     if (now < this.#earliest) return true
     const suffix = explanation === null ? '' : ` (${explanation})`
     let expired = 0

@@ -45,7 +45,7 @@ export type MembershipChange<Reference = NodeId | string> =
     }
 
 /** Takes a named member out of the configuration without barring its id, and sets the voters in the same change. */
-export interface Eviction {
+interface Eviction {
   readonly evict: NodeId
   readonly voters: readonly NodeId[]
 }
@@ -183,9 +183,9 @@ function evictedAfter(
   changes: readonly ConfChangeSingle[],
   { names = {}, evicted: id = 0, revoked = [] }: ChangeContext,
 ): Membership['evicted'] {
-  const taken = [...Object.values(names), ...revoked]
+  const taken = new Set([...Object.values(names), ...revoked])
   const evicted = [...before.evicted].filter(
-    ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.includes(name),
+    ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.has(name),
   )
   const name = before.names.get(id)
   if (name !== undefined) evicted.push([id, name])

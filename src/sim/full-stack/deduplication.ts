@@ -100,7 +100,8 @@ export class Deduplication {
     if (session.results.includes(sequence)) return 'its session has its result'
     session.results = [...session.results, sequence].sort((a, b) => a - b)
     if (session.results.length > this.#world.config.limits.maxResultsPerSession) {
-      session.acknowledged = session.discarded = session.results.shift() as number
+      session.discarded = session.results.shift() as number
+      session.acknowledged = session.discarded
       this.#world.cover('result evicted')
     }
     return null

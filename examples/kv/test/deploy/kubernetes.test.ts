@@ -134,7 +134,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   const hasFiveVoters = async (id: number) => ((await status(id))['voters'] as string[]).length === 5
   const expectMembers = async (id: number, ids: readonly number[]): Promise<void> => {
     const { voters, learners, ...rest } = await status(id)
-    expect([voters, learners].flat().toSorted()).toEqual(ids.map(containerName))
+    expect(new Set([voters, learners].flat())).toEqual(new Set(ids.map(containerName)))
     expect(voters).toHaveLength(5)
     expect(rest).toMatchObject({ clusterId })
   }

@@ -164,10 +164,10 @@ export class ObservedCatalog implements StateObserver<SystemState> {
 
   /** Only a host that has come back under a new id may leave replicas behind. */
   #checkPlacement({ index, membership }: SystemState): void {
-    const ids = Array.from(this.#owner.hostIds.values(), (all) => all.at(-1))
+    const ids = new Set(Array.from(this.#owner.hostIds.values(), (all) => all.at(-1)))
     for (const { name, replicas } of this.#catalog.groups.values())
       for (const { host } of replicas)
-        if (!isMember(membership.confState, host.id) && ids.includes(host.id))
+        if (!isMember(membership.confState, host.id) && ids.has(host.id))
           this.#owner.world.violated(
             'GroupLifecycle',
             `at index ${index}, ${name} has a replica on ${host.name}, which has been removed`,

@@ -8,7 +8,7 @@ import { Catalog } from '../../../host/catalog.ts'
 import type { HostInternals } from '../../../host/limits.ts'
 import { catalogLog, catalogLogName, type RaftHost } from '../../../host/raft-host.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
-import { internals } from '../../../node/api/internals.ts'
+import { withInternals } from '../../../node/api/internals.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import { hostKind } from '../../../server/repair.ts'
 import type { AsyncStorage, SharedStorage } from '../../../storage/storage.ts'
@@ -154,7 +154,7 @@ export class HostProcess extends Process {
       const kind = hostKind({
         ...world.config.node,
         ...world.config.host,
-        ...{ [internals]: this.#internals(() => catalog as AsyncStorage) },
+        ...withInternals(this.#internals(() => catalog as AsyncStorage)),
         name: this.name,
         version: rollout.versionOf(this.release),
         ...(this.#deployment.wire.dns?.placement(this.number) ?? {

@@ -71,7 +71,7 @@ export async function prepareRestore(
   if (rng.below(2) === 0)
     powerLoss = world.sleep(rng.between(0, 40 + 8 * (minDelayMs + meanDelayMs + syncMs))).then(() => {
       world.note(`host ${computer.number} loses power`)
-      computer.kill('powerLoss')
+      return computer.kill('powerLoss')
     })
   return async () => {
     const { running } = computer

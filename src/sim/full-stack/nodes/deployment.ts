@@ -5,7 +5,7 @@ import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { isCorruption, JoinError, StateMachineError, WipedNodeError } from '../../../node/api/errors.ts'
-import { internals } from '../../../node/api/internals.ts'
+import { withInternals } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
 import type { RaftNodeOptions } from '../../../node/api/options.ts'
 import { nodeKind } from '../../../server/repair.ts'
@@ -261,17 +261,15 @@ export class NodeProcess extends Process implements MessageObserver {
       const kind = nodeKind({
         ...world.config.node,
         ...computer.placement,
-        ...{
-          [internals]: {
-            limits: world.config.limits,
-            observe: ({ id }: { id: NodeId }) =>
-              this.#deployment.rollout.observe(
-                number,
-                id,
-                observeState(`node ${number}`, () => computer.history?.system),
-              ),
-          },
-        },
+        ...withInternals({
+          limits: world.config.limits,
+          observe: ({ id }: { id: NodeId }) =>
+            this.#deployment.rollout.observe(
+              number,
+              id,
+              observeState(`node ${number}`, () => computer.history?.system),
+            ),
+        }),
         clock,
         stateMachine: this.machine.stateMachine,
         transport: this.transport,

@@ -57,9 +57,9 @@ export class Operator {
       backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng)),
       newAddress: (rng) => this.#changeAddresses(rng),
       failedMachine: (rng) =>
-        this.#onAnyNode(rng, async ({ number, machine }) => {
+        this.#onAnyNode(rng, ({ number, machine }) => {
           this.#world.note(`the state machine of node ${number} fails`)
-          machine.fail()
+          return Promise.resolve(machine.fail())
         }),
       machineDeath: (rng) => this.turnover.replaceMachine(rng),
       leave: (rng) => this.#onAnyNode(rng, (process) => this.turnover.leave(process, rng)),
