@@ -23,8 +23,10 @@ describe('moves', () => {
   for (const ending of ['succeeds', 'fails'])
     hostTest(`the old replica serves during a slow restore that ${ending}`, async (cluster) => {
       const [a, b] = await cluster.bootstrap(['g'])
+      // A replica of a young group restores twice: the first snapshot, and then the initial state in the log.
+      let restores = 0
       const restore = async (): Promise<void> => {
-        await cluster.sleep(12_000)
+        if (restores++ === 0) await cluster.sleep(12_000)
         if (ending === 'fails') throw new Error('no space left on device')
       }
       await cluster.start('d', { stateMachine: () => Object.assign(new ListMachine(), { restore }) })
