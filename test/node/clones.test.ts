@@ -51,6 +51,46 @@ for (const [role, id] of Object.entries({ leader: 1, follower: 2, learner: 4 }))
         },
       )
 
+clusterTest(
+  'a clone that has been outranked does not catch up through its own elections',
+  async (cluster) => {
+    await cluster.bootstrap(3)
+    await cluster.sleep(4 * timeoutMs)
+    cluster.host(clone).disk = cluster.host(2).disk.durableCopy()
+    cluster.options = { raft: { preVote: false } }
+    await startClone(cluster, 2, false)
+    await cluster.sleep(timeoutMs / 2)
+    // The original has answered. Now it is down, and the clone does not learn of the answer.
+    cluster.crash(2)
+    cluster.intercept = (request, send) =>
+      request.type === 'hello' ? Promise.reject(new Error('lost')) : send()
+    await cluster.sleep(10 * timeoutMs)
+    cluster.intercept = (_, send) => send()
+    await cluster.start(2)
+    await cluster.sleep(10 * timeoutMs)
+    expect(shutOut(cluster, [2, clone])).toEqual([clone])
+  },
+)
+
+clusterTest(
+  'a member with unreported writes is kept if two peers report its clone at once',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3)
+    await cluster.sleep(4 * timeoutMs)
+    await leader.propose('reported')
+    await cluster.sleep(timeoutMs / 2)
+    cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+    await leader.propose('unreported')
+    cluster.host(1).diskLatencyMs = 5
+    // With its clock behind, the clone appears to be the earlier process.
+    const clock = Object.assign(cluster.time.createClock(), { wallOffsetMs: -60_000 })
+    cluster.options = { clock }
+    await startClone(cluster, 1, false)
+    await cluster.sleep(10 * timeoutMs)
+    expect(shutOut(cluster, [1, clone])).toEqual([clone])
+  },
+)
+
 clusterTest('one of two copies that start together is shut out', async (cluster) => {
   await cluster.bootstrap(3)
   await cluster.stop(2)

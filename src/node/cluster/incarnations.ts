@@ -43,8 +43,12 @@ export class Incarnations {
   #hasUnsaved = false
   /** The value of `countWrites` that the stored progress accounts for. */
   #countedWrites = 0
+  /** The progress of the latest raise, which may not be stored yet. */
+  #raisedTo = 0
   /** Whether a peer has compared this process with what it knows of the member, or there was no earlier process. */
   #isChecked = false
+  /** Whether a peer has accepted a report that this process sent at least an election timeout after its start. */
+  #isEstablished = false
   #startedAt = Infinity
   /** The earliest time for the next periodic write. */
   #saveAt = 0
@@ -58,7 +62,9 @@ export class Incarnations {
     reports.provide('incarnation', () => identity.incarnation as Incarnation)
     reports.onReceived((peer, { incarnation }, sentAt) => {
       this.record(peer, incarnation)
-      this.#isChecked ||= sentAt !== null
+      if (sentAt === null) return
+      this.#isChecked = true
+      this.#isEstablished ||= sentAt - this.#startedAt >= options.electionTimeoutMs
     })
   }
 
@@ -118,6 +124,8 @@ export class Incarnations {
     const rival = list.find(([id]) => id === this.#options.id)?.[1]
     const own = identity.incarnation
     if (rival === undefined || own === null || !outranks(rival, own) || !lifecycle.isServing) return
+    // Several peers report one rival at once. The raise that the first has caused already accounts for the writes.
+    if (this.#raisedTo > rival.progress) return
     // The copy of a running member looks like a restart of it, and outranks it by one generation. If the copy has no newer
     // data and the original still takes part, the original is the one to keep.
     const isOriginal = own.startedAt <= rival.startedAt && this.#isChecked && peers.activeLeader !== null
@@ -153,26 +161,31 @@ export class Incarnations {
   }
 
   /**
-   * Returns whether the log was written since the progress was last raised. Writes do not count until the peers have had the
-   * time to check this process. An old copy also writes, when it learns the current term, and could otherwise draw level with
-   * the incarnation that proves it to be old.
+   * Returns whether the log was written since the progress was last raised. Writes do not count until this process is
+   * established. An old copy also writes, when it learns the current term, and could otherwise draw level with the incarnation
+   * that proves it to be old.
+   *
+   * The first check is not enough. The clone of a running member passes it as a restart, and the original then raises its
+   * progress to outrank the clone. If the clone counted its own writes without asking again, it would draw level, and the two
+   * would take turns until the clone was ahead.
    */
   #hasProgressed(): boolean {
-    const { clock, countWrites, electionTimeoutMs } = this.#options
-    const isEstablished = this.#isChecked && clock.now() - this.#startedAt >= electionTimeoutMs
-    return isEstablished && this.#known.size > 0 && countWrites() > this.#countedWrites
+    return this.#isEstablished && this.#options.countWrites() > this.#countedWrites
   }
 
   async #save(raisesProgress: boolean): Promise<void> {
     const { clock, countWrites, electionTimeoutMs } = this.#options
     const { identity, reports } = this.#parts
     const own = identity.incarnation as Incarnation
-    if (raisesProgress) this.#countedWrites = countWrites()
+    if (raisesProgress) {
+      this.#countedWrites = countWrites()
+      this.#raisedTo = own.progress + 1
+    }
     this.#hasUnsaved = false
     this.#saveAt = Infinity
     await identity.setIncarnations({
       peerIncarnations: this.#listPeers(),
-      ...(raisesProgress && { incarnation: { ...own, progress: own.progress + 1 } }),
+      ...(raisesProgress && { incarnation: { ...own, progress: this.#raisedTo } }),
     })
     this.#saveAt = clock.now() + electionTimeoutMs
     if (raisesProgress) reports.refresh()
