@@ -18,6 +18,8 @@ export const contents: Readonly<Record<string, readonly string[]>> = {
   Reference: [
     'docs/reference/errors.md',
     'docs/reference/events.md',
+    'docs/reference/cluster.md',
+    'docs/reference/simulate.md',
     'docs/reference/transport.md',
     'docs/reference/storage-format.md',
     'docs/reference/wire-format.md',

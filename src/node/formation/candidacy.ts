@@ -1,5 +1,5 @@
 /**
- * Bootstraps a cluster whose members are not known in advance (docs/internals/adr/0022-expected-size.md).
+ * Bootstraps a cluster whose members are not known in advance (docs/internals/adr/0026-expected-size.md).
  *
  * A candidate is a node with `expectedSize` that has never held data or seen a running cluster. It publishes its state in
  * its description, and polls those of the others. Agreeing on a set is not enough: A may see that A, B and C agree and

@@ -158,9 +158,15 @@ function checkReply(
   const reply = decodeReply(handshake)
   if (reply.status !== 'accepted') {
     const problem = `Cannot connect to ${label}: it rejected the handshake (${reply.status}): ${reply.text}`
-    throw reply.status === 'busy' || reply.status === 'replaced'
-      ? connectionError(problem, 'Retry later')
-      : handshakeError(problem, 'Check the options of both nodes')
+    if (reply.status === 'busy' || reply.status === 'replaced') throw connectionError(problem, 'Retry later')
+    throw handshakeError(
+      problem,
+      reply.status === 'superseded'
+        ? 'If this persists, two processes use that id; stop the one that is a copy'
+        : reply.status === 'identity'
+          ? 'Check the names and credentials of both nodes; a revoked member needs a new name and certificate'
+          : 'Check the options of both nodes',
+    )
   }
   if (reply.version < versions.min || reply.version > versions.max)
     throw handshakeError(

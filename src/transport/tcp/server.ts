@@ -324,7 +324,7 @@ export class InboundConnections {
         return rejection(
           'superseded',
           `A newer incarnation of node ${from} is connected`,
-          'Stop the older process; node ids must be unique',
+          'If this persists, two processes use that id; stop the one that is a copy',
         )
     return null
   }
