@@ -253,7 +253,12 @@ export class Operator {
     const isUnknownToPeer = ({ id }: NodeComputer): boolean =>
       peers.some(({ disk }) => disk.cluster?.initialMembers.find((one) => one.id === id)?.storageId === null)
     const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as NodeComputer)
-    if (victims.some(isUnknownToPeer)) return
+    // An initial member that has exchanged hellos, but has not stored the identity, may yet store one that lacks the victims.
+    const isBootstrapping = ({ id, history: own, wasWiped }: NodeComputer): boolean =>
+      own === null &&
+      !wasWiped &&
+      history?.cluster.initialMembers.some((one) => one.id === id && one.storageId !== null) === true
+    if (victims.some(isUnknownToPeer) || all.some(isBootstrapping)) return
     this.#deployment.hasOperatorMistake = true
     for (const computer of victims) {
       this.#world.note(`the operator wipes the disk of node ${computer.number}`)
