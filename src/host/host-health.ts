@@ -17,18 +17,22 @@ export interface DegradedGroup {
    * - `no-quorum`: a majority of them does not work. The group is left unchanged until enough of them return.
    * - `copying`: a new replica is receiving the state.
    * - `no-spare-host`: every live host has a replica already, so none can be replaced. Add a host.
-   * - `waiting`: the replicas may still return. Those of a dead host are replaced after `autopilot.removalTimeoutMs`, and
-   *   one that is stopped or has failed needs `startGroup`.
+   * - `waiting`: the replicas may still return. Those of a dead host are replaced when a new host starts, or after
+   *   `autopilot.removalTimeoutMs`. One that is stopped or has failed needs `startGroup`.
    */
   readonly underReplicated: 'no-quorum' | 'copying' | 'no-spare-host' | 'waiting' | null
   /** The hosts that should have a working replica and do not, in order of name. */
   readonly missing: readonly string[]
 }
 
+/** The longest time for which a new host waits for its replicas before it is ready, in election timeouts. */
+const maxCopyTimeouts = 600
+
 export class HostHealth {
   readonly #member: StartedNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
+  readonly #startedAt: number
   #hasSettled = false
   #scanAt = -Infinity
   /** As of the latest scan, the replica with the oldest write in flight. */
@@ -37,6 +41,7 @@ export class HostHealth {
 
   constructor(member: StartedNode, catalog: Catalog, replicas: Replicas) {
     this.#member = member
+    this.#startedAt = member.config.clock.now()
     this.#catalog = catalog
     this.#replicas = replicas
   }
@@ -52,7 +57,7 @@ export class HostHealth {
     // All replicas write to one disk, and an idle catalog would not notice that it has stalled.
     if (this.#slowest?.health.value === 'disk-stalled') return 'disk-stalled'
     if (this.#areMostStalled) return 'apply-stalled'
-    this.#hasSettled ||= this.#replicas.haveSettled()
+    this.#hasSettled ||= this.#replicas.haveSettled() && !this.#awaitsReplicas()
     return this.#hasSettled ? 'ready' : 'starting'
   }
 
@@ -78,6 +83,29 @@ export class HostHealth {
       degraded.push({ name, stale, underReplicated, missing })
     }
     return degraded
+  }
+
+  /**
+   * Returns whether this host is new, and a group is about to replace a replica that it has lost. A rolling replacement stops
+   * the next machine once this one is ready, and the group would then have lost two.
+   */
+  #awaitsReplicas(): boolean {
+    const { config, identity, reports } = this.#member
+    const { id: self, name, autopilot, electionTimeoutMs } = config
+    const ageMs = config.clock.now() - this.#startedAt
+    const limitMs = maxCopyTimeouts * electionTimeoutMs
+    if (identity.incarnation?.generation !== 1 || ageMs >= limitMs) return false
+    const replacesOthers = autopilot !== null && autopilot.voterTimeoutMs < limitMs
+    for (const { name: group, target, replicas } of this.#catalog.groups.values()) {
+      const hosts = replicas.filter(({ state }) => state === 'active').map(({ host }) => host.id)
+      const live = hosts.filter((id) => reports.isAlive(id))
+      // A host that died just before this one started still counts as alive.
+      if (live.filter((id) => reports.silenceMs(id) <= ageMs).length >= target.length) continue
+      const canRecover = 2 * live.length > hosts.length && this.#replicas.all.get(group)?.state !== 'failed'
+      if (canRecover && !hosts.includes(self) && (replacesOthers || target.includes(name as string)))
+        return true
+    }
+    return false
   }
 
   #staleness(group: Group): DegradedGroup['stale'] {

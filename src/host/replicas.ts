@@ -446,6 +446,8 @@ export class Replicas {
     const node: AnyNode = RaftNode.from(started)
     replica.running = Object.assign(started, { node })
     replica.state = 'running'
+    const { shutOut } = this.#member.lifecycle
+    if (shutOut !== null) return started.lifecycle.markShutOut(shutOut)
     if (this.#isRetired) return started.lifecycle.markRemoved()
     try {
       this.#callbacks.onReplicaStarted?.(group, node)

@@ -5,9 +5,11 @@
  * only after its replacement has the state. It keeps no record of its own, and the next leader of the catalog continues.
  */
 
+import type { NodeId } from '../core/types.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Health } from '../node/api/health.ts'
 import { noQuorumTimeouts } from '../node/cluster/peers.ts'
+import type { Reports } from '../node/cluster/reports.ts'
 import { leaveCluster } from '../node/operations/leave.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
@@ -58,11 +60,19 @@ export class Rereplicator {
     this.#absentSince = new Map(
       hosts.filter((name) => !ids.has(name)).map((name) => [name, this.#absentSince.get(name) ?? now]),
     )
-    const { removalTimeoutMs } = config.autopilot
+    const { voterTimeoutMs, removalTimeoutMs } = config.autopilot
+    const newestAgeMs = Math.min(...Array.from(ids.values(), (id) => newHostAgeMs(reports, id)))
     const dead = hosts.filter((name) => {
       const id = ids.get(name)
       const silenceMs = id === undefined ? now - (this.#absentSince.get(name) ?? now) : reports.silenceMs(id)
-      return silenceMs >= removalTimeoutMs || applier.membership.revoked.has(name)
+      // A host that is only restarting should keep its replicas, so the timeout is long. A new host that started after this
+      // one fell silent is taken for its replacement. Otherwise a rolling replacement under new names would cost each group
+      // its quorum at the second machine.
+      return (
+        silenceMs >=
+          (newestAgeMs < silenceMs ? Math.min(voterTimeoutMs, removalTimeoutMs) : removalTimeoutMs) ||
+        applier.membership.revoked.has(name)
+      )
     })
     if (dead.length > 0 && core.leader === config.id) void this.#replace(dead)
   }
@@ -207,6 +217,15 @@ export class Rereplicator {
       })
     await Promise.all(moves.map(record))
   }
+}
+
+/** Returns how long a live host has been running if this is the first start of its storage, and otherwise `Infinity`. */
+function newHostAgeMs(reports: Reports, id: NodeId): number {
+  const report = reports.latest(id)
+  if (report?.incarnation.generation !== 1 || !reports.isAlive(id)) return Infinity
+  const ageMs = report.wallTime - report.incarnation.startedAt
+  // The host's clock has been set back.
+  return ageMs < 0 ? Infinity : ageMs + reports.silenceMs(id)
 }
 
 function isSpare({ target, replicas }: Group, { name }: HostRef): boolean {

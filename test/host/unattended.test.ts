@@ -1,4 +1,4 @@
-import type { GroupError } from 'quorate'
+import { type GroupError, MemSharedStorage } from 'quorate'
 import { describe, expect } from 'vitest'
 import { track } from '../node/helpers.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
@@ -18,6 +18,25 @@ async function add(cluster: HostCluster, ...added: string[]): Promise<TestHost[]
   await cluster.until(() => hosts.every((host) => host.health() === 'ready'))
   return hosts
 }
+
+for (const replacements of ['def', 'abc'])
+  hostTest(
+    `groups survive a rolling replacement by ${replacements} that only waits for readiness`,
+    async (cluster) => {
+      const [a] = await cluster.bootstrap(groupNames(4))
+      for (const group of groupNames(4)) await (await a.group(group)).propose('x')
+      await cluster.sleep(1000)
+      for (const [i, name] of replacements.split('').entries()) {
+        cluster.crash('abc'.charAt(i))
+        cluster.machine('abc'.charAt(i)).storage = new MemSharedStorage()
+        const join = (replacements.slice(0, i) + 'abc'.slice(i + 1)).split('')
+        const host = await cluster.start(name, { members: undefined, join })
+        await cluster.until(() => host.health() === 'ready')
+        expect(host.groups().filter(({ hosts }) => hosts.includes(name))).toHaveLength(4)
+        for (const group of groupNames(4)) expect(await (await host.group(group)).read(null)).toEqual(['x'])
+      }
+    },
+  )
 
 describe('moves', () => {
   for (const ending of ['succeeds', 'fails'])

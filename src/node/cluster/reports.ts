@@ -77,6 +77,7 @@ export class Reports {
   }
 
   isAlive(id: NodeId): boolean {
+    if (id === this.#options.id) return true
     return this.latest(id) !== null && this.silenceMs(id) < aliveTimeouts * this.#options.electionTimeoutMs
   }
 
