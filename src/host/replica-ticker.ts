@@ -167,7 +167,8 @@ export class ReplicaTicker extends HostTicker {
     const isInDoubt = isReachable && peers.isActive(peer)
     peers.forget(peer)
     this.#contactAt = clock.now()
-    if (!this.#isQuiesced) return
+    // The same holds for a leader that is about to quiesce. It no longer waits for the peer, which may have quiesced already.
+    if (!this.#isQuiesced) return isInDoubt && core.leader === id ? this.recordActivity() : undefined
     const isUnaffected = core.leader === id ? this.#hasActiveQuorum() : peers.activeLeader !== null
     if (!isUnaffected || (isInDoubt && core.leader === id)) pacer.add(this.#resume)
   }
