@@ -23,7 +23,7 @@ async function runScript(
   ) => Promise<void>,
   machine: MachineKind = 'sync',
 ): Promise<void> {
-  const node = { electionTimeoutMs: 300 }
+  const node = { electionTimeoutMs: 300, autopilot: false } as const
   const config = { ...randomConfig(1, [], 0, false), isNamed: true, machine, node } as const
   const world = new World(config, new Set(), null)
   const deployment = new NodeDeployment(world, builtInApplication(config))

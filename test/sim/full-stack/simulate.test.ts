@@ -78,7 +78,7 @@ describe('an upgrade', () => {
         },
       })).stateMachine as () => Counter,
     },
-    workload: ({ propose, random }) => propose(random.between(-1, 3)),
+    workload: ({ propose, random }) => propose(random.between(-3, 3)),
     durationMs: 4_000,
   })
 
@@ -90,10 +90,10 @@ describe('an upgrade', () => {
 
   test.each<[string, object, RegExp]>([
     ['a new command that declares no version', { commandVersion: undefined }, /unknown command/],
-    ['new behavior before the activation', { apply: () => -1 }, /different results/],
+    ['new behavior before the activation', { apply: () => -1 }, /different result/],
     ['a migration that fails', { migrate: () => Promise.reject(new Error('no')) }, /migrate\(\) threw/],
   ])('fails with %s', async (_, members, message) => {
-    expect((await failureOf(tenths(members))).message).toMatch(message)
+    expect((await failureOf({ ...tenths(members), runs: 5 })).message).toMatch(message)
   })
 })
 

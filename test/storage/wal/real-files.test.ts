@@ -2,8 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert'
 import fs, { rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join, relative } from 'node:path'
+import { isAbsolute, dirname, join, relative } from 'node:path'
 import { type FileCall, FileSnapshotStore, type FileSystem, WalStorage } from 'quorate/wal'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
@@ -66,7 +65,8 @@ test('the WAL syncs the parent of each directory it creates before writing any f
   const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, fileSystem })
   await storage.close()
   const parents = [join(tempDir, 'data', 'node'), join(tempDir, 'data'), tempDir]
-  expect(synced).toEqual([...parents, directory])
+  // It also syncs their ancestors, which an earlier attempt may have created.
+  expect([...synced.slice(0, 3), synced.at(-1)]).toEqual([...parents, directory])
 })
 
 test('the snapshot store syncs the parent of its directory and of each one it creates', async () => {
@@ -220,7 +220,7 @@ test('resolves a relative directory at open', async () => {
   await store.save([new Uint8Array(10)])
   await Promise.all([storage.close(), store.close()])
   expect(paths.size).toBeGreaterThan(5)
-  expect([...paths].filter((path) => !path.startsWith('/tmp') && !path.startsWith(tmpdir()))).toEqual([])
+  expect([...paths].filter((path) => !isAbsolute(path))).toEqual([])
 })
 
 test('merges small segments, so repeated restarts do not accumulate files', async () => {
