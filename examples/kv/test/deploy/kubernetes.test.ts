@@ -168,10 +168,12 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   // A rolling update starts at the highest ordinal.
   for (const id of all.toReversed()) await restart(id, terminate)
 
-  // Lose the volume of kv-0 while it is the leader, and then that of a pod that joined.
-  await cluster.request(1, 'POST', '/transfer', JSON.stringify({ to: containerName(1) }))
-  await eventually(async () => (await status(1))['role'] === 'leader')
-  for (const id of [1, replicas])
+  // Lose the volume of an initial member while it is the leader, and then that of a pod that joined. After a slow restart,
+  // one pod may have lost its vote.
+  const leader = ((await status(1))['voters'] as string[]).includes(containerName(1)) ? 1 : 2
+  await cluster.request(leader, 'POST', '/transfer', JSON.stringify({ to: containerName(leader) }))
+  await eventually(async () => (await status(leader))['role'] === 'leader')
+  for (const id of [leader, replicas])
     await restart(id, async (pod) => {
       await pod.kill()
       deleteVolume(id)
