@@ -109,9 +109,11 @@ export interface SimulateOptions<
    */
   readonly upgradeFrom?:
     | {
+        /** Creates the state machine of the earlier version. */
         readonly stateMachine: (
           disk: SimulatedDisk,
         ) => Previous & StateMachine<never, unknown, never, unknown>
+        /** Like {@link SimulateOptions.state}, for the earlier version. */
         readonly state?: ((stateMachine: Previous) => unknown) | undefined
         readonly codecs?: { readonly [Name in keyof Codecs<never, never>]?: Codec<unknown> } | undefined
       }
