@@ -48,7 +48,7 @@ export class Rereplicator {
     this.#replicas = replicas
   }
 
-  /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or have been silent for `removalTimeoutMs`. */
+  /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or dead. */
   tick(): void {
     const { catalog, member } = this.#client
     const { config, core, applier, reports } = member
