@@ -114,14 +114,9 @@ export {
   ShutdownTimeoutError,
   ShutOutError,
 } from './node/api/errors.ts'
-export {
-  type CreateGroupOptions,
-  type GroupInfo,
-  type HostMetrics,
-  type MoveOptions,
-  RaftHost,
-  type ReplicaInfo,
-} from './host/raft-host.ts'
+export { RaftHost, type ReplicaInfo } from './host/raft-host.ts'
+export type { CreateGroupOptions, GroupInfo, MoveOptions } from './host/group-admin.ts'
+export type { HostMetrics } from './host/host-metrics.ts'
 export type { RaftHostOptions } from './host/options.ts'
 export type { DegradedGroup } from './host/host-health.ts'
 export type { HostPeerMetrics } from './host/link.ts'

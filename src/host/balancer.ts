@@ -38,6 +38,14 @@ export class Balancer {
     return reports
   }
 
+  /** Gives up this host's leaderships until it is restarted, and returns the groups that it still leads. */
+  async drain(context: RequestContext): Promise<readonly string[]> {
+    const name = this.#catalog.config.name as string
+    this.#replicas.drain()
+    const reports = await this.balance(name, context)
+    return reports.find(({ host }) => host === name)?.groups.map(([group]) => group) ?? []
+  }
+
   /** Returns the reports of the hosts that respond. */
   collect(context: RequestContext): Promise<readonly LeaderReport[]> {
     return this.#exchange([], context)

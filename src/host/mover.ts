@@ -6,21 +6,15 @@
 
 import type { NodeId } from '../core/types.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
-import type { StartedNode } from '../node/operations/start.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { Membership } from '../node/state/membership.ts'
-import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
+import type { CatalogClient } from './catalog-client.ts'
+import type { Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas, RunningReplica } from './replicas.ts'
 
 /** A step that takes this many election timeouts gives its turn to another group. A snapshot transfer continues. */
 const stepTimeouts = 10
-
-export interface CatalogClient {
-  readonly member: StartedNode
-  readonly catalog: Catalog
-  propose(command: CatalogCommand, context: RequestContext): Promise<void>
-}
 
 export class Mover {
   readonly #client: CatalogClient

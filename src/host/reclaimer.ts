@@ -7,8 +7,8 @@ import type { NodeId } from '../core/types.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { Balancer } from './balancer.ts'
+import type { CatalogClient } from './catalog-client.ts'
 import { activeHosts } from './catalog.ts'
-import type { CatalogClient } from './mover.ts'
 import type { Replicas } from './replicas.ts'
 
 /** The pause between two rounds doubles up to this many election timeouts, because each round visits all groups. */

@@ -42,7 +42,7 @@ export interface UnusableReplica {
   readonly isIntact: boolean
 }
 
-type CatalogNode = Pick<StartedNode, 'lifecycle' | 'incarnations'>
+type CatalogNode = Pick<StartedNode, 'config' | 'lifecycle' | 'incarnations'>
 
 export class Replicas {
   readonly #callbacks: AnyHostOptions
@@ -138,9 +138,9 @@ export class Replicas {
    * deleted. One that was created again would have forgotten its votes and its entries, and could help a second leader to
    * win the same term (thesis §3.8).
    */
-  setCatalogCurrent(hostId: NodeId): void {
+  markCatalogCurrent(): void {
     if (this.isCatalogCurrent) return
-    this.#hostId = hostId
+    this.#hostId = this.#member.config.id
     for (const name of [
       ...this.#catalog.takeChanges(),
       ...this.#catalog.groups.keys(),

@@ -14,9 +14,9 @@ import { leaveCluster } from '../node/operations/leave.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Balancer } from './balancer.ts'
+import type { CatalogClient } from './catalog-client.ts'
 import type { CatalogCommand, Group, HostRef } from './catalog.ts'
 import { GroupError } from './errors.ts'
-import type { CatalogClient } from './mover.ts'
 import type { Replicas } from './replicas.ts'
 
 /** After a round that could do nothing, the next one follows this many election timeouts later. */

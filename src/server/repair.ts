@@ -9,7 +9,8 @@
  */
 
 import { basename, dirname } from 'node:path'
-import { catalogLogName, RaftHost } from '../host/raft-host.ts'
+import { catalogLogName } from '../host/catalog-client.ts'
+import { RaftHost } from '../host/raft-host.ts'
 import type { RaftHostOptions } from '../host/options.ts'
 import { isCorruption, JoinError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'

@@ -6,7 +6,8 @@
  */
 
 import { InvariantError } from '../../core/errors.ts'
-import { catalogLogName, RaftHost } from '../../host/raft-host.ts'
+import { catalogLogName } from '../../host/catalog-client.ts'
+import { RaftHost } from '../../host/raft-host.ts'
 import type { RaftNodeOptions } from '../../node/api/options.ts'
 import { isSameCluster, readMetadata } from '../../node/cluster/identity.ts'
 import { type Incarnation, outranks } from '../../node/cluster/incarnation.ts'

@@ -2,7 +2,7 @@
 
 import { entrySize } from '../../../core/entry-size.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { catalogLogName } from '../../../host/raft-host.ts'
+import { catalogLogName } from '../../../host/catalog-client.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'

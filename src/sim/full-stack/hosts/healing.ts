@@ -1,7 +1,7 @@
 /** The checks of a cluster of hosts that follow the fault phase. */
 
 import { isJoint } from '../../../core/conf-state.ts'
-import { catalogLog } from '../../../host/raft-host.ts'
+import { catalogLog } from '../../../host/catalog-client.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import type { Rng } from '../../env/rng.ts'
 import { describe, describeStatus } from '../describe.ts'

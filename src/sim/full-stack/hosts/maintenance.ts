@@ -1,6 +1,6 @@
 /** The operations that hosts share with single nodes: transfers, snapshots, backups and changes of address. */
 
-import { catalogLog } from '../../../host/raft-host.ts'
+import { catalogLog } from '../../../host/catalog-client.ts'
 import { readMetadata } from '../../../node/cluster/identity.ts'
 import { verifyBackup } from '../../../node/operations/restore.ts'
 import type { Rng } from '../../env/rng.ts'

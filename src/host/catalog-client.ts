@@ -1,0 +1,68 @@
+/** Reads and changes the catalog through this host's node in the catalog's group. */
+
+import type { CallOptions } from '../node/api/options.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import type { RequestContext } from '../node/runtime/waiters.ts'
+import { findMember, membersOf } from '../node/state/membership.ts'
+import type { SharedStorage } from '../storage/storage.ts'
+import {
+  type Catalog,
+  type CatalogCommand,
+  type Group,
+  type HostRef,
+  type Refusal,
+  refusalToError,
+} from './catalog.ts'
+import { GroupError } from './errors.ts'
+
+export const catalogLog = '.catalog'
+
+export class CatalogClient {
+  /** The catalog's node. */
+  readonly member: StartedNode
+  readonly catalog: Catalog
+
+  constructor(member: StartedNode, catalog: Catalog) {
+    this.member = member
+    this.catalog = catalog
+  }
+
+  /** Waits until the catalog is current. The long default timeout of a move does not apply to this. */
+  read({ timeoutMs = this.member.config.timeoutMs, signal }: CallOptions): Promise<unknown> {
+    return this.member.reads.barrier('linearizable', this.member.tasks.context(timeoutMs, signal))
+  }
+
+  async propose(command: CatalogCommand, context: RequestContext): Promise<void> {
+    const { config, proposals } = this.member
+    const bytes = config.codecs.command.encode(command)
+    const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
+    const refusal = (await proposals.propose(operation, context)).result as Refusal | null
+    if (refusal !== null) throw refusalToError(refusal)
+  }
+
+  findGroup(name: string): Group {
+    const group = this.catalog.groups.get(name)
+    if (group === undefined) throw refusalToError(this.catalog.missing(name))
+    return group
+  }
+
+  findHost(name: string): HostRef {
+    const member = findMember(this.member.applier.membership, name)
+    if (member !== undefined) return { name, id: member.id }
+    const names = membersOf(this.member.applier.membership).map((host) => host.name)
+    throw new GroupError(
+      'unknown-host',
+      `No host is named ${JSON.stringify(name)}`,
+      `Pass one of ${names.join(', ')}`,
+    )
+  }
+}
+
+/**
+ * Returns the name of the catalog's log, or of the one that is `ahead` repairs later. A repair of the catalog keeps the
+ * corrupt log, and the logs of the replicas with it.
+ */
+export function catalogLogName(storage: SharedStorage, ahead = 0): string {
+  const repairs = storage.logs().filter((name) => name.startsWith(`${catalogLog}.`)).length + ahead
+  return repairs === 0 ? catalogLog : `${catalogLog}.${repairs}`
+}

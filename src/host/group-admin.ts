@@ -1,0 +1,277 @@
+/** Carries out the calls that create, delete and move groups, and that remove hosts. `RaftHost` documents them. */
+
+import { argumentError, OptionsError } from '../core/errors.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { CallOptions } from '../node/api/options.ts'
+import { beginRequest, callOptionNames } from '../node/operations/call-options.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
+import { membersOf } from '../node/state/membership.ts'
+import type { CatalogClient } from './catalog-client.ts'
+import { activeHosts, type Catalog, type CatalogCommand, type Group } from './catalog.ts'
+import { GroupError } from './errors.ts'
+import type { Multiplexer } from './multiplexer.ts'
+import { checkGroupName } from './options.ts'
+import type { Replicas } from './replicas.ts'
+
+/** A group, as recorded in the catalog. */
+export interface GroupInfo {
+  readonly name: string
+  /** The hosts whose replicas serve requests, in order of name. */
+  readonly hosts: readonly string[]
+  /** The hosts that will have the replicas once a move is complete. Equal to `hosts` otherwise. */
+  readonly target: readonly string[]
+  /** Whether replicas are being added or removed. */
+  readonly isMoving: boolean
+}
+
+/** Options of {@link RaftHost.createGroup}. */
+export interface CreateGroupOptions extends CallOptions {
+  /**
+   * The names of the hosts that get a replica. A majority of them must be running before the group can elect a leader.
+   * @defaultValue this host and the two that follow it in order of name, preferring hosts that are not known to be down
+   */
+  readonly hosts?: readonly string[] | undefined
+  /**
+   * Whether to succeed, without any change, if the group exists.
+   * @defaultValue false
+   */
+  readonly ifNotExists?: boolean | undefined
+  /**
+   * Whether to accept the name of a deleted group. The new group is empty, and shares nothing with the old one.
+   * @defaultValue false
+   */
+  readonly reuseName?: boolean | undefined
+  /**
+   * The output of {@link RaftNode.backup}, as the initial state. This host restores it, so it must be among `hosts`; the
+   * others then copy the state, as in a move, until `isMoving` is false. If the restore fails, the group is not created. After a crash or an
+   * OutcomeUnknownError, repeat the call on the same host. The timeout does not apply to reading the backup.
+   */
+  readonly backup?: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array | undefined
+}
+
+/** Options of {@link RaftHost.moveReplica}. */
+export interface MoveOptions extends CallOptions {
+  /** The host that gives up its replica. It may be down. */
+  readonly from: string
+  /** The host that gets a replica. */
+  readonly to: string
+}
+
+const defaultReplicas = 3
+/** A move copies the state of a group, which may be large. */
+export const defaultMoveTimeoutMs = 600_000
+
+export class GroupAdmin {
+  readonly #client: CatalogClient
+  readonly #member: StartedNode
+  readonly #catalog: Catalog
+  readonly #replicas: Replicas
+  readonly #multiplexer: Multiplexer
+  /** The name of this host. */
+  readonly #name: string
+
+  constructor(client: CatalogClient, replicas: Replicas, multiplexer: Multiplexer) {
+    this.#client = client
+    this.#member = client.member
+    this.#catalog = client.catalog
+    this.#replicas = replicas
+    this.#multiplexer = multiplexer
+    this.#name = client.member.config.name as string
+  }
+
+  async create(name: string, options: CreateGroupOptions): Promise<GroupInfo> {
+    checkGroupName(name)
+    const context = beginRequest(this.#member, options, [
+      ...callOptionNames,
+      'hosts',
+      'ifNotExists',
+      'reuseName',
+      'backup',
+    ])
+    const { ifNotExists = false, reuseName = false, backup } = options
+    // A Node.js stream that fails before it is read would crash the process. Reading it reports the error.
+    const stream = backup as { on?: (event: 'error', listener: () => void) => unknown } | undefined
+    stream?.on?.('error', () => {})
+    for (const [option, value] of Object.entries({ ifNotExists, reuseName }))
+      if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
+    if (ifNotExists && backup !== undefined)
+      throw new OptionsError('ifNotExists', 'omitted with `backup`', ifNotExists)
+    if (options.hosts !== undefined) checkHostNames(options.hosts)
+    await this.#member.reads.barrier('linearizable', context)
+    this.#replicas.markCatalogCurrent()
+    const existing = this.#catalog.groups.get(name)
+    if (existing !== undefined && ifNotExists) return this.describe(existing)
+    if (existing !== undefined && backup !== undefined && this.#replicas.awaitsRestore(existing))
+      return this.#restore(existing, backup)
+    const names = options.hosts ?? this.#defaultHosts()
+    const isRestored = backup !== undefined
+    if (isRestored && !names.includes(this.#name))
+      throw new OptionsError('hosts', `a list that includes ${this.#name}, which restores the backup`, names)
+    const hosts = (isRestored ? [...new Set([this.#name, ...names])] : names).map((host) =>
+      this.#client.findHost(host),
+    )
+    try {
+      await this.#client.propose({ type: 'create', group: name, hosts, reuseName, isRestored }, context)
+    } catch (error) {
+      const reason = error instanceof GroupError ? error.reason : null
+      // The caller has not chosen the host that was removed in the meantime.
+      if (reason === 'unknown-host' && options.hosts === undefined) return this.create(name, options)
+      if (!ifNotExists || reason !== 'exists') throw error
+      return this.describe(this.#client.findGroup(name))
+    }
+    const group = this.#client.findGroup(name)
+    return isRestored ? this.#restore(group, backup) : this.describe(group)
+  }
+
+  async delete(name: string, options: CallOptions): Promise<void> {
+    checkGroupName(name)
+    const context = beginRequest(this.#member, options)
+    await this.#client.propose({ type: 'delete', group: name }, context).catch((error: unknown) => {
+      if (!(error instanceof GroupError && error.reason === 'deleted')) throw error
+    })
+    await this.#member.tasks.race(this.#replicas.synchronize(name), context, (cancellation) =>
+      unknownOutcomeError(`Group ${name} is deleted, and its replica was told to stop`, cancellation),
+    )
+  }
+
+  async moveReplica(name: string, options: MoveOptions): Promise<GroupInfo> {
+    checkGroupName(name)
+    const context = beginRequest(
+      this.#member,
+      options,
+      [...callOptionNames, 'from', 'to'],
+      defaultMoveTimeoutMs,
+    )
+    const { from, to } = options
+    if (typeof from !== 'string') throw new OptionsError('from', 'the name of a host', from)
+    if (typeof to !== 'string' || to === from)
+      throw new OptionsError('to', 'the name of a host other than `from`', to)
+    await this.#client.read(options)
+    // Otherwise a misspelled `from` could pass for a move that is complete.
+    if (!this.#client.findGroup(name).target.includes(from)) this.#client.findHost(from)
+    return this.#move({ type: 'move', group: name, from, to: this.#client.findHost(to) }, context)
+  }
+
+  async setReplicas(name: string, hosts: readonly string[], options: CallOptions): Promise<GroupInfo> {
+    checkGroupName(name)
+    checkHostNames(hosts)
+    const context = beginRequest(this.#member, options, callOptionNames, defaultMoveTimeoutMs)
+    await this.#client.read(options)
+    return this.#move(
+      { type: 'place', group: name, hosts: hosts.map((host) => this.#client.findHost(host)) },
+      context,
+    )
+  }
+
+  async removeHost(name: string, options: CallOptions): Promise<void> {
+    const context = beginRequest(this.#member, options)
+    await this.#member.reads.barrier('linearizable', context)
+    const { id } = this.#client.findHost(name)
+    this.#assertUnused(name)
+    try {
+      await this.#member.admin.changeMembership({ remove: id }, null, context)
+    } catch (error) {
+      if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+      // A replica may have been placed on the host in the meantime.
+      await this.#member.reads.barrier('linearizable', context)
+      this.#assertUnused(name)
+      throw error
+    }
+  }
+
+  async #restore({ name, id }: Group, backup: NonNullable<CreateGroupOptions['backup']>): Promise<GroupInfo> {
+    try {
+      await this.#replicas.restore(name, id, backup)
+      return this.describe(this.#client.findGroup(name))
+    } catch (error) {
+      const context = this.#member.tasks.context(this.#member.config.timeoutMs)
+      await this.#client.propose({ type: 'abandon', group: name, id }, context).catch((err: unknown) =>
+        this.#member.config.log(
+          'error',
+          `cannot undo the failed restore; delete the group: ${withoutFix(err)}`,
+          {
+            group: name,
+            err,
+          },
+        ),
+      )
+      throw error
+    }
+  }
+
+  /** Records a new target, and waits until the replicas match it. */
+  async #move(
+    command: Extract<CatalogCommand, { type: 'place' | 'move' }>,
+    context: RequestContext,
+  ): Promise<GroupInfo> {
+    const { group: name } = command
+    await this.#client.propose(command, context)
+    await this.#member.tasks.until(
+      () => !this.#catalog.moving.has(name),
+      context,
+      ({ message, cause }) =>
+        new OutcomeUnknownError(
+          `The move of group ${name} is not complete: ${message}`,
+          cause,
+          null,
+          'It continues in the background; repeat the call to wait for it',
+        ),
+    )
+    const info = this.describe(this.#client.findGroup(name))
+    const { hosts } = info
+    const isReached =
+      command.type === 'move'
+        ? hosts.includes(command.to.name) && !hosts.includes(command.from)
+        : hosts.length === command.hosts.length && command.hosts.every((host) => hosts.includes(host.name))
+    if (isReached) return info
+    throw new OutcomeUnknownError(
+      `Another request has moved group ${name} to hosts ${hosts.join(', ')}`,
+      undefined,
+      null,
+      'Check `groups()`',
+    )
+  }
+
+  #assertUnused(name: string): void {
+    for (const group of this.#catalog.load.has(name) ? this.#catalog.groups.values() : [])
+      if (group.replicas.some(({ host }) => host.name === name))
+        throw new GroupError(
+          'host-in-use',
+          `Cannot remove host ${name}, which has a replica of group ${group.name} (${this.#catalog.load.get(name)} in total)`,
+          'Call `leave` on that host, or move its replicas with `moveReplica` first',
+        )
+  }
+
+  #defaultHosts(): readonly string[] {
+    const names = membersOf(this.#member.applier.membership)
+      .map(({ name }) => name)
+      .sort()
+    const index = names.indexOf(this.#name)
+    const isDown = (host: string): number => Number(!this.#multiplexer.isReachable(host))
+    return [...names.slice(index), ...names.slice(0, index)]
+      .sort((a, b) => isDown(a) - isDown(b))
+      .slice(0, defaultReplicas)
+  }
+
+  describe(group: Group): GroupInfo {
+    const { name, target } = group
+    return {
+      name,
+      hosts: activeHosts(group),
+      target: target.toSorted(),
+      isMoving: this.#catalog.moving.has(name),
+    }
+  }
+}
+
+function checkHostNames(hosts: readonly string[]): void {
+  const names: unknown = hosts
+  const isValid = Array.isArray(names) && names.length > 0 && names.every((name) => typeof name === 'string')
+  if (!isValid || new Set(hosts).size < hosts.length)
+    throw argumentError(
+      `Expected one or more distinct host names, got ${JSON.stringify(hosts)}`,
+      'See `hosts()`',
+      hosts,
+    )
+}

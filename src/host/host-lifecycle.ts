@@ -1,0 +1,111 @@
+/** Starts the parts of a host, ticks them, and stops them in order. */
+
+import { ShutdownTimeoutError } from '../node/api/errors.ts'
+import { resolveStopOptions } from '../node/operations/call-options.ts'
+import { detached } from '../node/util/async-context.ts'
+import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
+import type { AnyHostOptions } from './options.ts'
+import type { HostParts } from './parts.ts'
+
+type ResolvedStopOptions = ReturnType<typeof resolveStopOptions>
+
+export class HostLifecycle {
+  readonly #parts: HostParts
+  readonly #onStopped: AnyHostOptions['onStopped']
+  readonly #stopped = deferred()
+  #stopping: Promise<void> | null = null
+  #hasStarted = false
+
+  constructor(parts: HostParts, onStopped: AnyHostOptions['onStopped']) {
+    this.#parts = parts
+    this.#onStopped = onStopped
+  }
+
+  get stopped(): Promise<void> {
+    return this.#stopped.promise
+  }
+
+  get isStopping(): boolean {
+    return this.#stopping !== null
+  }
+
+  async start(): Promise<void> {
+    const { config, member, multiplexer, replicas, balancer, lookup } = this.#parts
+    const { events, lifecycle } = member
+    const stopAfterFailure = (): void =>
+      void this.stop(resolveStopOptions({ transfer: false }, 0)).catch(() => {})
+    events.listen('on', 'fatal', stopAfterFailure)
+    // A removed host receives no further changes, and would keep serving groups that have been deleted or restored since.
+    lifecycle.onRemoved(() => replicas.retire())
+    lifecycle.onShutOut(() => replicas.retire())
+    if (lifecycle.isRunning && !lifecycle.isServing) replicas.retire()
+    if (lifecycle.failure === null) {
+      lifecycle.onShutOut(() => multiplexer.stop())
+      if (lifecycle.shutOut === null) multiplexer.start(member, (request) => balancer.serve(request))
+      await replicas.open()
+    }
+    if (lifecycle.failure !== null) {
+      stopAfterFailure()
+      return this.stopped
+    }
+    this.#hasStarted = true
+    lookup.start()
+    const { scheduler } = config
+    scheduler.add(this.#tick)
+    events.listen('on', 'applied', () => {
+      if (this.#stopping === null) scheduler.add(this.#tick)
+    })
+    void this.#catchUp()
+  }
+
+  stop(options: ResolvedStopOptions): Promise<void> {
+    return (this.#stopping ??= this.#stop(options))
+  }
+
+  async #stop({ transfer, timeoutMs, writeTimeoutMs }: ResolvedStopOptions): Promise<void> {
+    const { member, multiplexer, replicas, balancer } = this.#parts
+    const { lifecycle, tasks, core, config, admin, shutdown } = member
+    const errors: unknown[] = []
+    const attempt = (operation: () => unknown): Promise<unknown> =>
+      promiseTry(operation).catch((error: unknown) => errors.push(error))
+    if (transfer && timeoutMs > 0 && lifecycle.isServing) {
+      const context = tasks.context(timeoutMs)
+      // If no other host can take over, the remaining ones hold ordinary elections.
+      await balancer.drain(tasks.context(timeoutMs)).catch(() => {})
+      if (core.leader === config.id) await admin.transferAsLeader(null, context).catch(() => {})
+    }
+    this.#parts.config.scheduler.remove(this.#tick)
+    await attempt(async () => {
+      const closed = replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs }))
+      // A replica that is starting or being deleted has no timeout of its own.
+      if (await settlesWithin(config.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
+      throw new ShutdownTimeoutError(config.name as string, writeTimeoutMs)
+    })
+    multiplexer.stop()
+    await attempt(() => shutdown.stop(timeoutMs, writeTimeoutMs))
+    if (this.#hasStarted) await attempt(() => detached(() => this.#onStopped?.()))
+    if (lifecycle.failure === null) this.#stopped.resolve()
+    else this.#stopped.reject(lifecycle.failure)
+    if (errors.length > 0) throw errors[0]
+  }
+
+  /** Waits until the catalog has everything that was committed before this host started. */
+  async #catchUp(): Promise<void> {
+    const { config, member, replicas } = this.#parts
+    const { lifecycle, reads, tasks } = member
+    while (lifecycle.isServing && !replicas.isCatalogCurrent)
+      await reads.barrier('linearizable', tasks.backgroundContext(5 * config.electionTimeoutMs)).then(
+        () => replicas.markCatalogCurrent(),
+        () => {},
+      )
+  }
+
+  readonly #tick = (): void => {
+    const { config, catalog, member, replicas, periodic } = this.#parts
+    const canAct = replicas.isCatalogCurrent && member.lifecycle.isServing
+    config.scheduler.add(this.#tick, canAct && (replicas.hasChanges() || catalog.moving.size > 0))
+    if (!canAct) return
+    replicas.reconcile()
+    for (const part of periodic) part.tick()
+  }
+}

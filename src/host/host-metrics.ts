@@ -1,0 +1,71 @@
+/** The metrics of a host. */
+
+import type { Latency } from '../node/api/metrics.ts'
+import type { HostPeerMetrics } from './link.ts'
+import type { HostParts } from './parts.ts'
+
+/** The result of {@link RaftHost.metrics}. Its size does not depend on the number of groups. */
+export interface HostMetrics {
+  /** The groups in the cluster. */
+  readonly groups: number
+  /** The groups in the cluster whose replicas are being added or removed. */
+  readonly moving: number
+  /** The groups in the cluster that have fewer working replicas than they should. See {@link RaftHost.degradedGroups}. */
+  readonly underReplicated: number
+  /** The replicas on this host that may be out of date. See {@link RaftHost.degradedGroups}. */
+  readonly stale: number
+  /** The replicas on this host, in any state. */
+  readonly replicas: number
+  /** The replicas that lead their group. */
+  readonly leaders: number
+  /** The replicas that have stopped their timers and heartbeats. */
+  readonly quiesced: number
+  /** The running replicas that are not in contact with a leader. */
+  readonly leaderless: number
+  /** The replicas that have stopped because of an error. Any value above 0 needs attention. */
+  readonly failed: number
+  /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
+  readonly pendingBytes: number
+  /** The snapshots in progress, each of which `maxConcurrentSnapshots` limits. */
+  readonly snapshots: { readonly taking: number; readonly sending: number; readonly receiving: number }
+  /** Counter: the messages that were dropped because their replica is deleted, stopped or not yet created on this host. */
+  readonly undeliverableMessages: number
+  /** {@link Metrics.fsync} over all replicas. */
+  readonly fsync: Latency
+  /** {@link Metrics.commit} over all replicas. */
+  readonly commit: Latency
+  /** {@link Metrics.apply} over all replicas. */
+  readonly apply: Latency
+  /** The hosts that this one has exchanged messages with, in order of name. */
+  readonly peers: readonly HostPeerMetrics[]
+}
+
+export function metricsOf({ config, catalog, replicas, multiplexer, health }: HostParts): HostMetrics {
+  const counts = { leaders: 0, quiesced: 0, leaderless: 0, failed: 0 }
+  for (const { id, state, running } of replicas.all.values()) {
+    if (state === 'failed') counts.failed++
+    if (running === null) continue
+    const { activeLeader } = running.peers
+    if (activeLeader === id) counts.leaders++
+    if (activeLeader === null) counts.leaderless++
+    if (running.ticker.isQuiesced) counts.quiesced++
+  }
+  const { snapshotSlots, pendingBytes, latencies } = config
+  const { taking, sending, receiving } = snapshotSlots
+  const degraded = health.degradedGroups()
+  return {
+    groups: catalog.groups.size,
+    moving: catalog.moving.size,
+    underReplicated: degraded.filter(({ underReplicated }) => underReplicated !== null).length,
+    stale: degraded.filter(({ stale }) => stale !== null).length,
+    replicas: replicas.all.size,
+    ...counts,
+    pendingBytes: pendingBytes.total,
+    snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
+    undeliverableMessages: multiplexer.undeliverable,
+    fsync: latencies.fsync.summary(),
+    commit: latencies.commit.summary(),
+    apply: latencies.apply.summary(),
+    peers: multiplexer.metrics(),
+  }
+}

@@ -1,0 +1,105 @@
+/** Starts the catalog's node, and creates the parts of a host, each from those before it. */
+
+import { OptionsError } from '../core/errors.ts'
+import { RefusedError } from '../node/api/errors.ts'
+import type { Health } from '../node/api/health.ts'
+import type { Member } from '../node/api/members.ts'
+import { type Embedding, type StartedNode, startMember } from '../node/operations/start.ts'
+import { emptyMembership } from '../node/state/membership.ts'
+import { Balancer } from './balancer.ts'
+import { CatalogClient, catalogLogName } from './catalog-client.ts'
+import { Catalog, type HostRef } from './catalog.ts'
+import type { HostConfig } from './config.ts'
+import { GroupAdmin } from './group-admin.ts'
+import { GroupLookup } from './group-lookup.ts'
+import { HostHealth } from './host-health.ts'
+import { HostTicker } from './host-ticker.ts'
+import { Mover } from './mover.ts'
+import { Multiplexer } from './multiplexer.ts'
+import { type AnyHostOptions, resolveHostOptions } from './options.ts'
+import { Reclaimer } from './reclaimer.ts'
+import { Replicas } from './replicas.ts'
+import { Rereplicator } from './rereplicator.ts'
+
+export interface HostParts {
+  readonly config: HostConfig
+  readonly multiplexer: Multiplexer
+  readonly catalog: Catalog
+  /** The catalog's node. */
+  readonly member: StartedNode
+  readonly client: CatalogClient
+  readonly replicas: Replicas
+  readonly balancer: Balancer
+  readonly rereplicator: Rereplicator
+  readonly health: HostHealth
+  readonly admin: GroupAdmin
+  readonly lookup: GroupLookup
+  /** The parts that act on the catalog. They are ticked in this order, once it is current. */
+  readonly periodic: readonly { tick(): void }[]
+}
+
+export async function startParts(input: AnyHostOptions, embedding: Embedding): Promise<HostParts> {
+  const resolved = resolveHostOptions(input)
+  const multiplexer = new Multiplexer(resolved.replica)
+  const { maxMessageBytes } = multiplexer
+  if (resolved.replica.maxCommandBytes + 2048 > maxMessageBytes)
+    throw new OptionsError(
+      'maxCommandBytes',
+      `less than ${maxMessageBytes - 2048}, to fit in a batch`,
+      resolved.replica.maxCommandBytes,
+    )
+  let applier = { membership: emptyMembership }
+  let host: HostParts | null = null
+  const catalog = new Catalog(() => applier.membership)
+  const catalogConfig = {
+    ...resolved.catalog,
+    maxMessageBytes,
+    stateMachine: catalog,
+    storage: embedding.rejoin?.storage ?? input.storage.log(catalogLogName(input.storage)),
+    transport: multiplexer.catalogTransport(),
+    environmentHealth: (): Health => (host === null ? 'starting' : host.health.value),
+    canEvict: ({ name }: Member) => !catalog.load.has(name),
+    assertCanRemove(name: string, isRevoked: boolean): void {
+      const isUp = ({ id }: HostRef): boolean =>
+        host !== null && (id === host.member.config.id || host.member.peers.isActive(id))
+      if (isRevoked) return catalog.assertQuorumsWithout(name, isUp)
+      if (catalog.load.has(name)) throw new RefusedError('invalid-conf-change', `Host ${name} has replicas`)
+    },
+  }
+  const member = await startMember(catalogConfig, input, embedding, (assigned, parts) => {
+    applier = parts.applier
+    // The followers act on each entry, so they should learn soon that it is committed.
+    parts.events.listen('on', 'applied', () => parts.loop.setRate('every-tick'))
+    return new HostTicker(assigned, parts)
+  })
+  const config = {
+    ...resolved.replica,
+    maxMessageBytes,
+    agreedVersion: () => member.applier.version,
+    agreedTime: member.agreedTime,
+  }
+  const client = new CatalogClient(member, catalog)
+  const replicas = new Replicas(input, config, catalog, multiplexer, member)
+  member.versions.onActivated = () => replicas.followVersion()
+  const balancer = new Balancer(member, replicas, multiplexer)
+  const rereplicator = new Rereplicator(client, replicas, balancer)
+  host = {
+    config,
+    multiplexer,
+    catalog,
+    member,
+    client,
+    replicas,
+    balancer,
+    rereplicator,
+    health: new HostHealth(member, catalog, replicas),
+    admin: new GroupAdmin(client, replicas, multiplexer),
+    lookup: new GroupLookup(client, replicas),
+    periodic: [
+      new Reclaimer(client, replicas, balancer),
+      new Mover(client, replicas, multiplexer),
+      rereplicator,
+    ],
+  }
+  return host
+}
