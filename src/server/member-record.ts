@@ -6,7 +6,7 @@
 import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { describeCause } from '../core/errors.ts'
-import type { Cluster } from '../node/cluster/identity.ts'
+import type { Cluster } from '../node/cluster/cluster-record.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import { type Membership, membersOf } from '../node/state/membership.ts'
 import { type FileSteps, readFile, writeFileAtomic } from '../storage/fs/steps.ts'

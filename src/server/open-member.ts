@@ -6,7 +6,7 @@ import { isRaftError, OptionsError, unknownOptionError, redacted } from '../core
 import { memberIds } from '../core/conf-state.ts'
 import { isObject } from '../core/validate.ts'
 import { systemClock } from '../node/util/clock.ts'
-import { isEmpty } from '../node/cluster/identity.ts'
+import { isEmpty } from '../node/cluster/metadata.ts'
 import { finalConfState } from '../node/operations/join.ts'
 import { createLog, type Log } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'

@@ -1,4 +1,5 @@
-import { type Cluster, readMetadata } from '../node/cluster/identity.ts'
+import type { Cluster } from '../node/cluster/cluster-record.ts'
+import { readMetadata } from '../node/cluster/metadata.ts'
 import { toAsyncStorage } from '../node/api/options.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'

@@ -1,7 +1,9 @@
 import { MemStorage, WipedNodeError } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, test } from 'vitest'
-import { type Cluster, Identity } from '../../src/node/cluster/identity.ts'
+import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
+import { Identity } from '../../src/node/cluster/identity.ts'
+import { Handshake } from '../../src/node/formation/handshake.ts'
 import { assignId } from '../../src/node/operations/join.ts'
 import { standalone } from '../../src/node/runtime/config.ts'
 import { emptyMembership } from '../../src/node/state/membership.ts'
@@ -18,7 +20,8 @@ test.each(['before', 'after'])(
       stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
     })
     const identity = await Identity.open({ ...standalone(options), id: 2 })
-    const { storageId, bootstrap } = identity.hello(1, emptyMembership, [])
+    const handshake = new Handshake({ ...standalone(options), id: 2 }, identity)
+    const { storageId, bootstrap } = handshake.hello(1, emptyMembership, [])
     const initialMembers = (bootstrap ?? []).map((initialMember) =>
       Object.assign({ storageId }, initialMember),
     )
@@ -34,9 +37,9 @@ test.each(['before', 'after'])(
       recipient,
     }
 
-    const early = order === 'before' && identity.receive(1, hello, emptyMembership)
-    const joined = identity.join(cluster)
-    const late = order === 'after' && identity.receive(1, hello, emptyMembership)
+    const early = order === 'before' && handshake.receive(1, hello, emptyMembership)
+    const joined = handshake.join(cluster)
+    const late = order === 'after' && handshake.receive(1, hello, emptyMembership)
     await expect(joined).rejects.toBeInstanceOf(WipedNodeError)
     await Promise.all([early, late])
 

@@ -684,17 +684,17 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N23',
     description: 'clusters with the same initial members merge although their storages differ',
-    file: 'src/node/cluster/identity.ts',
-    find: 'replaced === undefined && haveSameMembers',
-    replace: 'haveSameMembers',
+    file: 'src/node/cluster/cluster-record.ts',
+    find: 'if (replaced !== undefined) return',
+    replace: 'if (false) return',
   },
   {
     id: 'N24',
     description: 'a wiped initial member rejoins as if it had started late',
-    file: 'src/node/cluster/identity.ts',
-    find: "    if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }\n",
+    file: 'src/node/formation/handshake.ts',
+    find: "    if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }\n",
     replace:
-      '    if (storageId !== null && storageId !== this.#metadata.storageId)\n      return this.#receiveAsNewNode(peer, { ...hello, recipient: { storageId: this.#metadata.storageId, isRemoved } })\n',
+      '    if (storageId !== null && storageId !== this.#identity.storageId)\n      return this.#receiveAsNewNode(peer, { ...hello, recipient: { storageId: this.#identity.storageId, isRemoved } })\n',
   },
   {
     id: 'N25',
@@ -720,7 +720,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N28',
     description: 'a node that was removed while it was down never learns of it',
-    file: 'src/node/cluster/identity.ts',
+    file: 'src/node/formation/handshake.ts',
     find: "hello.recipient.isRemoved ? { type: 'removed' } : compatible",
     replace: 'compatible',
   },
@@ -1133,8 +1133,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'N67',
     description: 'the votes of an old copy count until it learns that it is shut out',
-    file: 'src/node/driver/driver.ts',
-    find: 'if (!isRelayed && !incarnations.accepts(from, incarnation)) return formation.greet(from)',
+    file: 'src/node/formation/message-filter.ts',
+    find: 'if (!incarnations.accepts(from, incarnation)) return this.#greet(from)',
     replace: '',
     // In the simulator, a copy learns of it within a round trip.
     suites: ['test/node/clones.test.ts'],

@@ -16,7 +16,8 @@ import {
 } from '../state/membership.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
-import { type Hello, type Identity, isHello } from './identity.ts'
+import { type Hello, isHello } from './hello.ts'
+import type { Identity } from './identity.ts'
 import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'
 import type { Peers } from './peers.ts'
 import {

@@ -7,7 +7,6 @@
  * driver; a part that has work for it schedules a pass with `Tasks.wake`.
  */
 
-import { isJoint, isMember } from '../../core/conf-state.ts'
 import { invariant, MessageError } from '../../core/errors.ts'
 import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import { RawNode } from '../../core/raw-node.ts'
@@ -93,7 +92,7 @@ export class Driver {
   /** Handles input, and schedules a pass. An exception is fatal. */
   #handle(action: () => void): void {
     const { lifecycle, loop } = this.#parts
-    if (!lifecycle.isStarted || lifecycle.shutOut !== null) return
+    if (!lifecycle.isStarted) return
     try {
       action()
     } catch (error) {
@@ -103,24 +102,12 @@ export class Driver {
   }
 
   #receive(message: TransportMessage): void {
-    const { formation, strangers, incarnations, applier, ticker, peers } = this.#parts
-    const { type, from, fingerprint, incarnation } = message
-    // In these types `from` is the originator, which the transport has not authenticated.
-    const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
-    if (!formation.isSameCluster(from, fingerprint)) return isRelayed ? undefined : formation.greet(from)
-    if (!(isRelayed ? isMember(applier.membership.confState, from) : strangers.accepts(from))) return
-    if (!isRelayed && !incarnations.accepts(from, incarnation)) return formation.greet(from)
-    // The commit index of a heartbeat never exceeds what this member has acknowledged.
-    if (type === 'MsgHeartbeat' && message.commit > this.#options.storage.lastIndex())
-      return void incarnations.shutOut(
-        `it has acknowledged entries up to ${message.commit}, but its log ends at ${this.#options.storage.lastIndex()}`,
-      )
-    // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of those requests.
-    if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return
+    const { filter, ticker, peers } = this.#parts
+    if (!filter.accepts(message)) return
     // The leader resends the entries after a later heartbeat.
-    if (type === 'MsgApp' && this.#hasFullBacklog()) return
+    if (message.type === 'MsgApp' && this.#hasFullBacklog()) return
     const isAccepted = ticker.beforeStep(message)
-    peers.recordMessage(from)
+    peers.recordMessage(message.from)
     if (!isAccepted) return
     this.#step(message)
     ticker.afterStep(message)
@@ -148,22 +135,19 @@ export class Driver {
   }
 
   readonly #onTimer = (): void => {
-    const { lifecycle, loop, tasks, ticker, formation, snapshots, periodic } = this.#parts
+    const { lifecycle, tasks, ticker, formation, snapshots, periodic } = this.#parts
     try {
       tasks.expire(formation.explainDelay)
       snapshots.expire()
-      if (lifecycle.shutOut === null) {
-        this.#transmit(ticker.beforeTimer())
-        if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
-      }
+      this.#transmit(ticker.beforeTimer())
+      if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
       this.#pass()
       // This follows the pass, whose heartbeats make most of these messages redundant.
       if (lifecycle.isStarted) this.#transmit(this.#outbox.takeDelayed())
     } catch (error) {
       lifecycle.fail(error)
     }
-    if (lifecycle.shutOut === null) ticker.afterTimer()
-    else loop.setRate(tasks.hasDeadlines ? 'every-tick' : 'off')
+    ticker.afterTimer()
   }
 
   // The pass.
@@ -200,11 +184,11 @@ export class Driver {
   }
 
   #handleReadys(): void {
-    const { lifecycle, applier, reads } = this.#parts
+    const { applier, reads } = this.#parts
     const raw = this.#raw
     while (raw.hasReady()) {
       const { softState, storageAppend, messages, storageApply, readStates } = raw.ready()
-      if (softState !== null && lifecycle.shutOut === null) this.#setLeader(softState.leader)
+      if (softState !== null) this.#setLeader(softState.leader)
       // The write starts first, so that it overlaps with the time spent sending.
       if (storageAppend !== null) this.#lastWrite = this.#write(storageAppend)
       this.#send(messages)
@@ -213,10 +197,10 @@ export class Driver {
     }
   }
 
-  #setLeader(leader: NodeId | null): void {
+  #setLeader(reported: NodeId | null): void {
     const { core, monitor, proposals, reads, formation, ticker, loop } = this.#parts
     const previous = core.leader
-    core.setLeader(leader)
+    const leader = core.setLeader(reported)
     monitor.setLeader(previous, leader, core.leaderTerm)
     if (leader === previous) return
     proposals.leaderChanged()
@@ -301,12 +285,12 @@ export class Driver {
   }
 
   #transmit(messages: readonly PeerMessage[]): void {
-    if (messages.length === 0 || this.#parts.lifecycle.shutOut !== null) return
-    const { identity, succession, snapshots, ticker, events } = this.#parts
+    if (messages.length === 0) return
+    const { identity, filter, snapshots, ticker, events } = this.#parts
     const { fingerprint } = identity
     invariant(fingerprint !== null, 'a node sends Raft messages only as a member of a cluster')
     const incarnation = identity.incarnation?.token
-    const isSilent = succession.mustBeSilent
+    const { isSilent } = filter
     const outgoing: TransportMessage[] = []
     for (const message of messages) {
       // The core waits for the outcome of each MsgSnap, so those are never dropped.
@@ -331,14 +315,10 @@ export class Driver {
 
   #createCore(): void {
     const { id, raft, storage } = this.#options
-    const { applier, identity, core, ticker } = this.#parts
+    const { applier, core, ticker } = this.#parts
     const raw = new RawNode({ ...raft, id, storage, applied: applier.index, trace: this.#trace })
     this.#rawNode = raw
     core.attach(raw)
-    const { confState } = applier.membership
-    // A sole voter has no other candidate to wait for.
-    const isSoleVoter = !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === id
-    if (isSoleVoter && identity.shutOutFor === null) raw.campaign()
     ticker.recordActivity()
   }
 

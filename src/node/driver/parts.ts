@@ -16,6 +16,7 @@ import { Strangers } from '../cluster/strangers.ts'
 import { Candidacy } from '../formation/candidacy.ts'
 import { Timekeeper } from '../cluster/timekeeper.ts'
 import { Formation } from '../formation/formation.ts'
+import { MessageFilter } from '../formation/message-filter.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
@@ -32,6 +33,7 @@ import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
 import { randomId } from '../util/clock.ts'
+import { idleWhenShutOut } from './shut-out.ts'
 
 export interface Parts {
   readonly lifecycle: Lifecycle
@@ -61,6 +63,7 @@ export interface Parts {
   readonly succession: Succession
   readonly snapshots: Snapshots
   readonly formation: Formation
+  readonly filter: MessageFilter
   /** `null` unless the node may bootstrap a cluster of an expected size. */
   readonly candidacy: Candidacy | null
   /** The parts that have work whenever the timer fires. */
@@ -175,6 +178,17 @@ export function createParts(
     proposals,
     snapshots,
   })
+  const filter = new MessageFilter(config, {
+    lifecycle,
+    applier,
+    identity,
+    peers,
+    strangers,
+    incarnations,
+    succession,
+    formation,
+  })
+  idleWhenShutOut({ lifecycle, loop, tasks, snapshots, formation })
   const candidacy =
     config.expectedSize === null ? null : new Candidacy(config, { lifecycle, tasks, identity, formation })
 
@@ -204,6 +218,7 @@ export function createParts(
     succession,
     snapshots,
     formation,
+    filter,
     candidacy,
     revocations,
     strangers,

@@ -15,14 +15,9 @@
  */
 
 import { withoutFix } from '../api/errors.ts'
-import {
-  type Ballot,
-  type Cluster,
-  type Identity,
-  newCluster,
-  type Nominee,
-  type Vote,
-} from '../cluster/identity.ts'
+import { type Cluster, newCluster } from '../cluster/cluster-record.ts'
+import type { Identity } from '../cluster/identity.ts'
+import type { Ballot, Nominee, Vote } from '../cluster/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
@@ -38,7 +33,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly identity: Identity
-  readonly formation: Pick<Formation, 'bootstrap' | 'setWaitingReason'>
+  readonly formation: Pick<Formation, 'bootstrap' | 'initialState' | 'setWaitingReason'>
 }
 
 /** A new ballot, the cluster to start, or the reason to wait. */
@@ -63,7 +58,8 @@ export class Candidacy {
   /** This node's description, for as long as it may bootstrap a cluster. */
   get self(): Candidate | null {
     const { id, name, kind, transport } = this.#options
-    const { ballot, storageId, initialState, initialVersion: version, hasSeenCluster } = this.#parts.identity
+    const { ballot, storageId, initialVersion: version, hasSeenCluster } = this.#parts.identity
+    const { initialState } = this.#parts.formation
     if (hasSeenCluster || name === null) return null
     const address = transport.advertisedAddress ?? null
     return { id, name, address, storageId, kind, initialState, version, sees: this.#sees, ...ballot }

@@ -2,7 +2,8 @@
 
 import { isUint } from '../../core/validate.ts'
 import { isMemberList } from '../api/members.ts'
-import { type Ballot, isCluster, type Nominee } from '../cluster/identity.ts'
+import { isCluster } from '../cluster/cluster-record.ts'
+import type { Ballot, Nominee } from '../cluster/metadata.ts'
 import type { Fields } from '../cluster/request-envelope.ts'
 
 export interface Candidate extends Nominee, Ballot {

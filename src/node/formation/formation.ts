@@ -1,23 +1,19 @@
 /**
  * Takes a node from its stored state to an active member: bootstraps a new cluster, or waits until an existing one admits
- * the node. Afterwards it keeps the nodes of other clusters out.
+ * the node.
  *
  * Nodes compare their identities by exchanging hellos. This file sends them and acts on the result; the rules are in
- * `cluster/identity.ts`. A named node first asks the leader to add it, in `operations/join.ts`.
+ * `handshake.ts`. A named node first asks the leader to add it, in `operations/join.ts`.
  */
 
-import { isMember, memberIds } from '../../core/conf-state.ts'
+import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertVersion, RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
-import {
-  type Cluster,
-  type Hello,
-  type Identity,
-  isSameCluster,
-  replicatedState,
-} from '../cluster/identity.ts'
+import { type Cluster, isSameCluster, replicatedState } from '../cluster/cluster-record.ts'
+import type { Hello } from '../cluster/hello.ts'
+import type { Identity } from '../cluster/identity.ts'
 import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { Reports } from '../cluster/reports.ts'
@@ -33,10 +29,12 @@ import type { Applier } from '../state/applier.ts'
 import { initialMembership } from '../state/membership.ts'
 import { promiseTry } from '../util/async.ts'
 import { completeRecovery } from './complete-recovery.ts'
+import { Handshake } from './handshake.ts'
 
 type Options = Config<
   | 'id'
   | 'name'
+  | 'choosesId'
   | 'kind'
   | 'clock'
   | 'log'
@@ -57,7 +55,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly events: EventQueue
   readonly tasks: Tasks
-  readonly core: Pick<CoreHandle, 'leader'>
+  readonly core: Pick<CoreHandle, 'leader' | 'timing'>
   readonly applier: Applier
   readonly identity: Identity
   readonly peers: Peers
@@ -72,6 +70,7 @@ interface Parts {
 export class Formation {
   readonly #options: Options
   readonly #parts: Parts
+  readonly #handshake: Handshake
   #isWaiting = true
   /** The earliest time for the next hello to each peer. At most one is in flight per peer, and a pause follows each. */
   readonly #nextHelloAt = new Map<NodeId, number>()
@@ -83,6 +82,7 @@ export class Formation {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
+    this.#handshake = new Handshake(options, parts.identity)
     // The process at the member's address may not know that it has been outranked.
     parts.reports.onReceived((peer, { incarnation }) => {
       if (parts.incarnations.isOutranked(peer, incarnation)) this.greet(peer)
@@ -91,8 +91,12 @@ export class Formation {
 
   /** Whether the node is working toward a cluster, as opposed to waiting for one to add it. */
   get isForming(): boolean {
-    const { lifecycle, identity } = this.#parts
-    return this.#isWaiting ? identity.contacts().length > 0 : !lifecycle.isActive
+    return this.#isWaiting ? this.#handshake.contacts().length > 0 : !this.#parts.lifecycle.isActive
+  }
+
+  /** See {@link Handshake.initialState}. */
+  get initialState(): string | null {
+    return this.#handshake.initialState
   }
 
   /** Activates a node that has a cluster, or that can bootstrap one alone. Any other waits for its peers. */
@@ -106,19 +110,19 @@ export class Formation {
     // A named node that joins gets its state from the leader, so its initial state does not matter.
     const mayBootstrapWithPeers =
       initialMembers === null ? name === null || expectedSize !== null : initialMembers.length > 1
-    if (mayBootstrapWithPeers) identity.setInitialState(await this.#describeInitialState())
-    const cluster = identity.decide(clock.now())
+    if (mayBootstrapWithPeers) this.#handshake.setInitialState(await this.#describeInitialState())
+    const cluster = this.#handshake.decide(clock.now())
     if (cluster !== null) return this.#activate(cluster)
     peers.update(initialMembership(initialMembers ?? []))
   }
 
   /** Activates the node if the hellos so far allow it, and otherwise sends more. Part of each pass until the node is active. */
   advance(): void {
-    const { lifecycle, tasks, identity } = this.#parts
+    const { lifecycle, tasks } = this.#parts
     if (!this.#isWaiting || lifecycle.isRemoved) return
-    const cluster = identity.decide(this.#options.clock.now())
+    const cluster = this.#handshake.decide(this.#options.clock.now())
     if (cluster !== null) void tasks.spawn(this.#activate(cluster))
-    else for (const peer of identity.contacts()) this.greet(peer)
+    else for (const peer of this.#handshake.contacts()) this.greet(peer)
   }
 
   /** Activates the node as an initial member of a cluster on which its candidates have agreed. */
@@ -140,24 +144,6 @@ export class Formation {
     for (const [peer] of identity.peerIncarnations) this.greet(peer)
   }
 
-  /** Returns whether a message or request with this fingerprint comes from the same cluster, and not from a former member. */
-  isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
-    const { lifecycle, applier, identity } = this.#parts
-    if (!lifecycle.isActive || applier.membership.removed.has(peer)) return false
-    return fingerprint === identity.fingerprint
-  }
-
-  /** @throws RefusedError unless the peer is part of this node's cluster, and is not a clone or an old copy */
-  authorize(peer: NodeId, fingerprint: unknown, incarnation: unknown): void {
-    const { lifecycle, applier, peers, incarnations } = this.#parts
-    const isOpen = lifecycle.isStarted && lifecycle.shutOut === null
-    if (isOpen && this.isSameCluster(peer, fingerprint) && incarnations.accepts(peer, incarnation)) return
-    this.greet(peer)
-    if (applier.membership.removed.has(peer))
-      throw new RefusedError('removed', `Node ${peers.nameOf(peer)} has been removed from the cluster`)
-    throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known to be in the same cluster`)
-  }
-
   /** Exchanges hellos with a peer, unless that was done just now. */
   greet(peer: NodeId): void {
     const { id, clock } = this.#options
@@ -173,10 +159,16 @@ export class Formation {
 
   /** Handles a peer's hello, and returns this node's. */
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
-    const { lifecycle, tasks, applier, identity, incarnations } = this.#parts
+    const { lifecycle, tasks, applier, incarnations } = this.#parts
     if (!lifecycle.isStarted) throw new RefusedError('stopped', `Node ${this.#options.id} is not running`)
     await tasks.spawn(this.#receiveHello(peer, hello))
-    return identity.hello(peer, applier.membership, incarnations.list)
+    return this.#handshake.hello(peer, applier.membership, incarnations.list)
+  }
+
+  /** Reports a mismatch between the `members` option of an initial member and that of this node. */
+  async compareMembers(peer: NodeId, theirs: readonly InitialMember[]): Promise<void> {
+    const mismatch = await this.#handshake.compareMembers(peer, theirs)
+    if (mismatch !== null) this.reportMismatch(peer, mismatch)
   }
 
   /** Reports that a peer belongs to another cluster. */
@@ -214,12 +206,12 @@ export class Formation {
 
   async #exchangeHellos(peer: NodeId): Promise<void> {
     const { kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const { lifecycle, applier, identity, incarnations, rpc } = this.#parts
+    const { lifecycle, applier, incarnations, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
     const request = {
       type: 'hello',
       kind,
-      hello: identity.hello(peer, applier.membership, incarnations.list),
+      hello: this.#handshake.hello(peer, applier.membership, incarnations.list),
     } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
       // The peer is of another kind. Any other failure is transient.
@@ -229,7 +221,7 @@ export class Formation {
     })
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
     if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello)
-    const mismatch = identity.unreachable(peer)
+    const mismatch = this.#handshake.unreachable(peer)
     if (mismatch !== null && !lifecycle.hasStopped())
       this.reportMismatch(peer, `waiting for an unreachable initial member to return and agree: ${mismatch}`)
   }
@@ -240,7 +232,7 @@ export class Formation {
     // A stranger could otherwise change the cluster's id, or tell this node that it has been removed.
     const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
     if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
-    const verdict = await identity.receive(peer, hello, applier.membership)
+    const verdict = await this.#handshake.receive(peer, hello, applier.membership)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
     const haveOneCluster =
       verdict.type === 'compatible' && hello.cluster !== null && identity.cluster !== null
@@ -260,10 +252,10 @@ export class Formation {
 
   /** Joins `cluster` unless it is `null`, then loads the state. A crash between any two steps is resumed at the next start. */
   async #activate(cluster: Cluster | null): Promise<void> {
-    const { lifecycle, tasks, applier, identity, peers, snapshots } = this.#parts
+    const { lifecycle, tasks, core, applier, identity, peers, snapshots } = this.#parts
     this.#isWaiting = false
     assertVersion(cluster?.version ?? 1, this.#options.version)
-    if (cluster !== null) await identity.join(cluster)
+    if (cluster !== null) await this.#handshake.join(cluster)
     const voters = identity.membersToBootstrap
     if (voters !== null) await this.#bootstrap(voters)
     await snapshots.load()
@@ -272,6 +264,11 @@ export class Formation {
     peers.update(applier.membership)
     this.#conflict = null
     lifecycle.activate()
+    const { confState } = applier.membership
+    // A sole voter has no other candidate to wait for.
+    const isSoleVoter =
+      !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === this.#options.id
+    if (isSoleVoter && identity.shutOutFor === null) core.timing.campaign()
     tasks.wake()
   }
 
@@ -307,7 +304,7 @@ export class Formation {
     const { applier, identity } = this.#parts
     const expected = identity.cluster?.initialState ?? null
     if (expected === null || applier.database?.isInitialized === true) return
-    const actual = identity.initialState ?? (await this.#describeInitialState())
+    const actual = this.#handshake.initialState ?? (await this.#describeInitialState())
     if (actual !== expected)
       throw new StateMismatchError(
         `The initial state of this node (checksum ${actual}) differs from the one that the initial members agreed on (${expected})`,

@@ -13,14 +13,8 @@ import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
 import { assertVersion, JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
-import {
-  type Cluster,
-  formatClusterId,
-  hasSeenCluster,
-  haveSameMembers,
-  isSameCluster,
-  readMetadata,
-} from '../cluster/identity.ts'
+import { type Cluster, formatClusterId, haveSameMembers, isSameCluster } from '../cluster/cluster-record.ts'
+import { hasSeenCluster, readMetadata } from '../cluster/metadata.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Candidacy } from '../formation/candidacy.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
@@ -277,9 +271,7 @@ function handleDiscovery(
     for (const { advertised, initialMembers } of nonMembers) {
       const peer = options.initialMembers?.find(({ address }) => address === advertised)?.id
       if (peer === undefined || initialMembers === null) continue
-      const report = (mismatch: string | null): void =>
-        void (mismatch !== null && formation.reportMismatch(peer, mismatch))
-      void parts.tasks.spawn(identity.compareMembers(peer, initialMembers).then(report))
+      void parts.tasks.spawn(formation.compareMembers(peer, initialMembers))
     }
     const ownStorageId = readMetadata(options.storage, {})?.storageId
     const running = responses.find(

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { RefusedError, withoutFix } from '../api/errors.ts'
-import { isSameCluster } from '../cluster/identity.ts'
+import { isSameCluster } from '../cluster/cluster-record.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Discovery } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'

@@ -5,7 +5,7 @@ import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Ter
 import { assertNodeId, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { toAsyncStorage } from '../api/options.ts'
-import { readMetadata, renewIdentity } from '../cluster/identity.ts'
+import { readMetadata, renewIdentity } from '../cluster/metadata.ts'
 import { encodeEnvelope } from '../state/envelope.ts'
 import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
 import { finalConfState } from './join.ts'

@@ -5,7 +5,7 @@ import { assertNodeId, isBytes, isObject, withDefaults } from '../../core/valida
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { isMemberName } from '../api/members.ts'
 import { toAsyncStorage } from '../api/options.ts'
-import { isEmpty, renewIdentity } from '../cluster/identity.ts'
+import { isEmpty, renewIdentity } from '../cluster/metadata.ts'
 import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
 import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'

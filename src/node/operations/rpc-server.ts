@@ -25,6 +25,7 @@ type Parts = Pick<
   | 'applier'
   | 'peers'
   | 'formation'
+  | 'filter'
   | 'snapshots'
   | 'succession'
   | 'reports'
@@ -58,7 +59,8 @@ export class RpcServer {
     { request, fingerprint, incarnation, payloads }: RequestEnvelope<RpcRequest>,
     peerName: string | undefined,
   ): Promise<RpcResponses[RpcRequest['type']]> {
-    const { lifecycle, tasks, applier, peers, formation, snapshots, succession, reports } = this.#parts
+    const { lifecycle, tasks, applier, peers, formation, filter, snapshots, succession, reports } =
+      this.#parts
     const { kind } = this.#options
     if (this.#parts.revocations.has(peerName))
       throw new RefusedError('removed', `The name ${peerName} has been revoked`)
@@ -74,9 +76,9 @@ export class RpcServer {
       return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
     }
     // A report introduces a restarted member whose hello was lost.
-    if (request.type === 'report' && formation.isSameCluster(peer, fingerprint))
+    if (request.type === 'report' && filter.isSameCluster(peer, fingerprint))
       this.#parts.incarnations.record(peer, request.report.incarnation)
-    formation.authorize(peer, fingerprint, incarnation)
+    filter.authorize(peer, fingerprint, incarnation)
     // A leader that has just left asks whether its successors have applied that. The request changes nothing.
     if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))
       throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known as a member`)
@@ -84,7 +86,8 @@ export class RpcServer {
     if (request.type === 'snapshot') {
       const message = await snapshots.receive(peer, request, payloads)
       if (message === null) return null
-      this.#driver.receiveSnapshot(message)
+      // This node may have been shut out while it stored the data.
+      if (filter.isSameCluster(peer, fingerprint)) this.#driver.receiveSnapshot(message)
       return snapshots.discardIfRejected(message.snapshot).then(() => null)
     }
     if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)

@@ -70,10 +70,11 @@ export class CoreHandle {
     this.#fixedStatus = null
   }
 
-  /** Called by the driver for each Ready that changes the role or the leader. */
-  setLeader(leader: NodeId | null): void {
+  /** Called by the driver for each Ready that changes the role or the leader. Returns the leader that this node reports. */
+  setLeader(leader: NodeId | null): NodeId | null {
     this.#view = this.status()
-    this.#leader = leader
+    this.#leader = this.#fixedStatus === null ? leader : null
+    return this.#leader
   }
 
   #active(): RawNode {

@@ -18,8 +18,7 @@ export class Loop {
     this.#options = options
     this.#lifecycle = lifecycle
     lifecycle.onRemoved(() => this.wake())
-    lifecycle.onShutOut(() => this.wake())
-    lifecycle.onStopped(() => options.scheduler.remove(this.#onTimer))
+    lifecycle.onStopped(() => options.scheduler.remove(this.#runTimer))
   }
 
   get rate(): TimerRate {
@@ -33,6 +32,10 @@ export class Loop {
   /** Sets the callbacks. Nothing is scheduled until the node has started. */
   attach(onPass: () => void, onTimer: () => void): void {
     this.#onPass = onPass
+    this.#onTimer = onTimer
+  }
+
+  replaceTimer(onTimer: () => void): void {
     this.#onTimer = onTimer
   }
 
@@ -53,9 +56,11 @@ export class Loop {
     if (rate === this.#rate || !this.#lifecycle.isStarted) return
     const { scheduler } = this.#options
     this.#rate = rate
-    if (rate === 'off') scheduler.remove(this.#onTimer)
-    else scheduler.add(this.#onTimer, rate === 'every-tick')
+    if (rate === 'off') scheduler.remove(this.#runTimer)
+    else scheduler.add(this.#runTimer, rate === 'every-tick')
   }
+
+  readonly #runTimer = (): void => this.#onTimer()
 
   readonly #runPass = (): void => {
     this.#isPassScheduled = false

@@ -3,7 +3,7 @@
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { Cluster } from '../../node/cluster/identity.ts'
+import type { Cluster } from '../../node/cluster/cluster-record.ts'
 import type { RaftNode } from '../../node/raft-node.ts'
 import type { ClusterContext, LogImage } from '../checkers/context.ts'
 import { DurabilityChecker } from '../checkers/durability.ts'

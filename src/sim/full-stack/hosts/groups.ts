@@ -2,7 +2,8 @@
 
 import type { LogIndex, NodeId } from '../../../core/types.ts'
 import type { Catalog } from '../../../host/catalog.ts'
-import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
+import type { Cluster } from '../../../node/cluster/cluster-record.ts'
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Application } from '../application.ts'
 import { Clients, type Target } from '../clients.ts'

@@ -2,7 +2,7 @@
 
 import { isJoint } from '../../../core/conf-state.ts'
 import { catalogLog } from '../../../host/catalog-client.ts'
-import { readMetadata } from '../../../node/cluster/identity.ts'
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { Rng } from '../../env/rng.ts'
 import { describe, describeStatus } from '../describe.ts'
 import { Copies } from '../copies.ts'

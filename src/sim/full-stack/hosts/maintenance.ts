@@ -1,7 +1,7 @@
 /** The operations that hosts share with single nodes: transfers, snapshots, backups and changes of address. */
 
 import { catalogLog } from '../../../host/catalog-client.ts'
-import { readMetadata } from '../../../node/cluster/identity.ts'
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import { verifyBackup } from '../../../node/operations/restore.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { History } from '../history.ts'

@@ -3,7 +3,7 @@
 import { describeCause } from '../../../core/errors.ts'
 import { GroupError } from '../../../host/errors.ts'
 import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
-import { readMetadata } from '../../../node/cluster/identity.ts'
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { CallOptions } from '../../../node/api/options.ts'
 import type { Rng } from '../../env/rng.ts'
 import { isCallFailure } from '../clients.ts'

@@ -2,7 +2,8 @@
 
 import { decodeText } from '../../../codec/bytes.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
+import type { Cluster } from '../../../node/cluster/cluster-record.ts'
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import { recordFile } from '../../../server/member-record.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'
 import { WalStorage } from '../../../storage/wal/wal-storage.ts'

@@ -1,0 +1,121 @@
+/**
+ * Cluster identity, which keeps separate histories from merging (docs/internals/adr/0016-cluster-identity.md).
+ *
+ * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its initial members,
+ * and starts once a majority of them is known. Any two majorities share a member, so two clusters with the same initial
+ * members but separate histories disagree about a storage id. Members that are added later record theirs in the log.
+ *
+ * Raft cannot detect this by itself. Two such clusters both write entries at the same indexes and terms, so their logs
+ * would appear to match (§5.3), and nodes with different states would replicate to each other without any error.
+ */
+
+import type { NodeId } from '../../core/types.ts'
+import { isNodeId, isUint } from '../../core/validate.ts'
+import { type InitialMember, isMemberName } from '../api/members.ts'
+import { idRange } from '../util/clock.ts'
+
+export interface InitialMemberRecord extends InitialMember {
+  /** `null` until the initial member has started. */
+  readonly storageId: number | null
+}
+
+export interface Cluster {
+  readonly id: number
+  /** Sorted by id. */
+  readonly initialMembers: readonly InitialMemberRecord[]
+  /** The checksum of the initial members' initial state, {@link replicatedState}, or `null` if there is only one initial member. */
+  readonly initialState: string | null
+  /** The version of the application that the initial members share, or a later one that has been activated. The default is 1. */
+  readonly version?: number | undefined
+}
+
+/** Takes the place of a checksum if the first leader replicates its initial state, so that the states need not be equal. */
+export const replicatedState = 'replicated'
+
+export function newCluster(
+  initialMembers: Cluster['initialMembers'],
+  initialState: string | null,
+  version: number,
+): Cluster {
+  return { id: digest(0, initialMembers), initialMembers, initialState, version }
+}
+
+export function formatClusterId({ id }: Cluster): string {
+  return id.toString(16).padStart(13, '0')
+}
+
+export function initialMemberOf({ initialMembers }: Cluster, node: NodeId): InitialMemberRecord | undefined {
+  return initialMembers.find(({ id }) => id === node)
+}
+
+export function fingerprintOf(cluster: Cluster | null): number | null {
+  return cluster && digest(cluster.id, cluster.initialMembers)
+}
+
+/** The ids are random, so their sum is as good as a hash. */
+function digest(seed: number, initialMembers: readonly InitialMemberRecord[]): number {
+  return initialMembers.reduce((sum, { storageId }) => (sum + (storageId ?? 0)) % idRange, seed)
+}
+
+/**
+ * Merges two views of one cluster. Initial members that started it concurrently may have chosen different ids. The id of the node
+ * with the later log wins, so the id is final once an entry has been committed (§5.4.1).
+ */
+export function merge(ours: Cluster, theirs: Cluster, theirTermLead: number): Cluster {
+  const takesTheirs = theirTermLead > 0 || (theirTermLead === 0 && theirs.id < ours.id)
+  const initialMembers = ours.initialMembers.map((initial) => ({
+    ...initial,
+    storageId: initial.storageId ?? initialMemberOf(theirs, initial.id)?.storageId ?? null,
+  }))
+  return { ...ours, id: takesTheirs ? theirs.id : ours.id, initialMembers }
+}
+
+export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
+  return describeDifference(ours, theirs) === null
+}
+
+/** Returns why two clusters have separate histories, or `null` if they are views of one cluster. */
+export function describeDifference(ours: Cluster, theirs: Cluster): string | null {
+  const replaced = ours.initialMembers.find(({ id, storageId }) => {
+    const other = initialMemberOf(theirs, id)?.storageId ?? null
+    return storageId !== null && other !== null && storageId !== other
+  })
+  if (replaced !== undefined) return `the storage of node ${replaced.id} was wiped or recovered`
+  if (haveSameMembers(ours.initialMembers, theirs.initialMembers)) return null
+  return `their initial members are ${formatInitialMembers(theirs.initialMembers)} and ${formatInitialMembers(ours.initialMembers)}`
+}
+
+export function haveSameMembers(a: readonly InitialMember[], b: readonly InitialMember[]): boolean {
+  return formatInitialMembers(a) === formatInitialMembers(b)
+}
+
+export function formatInitialMembers(initialMembers: readonly InitialMember[]): string {
+  return `[${initialMembers.map(({ id, name = id, address }) => (address === null ? name : `${name} at ${address}`)).join(', ')}]`
+}
+
+export function isCluster(value: unknown): boolean {
+  const { id, initialMembers, initialState, version = 1 } = (value ?? {}) as Cluster
+  return (
+    isId(id) &&
+    isUint(version) &&
+    (initialState === null || typeof initialState === 'string') &&
+    isInitialMembers(initialMembers) &&
+    initialMembers.every(({ storageId }) => storageId === null || isId(storageId))
+  )
+}
+
+export function isInitialMembers(value: unknown): boolean {
+  if (!Array.isArray(value) || value.length === 0) return false
+  let previous = 0
+  return value.every((initial: unknown) => {
+    const { id, name, address } = (initial ?? {}) as Record<keyof InitialMember, unknown>
+    if (!isNodeId(id) || id <= previous) return false
+    previous = id
+    if (name !== undefined && !isMemberName(name)) return false
+    return address === null || typeof address === 'string'
+  })
+}
+
+export function isId(value: unknown): boolean {
+  return isUint(value) && value < idRange
+}

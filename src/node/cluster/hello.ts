@@ -1,0 +1,52 @@
+/** The message by which two nodes compare their identities. `formation/handshake.ts` has the rules. */
+
+import type { Term } from '../../core/types.ts'
+import { isObject, isUint } from '../../core/validate.ts'
+import type { InitialMember } from '../api/members.ts'
+import { type Cluster, isCluster, isId, isInitialMembers } from './cluster-record.ts'
+import { type IncarnationList, isIncarnationList } from './incarnation.ts'
+
+/** The request and the response have the same form. */
+export interface Hello {
+  readonly storageId: number
+  /** `null` if the sender has not bootstrapped or joined a cluster. */
+  readonly cluster: Cluster | null
+  /** The initial members in the sender's options. */
+  readonly bootstrap: readonly InitialMember[] | null
+  /** The checksum of the sender's state, if it is waiting to create a cluster. */
+  readonly initialState: string | null
+  /** The latest version of the application with which the sender would bootstrap a cluster. The default is 1. */
+  readonly version?: number | undefined
+  /** Whether the sender knows of an initial member that disagrees, so that it must not count toward a majority. */
+  readonly hasMismatch?: boolean
+  /** The term of the sender's last entry. */
+  readonly lastTerm: Term
+  readonly incarnations: IncarnationList
+  /** What the sender's cluster has recorded about the recipient. */
+  readonly recipient: { readonly storageId: number | null; readonly isRemoved: boolean }
+}
+
+/** Validates a hello from the network. */
+export function isHello(value: unknown): value is Hello {
+  if (!isObject(value)) return false
+  const {
+    storageId,
+    cluster,
+    bootstrap,
+    initialState,
+    version = 1,
+    lastTerm,
+    incarnations,
+    recipient,
+  } = value as Record<keyof Hello, unknown>
+  if (!isId(storageId) || !isUint(lastTerm) || !isUint(version) || !isObject(recipient)) return false
+  const known = recipient as Record<keyof Hello['recipient'], unknown>
+  return (
+    isIncarnationList(incarnations) &&
+    (cluster === null || isCluster(cluster)) &&
+    (bootstrap === null || isInitialMembers(bootstrap)) &&
+    (initialState === null || typeof initialState === 'string') &&
+    (known.storageId === null || isId(known.storageId)) &&
+    typeof known.isRemoved === 'boolean'
+  )
+}

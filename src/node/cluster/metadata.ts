@@ -1,0 +1,146 @@
+/** The format of `Storage.metadata`, and access to it while the node is stopped. A running node uses `identity.ts`. */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { OptionsError, StorageError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import type { InitialMember } from '../api/members.ts'
+import { randomId } from '../util/clock.ts'
+import { type Cluster, isCluster, isId } from './cluster-record.ts'
+import type { Incarnation, IncarnationList } from './incarnation.ts'
+
+/** The part of the metadata that `incarnations.ts` maintains. */
+export interface StoredIncarnations {
+  readonly incarnation?: Incarnation | undefined
+  readonly peerIncarnations?: IncarnationList | undefined
+  /** The evidence that this storage is a clone or an old copy, if there is any. */
+  readonly shutOutFor?: string | undefined
+}
+
+/** The contents of `Storage.metadata`. */
+export interface Metadata extends StoredIncarnations {
+  readonly node: NodeId
+  readonly name: string | null
+  readonly storageId: number
+  /** Binds an on-disk state machine to this storage. Unlike `storageId`, it survives a recovery. */
+  readonly stateId: number
+  readonly cluster: Cluster | null
+  /** Whether an on-disk state machine is being overwritten with a snapshot, so that its contents may be incomplete. */
+  readonly isRestoring?: boolean | undefined
+  /** Whether the log starts from a backup, so that an empty log means an interrupted restore. */
+  readonly isFromBackup?: boolean | undefined
+  /** Whether the deletion of this node's data has begun, so that its database may be gone. */
+  readonly isDeleted?: boolean | undefined
+  /** Whether this replica's data was ever found to be corrupt, so that its host keeps it when the replica is replaced. */
+  readonly wasCorrupt?: boolean | undefined
+  /** The peer that knew an earlier storage of this node, if any. */
+  readonly wipeReportedBy?: NodeId | undefined
+  /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps by `expectedSize`. */
+  readonly hasSeenCluster?: boolean | undefined
+  readonly ballot?: Ballot | undefined
+  /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
+  readonly mismatches?: readonly Mismatch[] | undefined
+}
+
+/** A node that may become an initial member by `expectedSize`. */
+export interface Nominee extends InitialMember {
+  readonly name: string
+  readonly storageId: number
+}
+
+/** The durable state of such a node, which votes at most once per round. See `formation/candidacy.ts`. */
+export interface Ballot {
+  readonly round: number
+  readonly vote: Vote | null
+}
+
+export interface Vote {
+  readonly cluster: Cluster
+  /** The round of each of its initial members. */
+  readonly rounds: readonly number[]
+  readonly phase: 'voted' | 'prepared' | 'withdrawn'
+}
+
+export interface Mismatch {
+  readonly peer: NodeId
+  /** This node's initial members and initial state at the time. The record applies only while they are the same. */
+  readonly origin: string
+  readonly message: string
+}
+
+/** Gives a stopped node's storage the identity of a new cluster, of which the node is the only initial member. */
+export async function renewIdentity(
+  storage: AsyncStorage,
+  owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
+  random: Random,
+): Promise<void> {
+  const storageId = randomId(random)
+  const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
+  const cluster = {
+    id: randomId(random),
+    initialMembers,
+    initialState: null,
+    version: owner.cluster?.version,
+  }
+  // What the old cluster has seen of its members does not concern the new one.
+  const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }
+  await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster })
+}
+
+/** Records that the data of a stopped node is being deleted. */
+export async function markDeleted(storage: AsyncStorage): Promise<void> {
+  const metadata = readMetadata(storage, {})
+  if (metadata !== null && metadata.isDeleted !== true)
+    await writeMetadata(storage, { ...metadata, isDeleted: true })
+}
+
+/** Records that the data of a stopped node is corrupt. */
+export async function markCorrupt(storage: AsyncStorage): Promise<void> {
+  const metadata = readMetadata(storage, {})
+  if (metadata !== null && metadata.wasCorrupt !== true)
+    await writeMetadata(storage, { ...metadata, wasCorrupt: true })
+}
+
+/** @throws OptionsError if the storage belongs to another node */
+export function readMetadata(
+  storage: Pick<AsyncStorage, 'metadata'>,
+  owner: { readonly id?: NodeId | undefined; readonly name?: string },
+): Metadata | null {
+  const bytes = storage.metadata()
+  if (bytes === null) return null
+  let metadata: Metadata
+  try {
+    metadata = JSON.parse(decodeText(bytes)) as Metadata
+    if (!isId(metadata.storageId) || !(metadata.cluster === null || isCluster(metadata.cluster)))
+      throw new RangeError('unexpected contents')
+  } catch (cause) {
+    throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
+  }
+  const { id = metadata.node, name = metadata.name } = owner
+  if (id === metadata.node && name === metadata.name) return metadata
+  const [option, stored, value] =
+    id === metadata.node ? ['name', metadata.name, name] : ['id', metadata.node, id]
+  const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
+  throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
+}
+
+/** Returns whether a storage has been part of a cluster, or its node has learned that one exists. */
+export function hasSeenCluster(metadata: Metadata | null): boolean {
+  if (metadata === null) return false
+  // Only a member, or a node that replaces one, restores a snapshot.
+  return (
+    metadata.isRestoring === true ||
+    metadata.hasSeenCluster === true ||
+    metadata.cluster !== null ||
+    metadata.wipeReportedBy !== undefined
+  )
+}
+
+export function isEmpty(storage: AsyncStorage): boolean {
+  return storage.lastIndex() === 0 && storage.hardState() === null
+}
+
+export function writeMetadata(storage: AsyncStorage, metadata: Metadata): Promise<void> {
+  return storage.writeMetadata(encodeText(JSON.stringify(metadata)))
+}
