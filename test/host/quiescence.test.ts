@@ -136,6 +136,36 @@ describe('quiescence', () => {
     await cluster.until(() => cluster.leader('g') !== undefined, 5000)
   })
 
+  hostTest(
+    'a leader does not quiesce without a follower that it forgot after a delayed batch',
+    async (cluster) => {
+      const [a] = await cluster.bootstrap(['g'])
+      const { transport } = cluster.machine('b')
+      const request = transport.request.bind(transport)
+      const id = a.hosts().find(({ name }) => name === 'a')?.id
+      let deliverAgain: (() => Promise<unknown>) | undefined
+      transport.request = (to, bytes) => {
+        if (to === id && Buffer.from(bytes).includes('"batch"')) deliverAgain ??= () => request(to, bytes)
+        return request(to, bytes)
+      }
+      await cluster.until(() => deliverAgain !== undefined)
+      // The interruption changes the epoch of the link, so the earlier batch looks like another one.
+      cluster.cut('a', 'b')
+      await cluster.sleep(2000)
+      cluster.network.heal()
+      await cluster.quiesced()
+      const [leader, follower] = cluster.replicas('g') as [TestNode, TestNode]
+      await leader.transferLeadership('a')
+      await leader.propose('x')
+      await cluster.until(() => follower.status().isQuiesced)
+      await cluster.sleep(5)
+      expect(leader.status()).toMatchObject({ role: 'leader', isQuiesced: false })
+      await deliverAgain?.()
+      await cluster.quiesced()
+      expect(a.degradedGroups()).toEqual([])
+    },
+  )
+
   hostTest('a quiesced leader holds no lease', async (cluster) => {
     cluster.options = { leases: true }
     await cluster.bootstrap(['g'])
