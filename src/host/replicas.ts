@@ -273,10 +273,13 @@ export class Replicas {
     })
   }
 
-  /** Stops all replicas of a host that has been removed or shut out, and keeps their data. */
+  /** Stops the replicas of a host that has been removed, or shuts them out with it. Their data is kept. */
   retire(): void {
     if (this.#isRetired) return
     this.#isRetired = true
+    const { shutOut } = this.#member.lifecycle
+    if (shutOut !== null)
+      return this.#replicas.forEach(({ running }) => running?.lifecycle.markShutOut(shutOut))
     for (const name of new Set([...this.#replicas.keys(), ...this.#operations.keys()]))
       this.stop(name, (node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
   }

@@ -3,6 +3,7 @@ import { MemTransport } from 'quorate/testing'
 import { SharedWal } from 'quorate/wal'
 import { expect } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'
+import type { TestNode } from '../support/driver-cluster.ts'
 import { hostTest } from '../support/host-cluster.ts'
 
 const open = (fileSystem: SimulatedFileSystem): Promise<SharedWal> =>
@@ -40,11 +41,18 @@ for (const [situation, waitMs, isOriginalUp] of [
     if (!isOriginalUp) cluster.crash('b')
 
     for (const start of ['first', 'second']) {
-      const host = await cluster.start('b', { storage: copy })
+      const nodes: TestNode[] = []
+      const onReplicaStarted = (_: string, node: TestNode) => void nodes.push(node)
+      const host = await cluster.start('b', { storage: copy, onReplicaStarted })
       if (start === 'first') await cluster.until(() => host.health() === 'shut-out')
       const node = await host.group('g')
       expect(host.health()).toBe('shut-out')
-      await expect(node.read(null, { consistency: 'local' })).rejects.toMatchObject({ code: 'ERR_REFUSED' })
+      for (const refusing of [node, ...nodes])
+        for (const request of [
+          () => refusing.propose('x'),
+          () => refusing.read(null, { consistency: 'local' }),
+        ])
+          await expect(request()).rejects.toMatchObject({ reason: 'shut-out' })
       expect(Buffer.from(await concatChunks(node.backup({ consistency: 'local' }))).includes('"kept"')).toBe(
         true,
       )
