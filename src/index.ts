@@ -125,6 +125,7 @@ export { MemSharedStorage } from './host/mem-shared-storage.ts'
 export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
 export type {
   ApplyContext,
+  Revision,
   VersionContext,
   ClusterTime,
   Awaitable,

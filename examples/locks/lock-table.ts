@@ -3,7 +3,7 @@ import { type ApplyContext, CommandRejectedError, type StateMachine } from 'quor
 export interface Lock {
   readonly name: string
   readonly owner: string
-  /** The fencing token: the log index of the grant, so a later grant always has a higher one. */
+  /** The fencing token: the revision of the grant, so a later grant always has a higher one. */
   readonly token: number
   /** In the cluster's elapsed time, in milliseconds. No wall clock affects it. */
   readonly expiresAt: number
@@ -25,7 +25,7 @@ export type Rejection = CommandRejectedError<'held' | 'not-holder', { owner: str
 export class LockTable implements StateMachine<Command, Lock[], Query, Lock[]> {
   #locks = new Map<string, Lock>()
 
-  apply(command: Command, { index, elapsed }: ApplyContext): Lock[] {
+  apply(command: Command, { revision, elapsed }: ApplyContext): Lock[] {
     if (command.type === 'expire') return this.#delete(this.query({ expiredBy: elapsed }))
     const { name } = command
     const stored = this.#locks.get(name)
@@ -38,7 +38,7 @@ export class LockTable implements StateMachine<Command, Lock[], Query, Lock[]> {
           details: { owner: held.owner, remainingMs: held.expiresAt - elapsed },
         }) satisfies Rejection
       // The holder keeps its token, so that a client can retry after losing a response.
-      return this.#store({ name, owner, token: held?.token ?? index, expiresAt: elapsed + ttlMs })
+      return this.#store({ name, owner, token: held?.token ?? revision, expiresAt: elapsed + ttlMs })
     }
     if (held?.token !== command.token)
       throw new CommandRejectedError('not-holder', {

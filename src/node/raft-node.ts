@@ -33,7 +33,7 @@ import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
 import { standalone } from './runtime/config.ts'
 import type { RequestContext } from './runtime/waiters.ts'
-import type { ClusterTime } from './api/state-machine.ts'
+import type { ClusterTime, Revision } from './api/state-machine.ts'
 import { encodeBackup } from './snapshots/backup-format.ts'
 import type { Applied } from './state/applier.ts'
 import type { RequestId, SessionId } from './state/envelope.ts'
@@ -176,7 +176,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    *
    * @example
    * ```ts
-   * const { result, index } = await node.propose({ type: 'debit', amount: 5 }, { idempotencyKey: 'order-1042' })
+   * const { result, revision } = await node.propose({ type: 'debit', amount: 5 }, { idempotencyKey: 'order-1042' })
    * ```
    */
   async propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
@@ -236,15 +236,16 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     return (await this.#node.reads.query(readTarget(options), context, query)) as QueryResult
   }
 
-  /** Waits until this node has applied every write that completed before the call. Returns the read index. */
-  async barrier(options: CallOptions = noOptions): Promise<LogIndex> {
-    return this.#node.reads.barrier('linearizable', this.#begin(options))
+  /** Waits until this node has applied every write that completed before the call. Returns the revision of its state. */
+  async barrier(options: CallOptions = noOptions): Promise<Revision> {
+    await this.#node.reads.barrier('linearizable', this.#begin(options))
+    return this.#node.applier.revision
   }
 
-  /** Waits until this node has applied all entries up to `index`. */
-  async waitForApplied(index: LogIndex, options: CallOptions = noOptions): Promise<void> {
-    checkInteger('index', index, 0)
-    await this.#node.reads.barrier(index, this.#begin(options))
+  /** Waits until this node has applied all commands up to `revision`, which `propose` or `barrier` has returned on any node. */
+  async waitForApplied(revision: Revision, options: CallOptions = noOptions): Promise<void> {
+    checkInteger('revision', revision, 0)
+    await this.#node.reads.barrier({ revision }, this.#begin(options))
   }
 
   /** Waits until this node knows a leader, and returns the leader's id. */

@@ -17,11 +17,14 @@ describe('apply', () => {
     clusterTest(`a node stops if apply ${problem}, and the others continue`, async (cluster) => {
       const leader = await cluster.bootstrap(3)
       cluster.host(3).machine.apply = apply
-      const { index } = await leader.propose('a')
+      const { revision } = await leader.propose('a')
+      const index = leader.status().applied
       const error = await cluster.failure(3)
       expect(error).toBeInstanceOf(StateMachineError)
-      expect(error.message).toMatch(new RegExp(`apply, at index ${index} .*${message}`))
-      expect(error).toMatchObject({ index })
+      expect(error.message).toMatch(
+        new RegExp(`apply, at revision ${revision}, .* index ${index} .*${message}`),
+      )
+      expect(error).toMatchObject({ index, revision })
       await expect(cluster.node(3).stopped).rejects.toBe(error)
       expect(cluster.node(3).status().applied).toBe(index - 1)
       await leader.propose('b')

@@ -106,7 +106,7 @@ clusterTest('terms and indexes keep increasing if a backup is restored again', a
   cluster.crash(2)
   await restore(cluster, 3, backup)
   const second = await (await cluster.start(3, { name: 'restored' })).propose('a')
-  expect([second.term > first.term, second.index > first.index]).toEqual([true, true])
+  expect([second.term > first.term, second.revision > first.revision]).toEqual([true, true])
 })
 
 clusterTest(

@@ -101,7 +101,7 @@ for (const crashAt of ['before', 'after'])
       if (crashAt === 'after') await started
       else await cluster.until(() => machine(1).calls.includes('snapshot'))
       const node = await cluster.restart(1)
-      expect((await node.propose(6)).index).toBeGreaterThan(1e15)
+      expect((await node.propose(6)).revision).toBeGreaterThan(1e15)
       await node.snapshot()
       await cluster.restart(1)
       await cluster.join(4)
@@ -172,7 +172,7 @@ describe('start refuses a database that', () => {
   clusterTest('is ahead of its log', async (cluster) => {
     const { leader, disk } = await bootstrapOnDisk(cluster, 1)
     await leader.snapshot()
-    disk(1).synced.records.set('applied', Uint8Array.of(100, 2, 0, 0))
+    disk(1).synced.records.set('applied', Uint8Array.of(100, 2, 0, 0, 0))
     await expectMismatch(cluster, 1, 'entry 100 of term 2, which is not in the log')
   })
 

@@ -10,10 +10,10 @@ import { fill, outcomeOf } from './helpers.ts'
 
 const year = 365 * 86_400_000
 
-/** Records the index of each command, as a lock does for its fencing token. */
+/** Records the revision of each command, as a lock does for its fencing token. */
 class TokenMachine extends ListMachine {
   override apply(_: unknown, context?: ApplyContext): unknown {
-    this.items.push(context?.index)
+    this.items.push(context?.revision)
     return context
   }
 }
@@ -33,32 +33,35 @@ async function rebuild(cluster: TestCluster, backup: Uint8Array | null, wallOffs
   return cluster.start(1)
 }
 
-/** Returns a function that proposes two commands, and expects a higher index and term than in its previous call. */
+/** Returns a function that proposes two commands, and expects a higher revision and term than in its previous call. */
 function increasing(): (node: Pick<TestNode, 'propose'>) => Promise<void> {
-  let last = { index: 0, term: 0 }
+  let last = { revision: 0, term: 0 }
   return async (node) => {
-    const { index, term } = await node.propose('first')
-    expect([index > last.index, term > last.term]).toEqual([true, true])
+    const { revision, term } = await node.propose('first')
+    expect([revision > last.revision, term > last.term]).toEqual([true, true])
     last = await node.propose('last')
   }
 }
 
-clusterTest('indexes and terms increase across any sequence of restores and recoveries', async (cluster) => {
-  const leader = await cluster.bootstrap(3, { machine })
-  const check = increasing()
-  const { index } = await leader.propose('kept')
-  cluster.host(1).clock.wallOffsetMs = year
-  const older = await concatChunks(leader.backup())
-  cluster.crash(1)
-  await fill(await cluster.leader(), 20)
-  for (const id of [2, 3, 2, 3]) await cluster.elect(id)
-  await check(cluster.node(2))
-  await check(await rebuild(cluster, null))
-  expect(cluster.host(1).machine.items[0]).toBe(index)
-  const newer = await concatChunks(cluster.node(1).backup())
-  for (const backup of [newer, newer, older, null, null, older, newer])
-    await check(await rebuild(cluster, backup))
-})
+clusterTest(
+  'revisions and terms increase across any sequence of restores and recoveries',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3, { machine })
+    const check = increasing()
+    const { revision } = await leader.propose('kept')
+    cluster.host(1).clock.wallOffsetMs = year
+    const older = await concatChunks(leader.backup())
+    cluster.crash(1)
+    await fill(await cluster.leader(), 20)
+    for (const id of [2, 3, 2, 3]) await cluster.elect(id)
+    await check(cluster.node(2))
+    await check(await rebuild(cluster, null))
+    expect(cluster.host(1).machine.items[0]).toBe(revision)
+    const newer = await concatChunks(cluster.node(1).backup())
+    for (const backup of [newer, newer, older, null, null, older, newer])
+      await check(await rebuild(cluster, backup))
+  },
+)
 
 clusterTest('a session id is not given to a second client, whatever the clock', async (cluster) => {
   const backup = await concatChunks((await cluster.bootstrap(1)).backup())
@@ -76,9 +79,9 @@ clusterTest(
     const node = await cluster.bootstrap(1, { machine })
     await cluster.sleep(5000)
     cluster.host(1).clock.wallOffsetMs = year
-    const { result } = await node.propose('a', { idempotencyKey: 'key' })
+    const { result, revision } = await node.propose('a', { idempotencyKey: 'key' })
     const restored = await rebuild(cluster, await concatChunks(node.backup()))
-    expect((await restored.propose('a', { idempotencyKey: 'key' })).result).toEqual(result)
+    expect(await restored.propose('a', { idempotencyKey: 'key' })).toMatchObject({ result, revision })
     const { timestamp, elapsed } = (await restored.propose('b')).result as ApplyContext
     expect(timestamp - wallEpoch).toBeCloseTo(cluster.time.now, -2)
     expect(elapsed).toBeCloseTo((result as ApplyContext).elapsed, -2)
@@ -91,7 +94,7 @@ clusterTest('a restore refuses a clock that would exhaust the indexes', async (c
 })
 
 hostTest(
-  'indexes and terms increase when a group is restored from the same backup again',
+  'revisions and terms increase when a group is restored from the same backup again',
   async (cluster) => {
     const [a] = await cluster.bootstrap(['g'])
     const check = increasing()

@@ -87,7 +87,7 @@ clusterTest('metrics report latencies, queues, lag and leader changes', async (c
     { name: '3', lagEntries: 20, isActive: false },
   ])
   const resume = stallDisk(cluster.host(1))
-  const pending = Promise.all([fill(leader, 5), leader.waitForApplied(metrics.appliedIndex + 1)])
+  const pending = Promise.all([fill(leader, 5), leader.waitForApplied(21)])
   await cluster.sleep(5)
   expect(leader.metrics()).toMatchObject({ pendingProposals: 5, pendingReads: 1, isLeader: true })
   expect(leader.metrics().pendingWrites).toBeGreaterThan(0)

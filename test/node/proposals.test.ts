@@ -135,10 +135,11 @@ describe('forwarding', () => {
   clusterTest(
     'tags differ after a restart, so a replayed entry completes no new proposal',
     async (cluster) => {
-      const first = await (await cluster.bootstrap(1)).propose('before')
+      await (await cluster.bootstrap(1)).propose('before')
+      const first = cluster.node(1).status().applied
       const second = await (await cluster.restart(1)).propose('after')
       expect(second.result).toBe(2)
-      const [before, after] = [first, second].map(({ index }) => {
+      const [before, after] = [first, cluster.node(1).status().applied].map((index) => {
         const [entry] = cluster.host(1).storage.entries(index, index + 1, Infinity)
         return decodeEnvelope((entry as { data: Uint8Array }).data)
       })

@@ -20,7 +20,7 @@ const calls: Record<string, (node: TestNode, options: object) => Promise<unknown
 describe('start', () => {
   clusterTest('a single node elects itself and serves requests', async (cluster) => {
     const node = await cluster.start(1, { bootstrap: { voters: [1] } })
-    expect(await node.propose('a')).toEqual({ result: 1, index: 3, term: 2 })
+    expect(await node.propose('a')).toEqual({ result: 1, revision: 1, term: 2 })
     expect(await node.waitForLeader()).toBe(1)
     expect(node.status()).toMatchObject({ state: 'running', role: 'leader', applied: 3, confIndex: 1 })
   })
@@ -99,7 +99,7 @@ describe('validation', () => {
       [/cannot encode a function at `run`/, () => node.propose({ run() {} })],
       [/has 102 bytes, and the limit is 100/, () => node.propose('x'.repeat(100))],
       [/`session`/, () => node.closeSession(0)],
-      [/`index`/, () => node.waitForApplied(-1)],
+      [/`revision`/, () => node.waitForApplied(-1)],
       [/`target`/, () => node.transferLeadership({ timeoutMs: 1 } as never)],
       [/`add` is not a node id/, () => node.changeMembership({ add: 0 })],
       [/`type` to be one of/, () => node.on('elected' as never, () => {})],

@@ -5,9 +5,9 @@ import { fill, outcomeOf, range, recordMessages, track } from './helpers.ts'
 clusterTest('a read on any node sees every completed write', async (cluster) => {
   await cluster.bootstrap(3)
   for (const i of range(9)) {
-    const { index } = await cluster.node(1 + (i % 3)).propose(i)
+    const { revision } = await cluster.node(1 + (i % 3)).propose(i)
     const reader = cluster.node(1 + Math.floor(i / 3))
-    expect(await Promise.all([reader.read(null), reader.barrier()])).toEqual([range(i + 1), index])
+    expect(await Promise.all([reader.read(null), reader.barrier()])).toEqual([range(i + 1), revision])
   }
 })
 
@@ -71,9 +71,9 @@ clusterTest('contexts differ after a restart, so an old response confirms no new
   expect(read.outcome).toBe('ok')
 })
 
-clusterTest('waitForApplied resolves at its index, and not before', async (cluster) => {
+clusterTest('waitForApplied resolves at its revision, and not before', async (cluster) => {
   const node = await cluster.bootstrap(1)
-  const { applied } = node.status()
+  const applied = await node.barrier()
   const waits = [0, 50, 51].map((offset) => track(node.waitForApplied(applied + offset)))
   await fill(node, 50)
   await cluster.sleep(1)

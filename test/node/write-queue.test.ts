@@ -55,7 +55,8 @@ clusterTest('a storage that drops a write stops the node before it acknowledges'
   const leader = await cluster.bootstrap(3)
   const acknowledgments = recordMessages(cluster, 'MsgAppResp')
   cluster.host(3).storage.write = () => Promise.resolve()
-  const { index } = await leader.propose('a')
+  await leader.propose('a')
+  const index = leader.status().applied
   await cluster.failure(3)
   expect(acknowledgments).not.toContainEqual(expect.objectContaining({ from: 3, match: index }))
 })

@@ -63,7 +63,8 @@ test('a restore from a missing file rejects instead of crashing the process', as
 
 test('a survivor recovers the cluster, and the others rejoin with empty directories', async () => {
   const { members, nodes } = await bootstrapCluster()
-  const { index } = await nodes[0].propose(5)
+  await nodes[0].propose(5)
+  const index = nodes[0].status().applied
   await Promise.all(nodes.map((node) => node.stop({ transfer: false })))
   const survivor = locate(members[0])
   expect((await inspectLog(survivor)).lastIndex).toBeGreaterThanOrEqual(index)

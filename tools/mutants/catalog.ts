@@ -851,7 +851,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N42',
     description: 'idempotency keys are not committed to the database',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '    this.#changes?.set(`key/${index}`, record)\n',
+    find: '    this.#changes?.set(`key/${revision}`, record)\n',
     replace: '',
   },
   {
@@ -937,15 +937,15 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N93',
     description: 'the record of an evicted key stays in the database',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '      this.#changes?.set(`key/${index}`, null)\n',
+    find: '      this.#changes?.set(`key/${revision}`, null)\n',
     replace: '',
   },
   {
     id: 'N94',
     description: 'restored keys do not count toward the size limit',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '      this.#add(index, new Uint8Array(record))\n',
-    replace: '      this.#add(index, new Uint8Array(record))\n    this.#bytes = 0\n',
+    find: '      this.#add(revision, new Uint8Array(record))\n',
+    replace: '      this.#add(revision, new Uint8Array(record))\n    this.#bytes = 0\n',
   },
   {
     id: 'N96',
@@ -969,6 +969,13 @@ export const fullStackMutants: readonly Mutant[] = [
     find: "        view = captured\n        resume()\n        source = await callStateMachine('serialize', () => captured.serialize())\n",
     replace:
       "        resume()\n        source = await callStateMachine('serialize', () => captured.serialize())\n        view = captured\n",
+  },
+  {
+    id: 'N105',
+    description: 'a restored cluster repeats the revisions that followed the backup',
+    file: 'src/node/state/snapshot-format.ts',
+    find: 'state.skipTo(index)',
+    replace: 'state.index = index',
   },
   // The WAL and its snapshot store.
   {

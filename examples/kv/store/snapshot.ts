@@ -1,12 +1,12 @@
 /**
- * The snapshot format: a sequence of big-endian records, `index:f64 length:u32 command`.
- * Applying each command at its index to an empty store rebuilds the state.
+ * The snapshot format: a sequence of big-endian records, `revision:f64 length:u32 command`.
+ * Applying each command at its revision to an empty store rebuilds the state.
  */
 
 import { type Command, commandCodec } from './command.ts'
 
 export interface SnapshotRecord {
-  readonly index: number
+  readonly revision: number
   readonly command: Command
 }
 
@@ -17,10 +17,10 @@ const chunkBytes = 256 * 1024
 export function* encodeSnapshot(records: Iterable<SnapshotRecord>): Generator<Uint8Array> {
   let parts: Uint8Array[] = []
   let length = 0
-  for (const { index, command } of records) {
+  for (const { revision, command } of records) {
     const body = commandCodec.encode(command)
     const header = Buffer.alloc(headerBytes)
-    header.writeDoubleBE(index, 0)
+    header.writeDoubleBE(revision, 0)
     header.writeUInt32BE(body.length, 8)
     parts.push(header, body)
     length += headerBytes + body.length
@@ -45,7 +45,7 @@ export async function decodeSnapshot(
       const end = headerBytes + buffer.readUInt32BE(8)
       if (buffer.length < end) break
       onRecord({
-        index: buffer.readDoubleBE(0),
+        revision: buffer.readDoubleBE(0),
         command: commandCodec.decode(buffer.subarray(headerBytes, end)),
       })
       buffer = buffer.subarray(end)

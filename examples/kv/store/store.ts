@@ -14,7 +14,7 @@ import { decodeSnapshot, encodeSnapshot, type SnapshotRecord } from './snapshot.
 
 export interface Item {
   readonly value: Uint8Array
-  /** Log index of the last write to the key. Versions are never reused, even after a delete. */
+  /** Revision of the last write to the key. Versions are never reused, even after a delete. */
   readonly version: number
 }
 
@@ -23,7 +23,7 @@ interface KvSnapshot extends SnapshotView {
 }
 
 interface Result {
-  /** Log index of the write. A deduplicated retry has a later index, but receives this result. */
+  /** Revision of the write. */
   readonly version: number
   /** The key's version before the write, or `null` if the key did not exist. */
   readonly previous: number | null
@@ -69,10 +69,10 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
     return 2
   }
 
-  apply(command: Command, { index }: Pick<ApplyContext, 'index'>): Result {
+  apply(command: Command, { revision }: Pick<ApplyContext, 'revision'>): Result {
     if (command.type === 'announce') {
       this.#httpAddresses.set(command.member, command.http)
-      return { version: index, previous: null }
+      return { version: revision, previous: null }
     }
     if (command.type === 'deletePrefix') {
       const { size } = this
@@ -81,7 +81,7 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
           this.#items.delete(key)
           this.#bytes -= itemBytes(key, item)
         }
-      return { version: index, previous: null, count: size - this.size }
+      return { version: revision, previous: null, count: size - this.size }
     }
     const { key, condition } = command
     const item = this.#items.get(key)
@@ -90,10 +90,10 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
       throw new CommandRejectedError('precondition-failed', { details: previous })
     if (item !== undefined) this.#bytes -= itemBytes(key, item)
     if (command.type === 'put') {
-      this.#items.set(key, { value: command.value, version: index })
+      this.#items.set(key, { value: command.value, version: revision })
       this.#bytes += itemBytes(key, command)
     } else if (!this.#items.delete(key)) throw new CommandRejectedError('not-found', { details: null })
-    return { version: index, previous }
+    return { version: revision, previous }
   }
 
   /** Returns the item of a key, or the first page of a range. */
@@ -112,7 +112,7 @@ export class KvStore implements StateMachine<Command, Result, string | Range, It
     this.#items.clear()
     this.#httpAddresses.clear()
     this.#bytes = 0
-    return decodeSnapshot(snapshot, ({ command, index }) => this.apply(command, { index }))
+    return decodeSnapshot(snapshot, ({ command, revision }) => this.apply(command, { revision }))
   }
 
   /**
@@ -153,7 +153,8 @@ function* toRecords(
   httpAddresses: readonly [string, string][],
   items: readonly [string, Item][],
 ): Generator<SnapshotRecord> {
-  for (const [member, http] of httpAddresses) yield { index: 0, command: { type: 'announce', member, http } }
+  for (const [member, http] of httpAddresses)
+    yield { revision: 0, command: { type: 'announce', member, http } }
   for (const [key, { value, version }] of items)
-    yield { index: version, command: { type: 'put', key, value, condition: { type: 'none' } } }
+    yield { revision: version, command: { type: 'put', key, value, condition: { type: 'none' } } }
 }

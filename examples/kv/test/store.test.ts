@@ -21,10 +21,10 @@ const anyCommand = fc.oneof(
   fc.record({ type: fc.constant('deletePrefix'), prefix: key }),
 ) as fc.Arbitrary<Command>
 
-function applyAll(store: KvStore, commands: readonly Command[], firstIndex = 1): KvStore {
+function applyAll(store: KvStore, commands: readonly Command[], firstRevision = 1): KvStore {
   for (const [i, command] of commands.entries()) {
     try {
-      store.apply(command, { index: firstIndex + i })
+      store.apply(command, { revision: firstRevision + i })
     } catch (error) {
       if (!(error instanceof CommandRejectedError)) throw error
     }

@@ -3,9 +3,9 @@ import { type Command, LockTable } from '../lock-table.ts'
 
 function create() {
   const table = new LockTable()
-  let index = 0
+  let revision = 0
   const at = (elapsed: number, command: Command) =>
-    table.apply(command, { index: ++index, term: 1, timestamp: 0, elapsed, version: 1 })
+    table.apply(command, { revision: ++revision, term: 1, timestamp: 0, elapsed, version: 1 })
   return { table, at }
 }
 

@@ -19,7 +19,7 @@ const application: Application = {
   },
   queries: { ids: 'SELECT id FROM items' },
 }
-const context = { index: 2, term: 1, timestamp: 1234, elapsed: 0, version: 1 }
+const context = { revision: 2, term: 1, timestamp: 1234, elapsed: 0, version: 1 }
 const add = (id: unknown, size = 1): Call => ({ name: 'add', params: { id, size } })
 
 function create(app = application) {

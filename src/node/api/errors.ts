@@ -348,9 +348,12 @@ export class StateMachineError extends RaftError {
   readonly index: LogIndex | null
   /** The term of that entry. */
   readonly term: Term | null
+  /** The revision of the command that could not be applied, or `null` if no command is the cause. */
+  readonly revision: number | null
 
-  constructor(method: string, cause: unknown, entry?: EntryId) {
-    const position = entry === undefined ? '' : `, at index ${entry.index} (term ${entry.term})`
+  constructor(method: string, cause: unknown, entry?: EntryId & { readonly revision?: number }) {
+    const command = entry?.revision === undefined ? '' : ` revision ${entry.revision}, in the entry at`
+    const position = entry === undefined ? '' : `, at${command} index ${entry.index} (term ${entry.term})`
     super(
       'ERR_STATE_MACHINE',
       `The state machine failed in ${method}${position}: ${describeCause(cause)}`,
@@ -362,6 +365,7 @@ export class StateMachineError extends RaftError {
     )
     this.index = entry?.index ?? null
     this.term = entry?.term ?? null
+    this.revision = entry?.revision ?? null
   }
 }
 

@@ -34,8 +34,8 @@ export interface NodeEvents {
   }
   /** The commit index advanced to `index`. `term` is the node's current term. */
   logCommitted: { readonly index: LogIndex; readonly term: Term }
-  /** The state machine applied all entries up to `index`. */
-  applied: { readonly index: LogIndex }
+  /** The state machine applied all entries up to `index`, and all commands up to `revision`. */
+  applied: { readonly index: LogIndex; readonly revision: number }
   /** The node took a snapshot. */
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
   /** The node restored its state from the leader's snapshot. */

@@ -25,9 +25,18 @@ export interface ClusterTime {
   readonly elapsed: number
 }
 
-/** Describes the entry being applied, with the time at which the leader appended it. It is the same on every node. */
+/**
+ * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is unique, the same on
+ * every node, and higher for each later command, also after a restore or a recovery. Revisions may have gaps. They are not
+ * log indexes, because a log entry may hold several commands.
+ */
+export type Revision = number
+
+/** Describes the command being applied, with the time at which the leader appended it. It is the same on every node. */
 export interface ApplyContext extends ClusterTime, VersionContext {
-  readonly index: LogIndex
+  /** Identifies the command or migration. Use it as a unique id or a fencing token. The first revision is 1. */
+  readonly revision: Revision
+  /** The term of the leader that appended the command. */
   readonly term: Term
 }
 
@@ -83,7 +92,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   commandVersion?(command: Command): number
   /**
-   * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the same index on
+   * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the same revision on
    * every node. A new state machine counts as version 1, so a new cluster runs every migration before its first command.
    * An exception stops the node.
    */

@@ -243,7 +243,7 @@ export class Driver {
     latencies.apply.record(clock.now() - batch.startedAt)
     checksums.applied(batch)
     versions.update()
-    events.enqueue('applied', { index: applier.index })
+    events.enqueue('applied', { index: applier.index, revision: applier.revision })
     this.#handleReadys()
   }
 

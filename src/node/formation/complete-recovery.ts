@@ -9,7 +9,7 @@ import { decodeEnvelope } from '../state/envelope.ts'
 
 /**
  * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that entry's target. The
- * entries keep their indexes while they are applied, because the state may contain them as fencing tokens. The node is
+ * commands keep their revisions while they are applied, because the state may contain them as fencing tokens. The node is
  * not active yet, so no entry can follow, and after a crash the next start finds the same one.
  */
 export async function completeRecovery(

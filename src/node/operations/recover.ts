@@ -53,7 +53,7 @@ export interface RecoveryOptions {
  * and only on the node with the most up-to-date log. Then start the node, and let empty nodes join or add them under new ids.
  *
  * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return.
- * Terms and indexes skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. For a
+ * Terms and revisions skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. For a
  * `RawNode`, only the term does. If the call is interrupted, repeat it.
  *
  * @returns the previous configuration

@@ -40,7 +40,7 @@ export interface RestoreOptions {
  * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
  * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
  *
- * Indexes and terms skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. Timestamps
+ * Revisions and terms skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. Timestamps
  * continue from the present, and elapsed time from the backup. If the call fails or is interrupted, repeat it.
  *
  * @returns a description of the backup

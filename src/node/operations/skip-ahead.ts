@@ -1,11 +1,11 @@
 /**
- * Chooses the index and term at which a restored or recovered cluster continues.
+ * Chooses the index and term at which a restored or recovered cluster continues. The revision continues at that index too.
  *
- * The old cluster kept running after the backup, or after the surviving node fell behind, and handed out its indexes and
+ * The old cluster kept running after the backup, or after the surviving node fell behind, and handed out its revisions and
  * terms as fencing tokens. If the new cluster used the same numbers again, a resource would accept writes from the holder
  * of an old token. Skipping a distance from the old position is not enough: an earlier restore may have skipped further,
- * from this backup or from a newer one. The position is therefore derived from the time. A cluster uses up indexes and
- * terms more slowly than these rates, so it stays below the position of every later restore or recovery.
+ * from this backup or from a newer one. The position is therefore derived from the time. A cluster uses up indexes,
+ * revisions and terms more slowly than these rates, so it stays below the position of every later restore or recovery.
  */
 
 import { argumentError } from '../../core/errors.ts'

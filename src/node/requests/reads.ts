@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex } from '../../core/types.ts'
+import type { Revision } from '../api/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
@@ -12,8 +13,8 @@ import type { Applier } from '../state/applier.ts'
 import { promiseTry } from '../util/async.ts'
 import { randomId, timeSliceMs } from '../util/clock.ts'
 
-/** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
-export type ReadTarget = LogIndex | 'linearizable' | 'lease'
+/** What a read waits for: a known index or revision, or a read index that is confirmed by a quorum or by the leader's lease. */
+export type ReadTarget = LogIndex | { readonly revision: Revision } | 'linearizable' | 'lease'
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
@@ -27,6 +28,7 @@ interface Read extends Waiter {
   /** The set that currently holds the read. */
   group: Set<Read>
   index: LogIndex | null
+  readonly revision: Revision
   readonly execute: () => void
 }
 
@@ -37,7 +39,10 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
-  readonly applier: Pick<Applier, 'index' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'>
+  readonly applier: Pick<
+    Applier,
+    'index' | 'revision' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'
+  >
 }
 
 export class Reads {
@@ -159,6 +164,7 @@ export class Reads {
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
       for (const read of reads) {
+        if (read.revision > applier.revision) continue
         if (count++ > 0 && (count > this.#options.limits.maxReadsPerSlice || clock.now() >= deadline))
           return false
         read.execute()
@@ -171,14 +177,17 @@ export class Reads {
   #add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
-    if (typeof target !== 'number') ticker.recordActivity()
+    if (typeof target === 'string') ticker.recordActivity()
     tasks.wake()
     return new Promise((resolve, reject) => {
-      const isIndex = typeof target === 'number'
+      // The index of a revision is unknown, so the read waits with those for the first entry.
+      const [position, revision] = typeof target === 'object' ? [1, target.revision] : [target, 0]
+      const isIndex = typeof position === 'number'
       const read: Read = {
         context,
-        group: isIndex ? this.#groupAt(target) : this.#queued[target],
-        index: isIndex ? target : null,
+        group: isIndex ? this.#groupAt(position) : this.#queued[position],
+        index: isIndex ? position : null,
+        revision,
         execute: () => {
           this.#delete(read)
           resolve(promiseTry(() => query(read.index as LogIndex)))
@@ -186,8 +195,8 @@ export class Reads {
         cancel: (cancellation) => {
           this.#delete(read)
           const { index } = read
-          const what =
-            index === null ? 'No leader has confirmed the read' : `Index ${index} is not applied yet`
+          const awaited = revision > 0 ? `Revision ${revision}` : `Index ${index}`
+          const what = index === null ? 'No leader has confirmed the read' : `${awaited} is not applied yet`
           reject(refusalError(what, cancellation))
         },
       }

@@ -20,6 +20,7 @@ import {
   type AnyStateMachine,
   type ClusterTime,
   isDurable,
+  type Revision,
   type SnapshotBytes,
   type SnapshotView,
 } from '../api/state-machine.ts'
@@ -49,10 +50,13 @@ import {
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 
-/** The result of a command and the position of its log entry. */
+/** The result of a command and its position. */
 export interface Applied<Result> {
+  /** A copy of the value that `apply` returned. */
   readonly result: Result
-  readonly index: LogIndex
+  /** The revision that `apply` received. A deduplicated retry reports that of the first attempt. */
+  readonly revision: Revision
+  /** The term of the leader that appended the command, or its retry. */
   readonly term: Term
 }
 
@@ -105,8 +109,10 @@ export class Applier {
   readonly #observer: StateObserver<SystemState> | undefined
   #state: SystemState
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
-  #published: Pick<SystemState, 'index' | 'term' | 'membership' | 'version' | 'awaitsInitialState'> =
-    new SystemState()
+  #published: Pick<
+    SystemState,
+    'index' | 'term' | 'revision' | 'membership' | 'version' | 'awaitsInitialState'
+  > = new SystemState()
   #time: AppliedTime
   #hasUnpublishedTime = false
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
@@ -146,6 +152,11 @@ export class Applier {
   /** The term of the last applied entry. */
   get term(): Term {
     return this.#published.term
+  }
+
+  /** The revision of the last applied command. */
+  get revision(): Revision {
+    return this.#published.revision
   }
 
   get membership(): Membership {
@@ -339,7 +350,7 @@ export class Applier {
   /** Continues at a later index with the same state. The caller writes a snapshot at that index to the log. */
   skipTo(index: LogIndex): void {
     this.#assertIdle()
-    this.#state.index = index
+    this.#state.skipTo(index)
     this.#publish(this.#state)
   }
 
@@ -390,13 +401,13 @@ export class Applier {
   }
 
   #publish(state: SystemState): void {
-    const { index, term, membership, version, awaitsInitialState, timestamp, elapsed } = state
+    const { index, term, revision, membership, version, awaitsInitialState, timestamp, elapsed } = state
     if (this.#hasUnpublishedTime || state !== this.#state)
       this.#time = { timestamp, elapsed, term, at: this.#clock.now() }
     this.#hasUnpublishedTime = false
     if (state !== this.#state) this.#observer?.loaded(state)
     this.#state = state
-    this.#published = { index, term, membership, version, awaitsInitialState }
+    this.#published = { index, term, revision, membership, version, awaitsInitialState }
     this.#mode = 'idle'
   }
 
@@ -498,7 +509,7 @@ export class Applier {
       case 'command':
         return this.#applyCommand(operation, proposal, batch)
       case 'openSession':
-        result = state.sessions.open(index, incarnation)
+        result = state.sessions.open(++state.revision, incarnation)
         break
       case 'skipTo':
         break
@@ -523,7 +534,8 @@ export class Applier {
         if (state.awaitsInitialState) pending = this.#restoreInitialState(operation.state)
         break
     }
-    if (proposal !== null) batch.completions.push({ proposal, outcome: { result, index, term } })
+    if (proposal !== null)
+      batch.completions.push({ proposal, outcome: { result, revision: state.revision, term } })
     return pending
   }
 
@@ -536,11 +548,12 @@ export class Applier {
   async #activateVersion(target: number): Promise<void> {
     await this.#requireVersion(target)
     const state = this.#state
-    const { index, term, timestamp, elapsed } = state
+    const { term, timestamp, elapsed } = state
     while (state.version < target) {
       const version = ++state.version
+      const revision = ++state.revision
       await callStateMachine('migrate', () =>
-        this.#machine.migrate?.({ index, term, timestamp, elapsed, version }),
+        this.#machine.migrate?.({ revision, term, timestamp, elapsed, version }),
       )
     }
   }
@@ -562,7 +575,8 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): Promise<void> | undefined {
-    const { index, term, timestamp, elapsed, version, sessions, keys } = this.#state
+    const { term, timestamp, elapsed, version, sessions, keys } = this.#state
+    const revision = ++this.#state.revision
     const { requestId, idempotencyKey, command, version: required = 1 } = operation
     // Every node skips the command, so the outcome does not depend on whether its code knows it.
     if (required > version) {
@@ -572,19 +586,21 @@ export class Applier {
       return undefined
     }
     let cached: ReturnType<typeof sessions.lookUp | typeof keys.lookUp> = 'new'
-    if (requestId !== null) cached = sessions.lookUp(requestId, index)
+    if (requestId !== null) cached = sessions.lookUp(requestId, revision)
     else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, elapsed)
     if (cached !== 'new') {
       if (proposal === null) return undefined
       const outcome =
-        typeof cached === 'string' ? duplicateError(cached, operation) : this.#outcome(unpackResult(cached))
+        typeof cached === 'string'
+          ? duplicateError(cached, operation)
+          : this.#outcome(...unpackResult(cached))
       batch.completions.push({ proposal, outcome })
       return undefined
     }
     let value: unknown
     try {
       value = this.#machine.apply(this.#codecs.command.decode(command), {
-        index,
+        revision,
         term,
         timestamp,
         elapsed,
@@ -616,8 +632,7 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): undefined {
-    const { index, term } = this.#state
-    if (!(error instanceof CommandRejectedError)) throw new StateMachineError('apply', error, { index, term })
+    if (!(error instanceof CommandRejectedError)) throw new StateMachineError('apply', error, this.#state)
     this.#complete(encodeRejection(error as CommandRejectedError), operation, proposal, batch)
   }
 
@@ -627,16 +642,17 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): void {
-    const { index, elapsed, sessions, keys } = this.#state
-    if (requestId !== null) sessions.store(requestId, packResult(result))
-    else if (idempotencyKey !== null) keys.store(idempotencyKey, command, packResult(result), index, elapsed)
-    if (proposal !== null) batch.completions.push({ proposal, outcome: this.#outcome(result) })
+    const { revision, elapsed, sessions, keys } = this.#state
+    if (requestId !== null) sessions.store(requestId, packResult(result, revision))
+    else if (idempotencyKey !== null)
+      keys.store(idempotencyKey, command, packResult(result, revision), revision, elapsed)
+    if (proposal !== null) batch.completions.push({ proposal, outcome: this.#outcome(result, revision) })
   }
 
-  #outcome(result: EncodedResult): Completion['outcome'] {
-    const { index, term } = this.#state
+  #outcome(result: EncodedResult, revision: Revision): Completion['outcome'] {
+    const { term } = this.#state
     const decoded = decodeResult(result, this.#codecs.result)
-    return decoded instanceof Error ? decoded : { result: decoded.value, index, term }
+    return decoded instanceof Error ? decoded : { result: decoded.value, revision, term }
   }
 
   #nextTurn(): Promise<void> {

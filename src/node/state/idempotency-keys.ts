@@ -2,13 +2,13 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import type { LogIndex } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { Revision } from '../api/state-machine.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
 interface StoredKey {
   readonly key: string
-  readonly index: LogIndex
+  readonly revision: Revision
   readonly elapsed: number
   /** The elapsed time, the key, the checksum of the command, and the result. */
   readonly record: Uint8Array
@@ -32,12 +32,12 @@ export class IdempotencyKeys {
   ) {
     this.#changes = changes
     this.#limits = limits
-    for (const [[index = 0], record] of recordsOfType(records, 'key'))
-      this.#add(index, new Uint8Array(record))
+    for (const [[revision = 0], record] of recordsOfType(records, 'key'))
+      this.#add(revision, new Uint8Array(record))
   }
 
   *records(): Iterable<StateRecord> {
-    for (const { index, record } of this.#keys.values()) yield [`key/${index}`, record]
+    for (const { revision, record } of this.#keys.values()) yield [`key/${revision}`, record]
   }
 
   /** Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command. */
@@ -51,17 +51,17 @@ export class IdempotencyKeys {
     return reader.uvarint() === crc32(command) ? reader.rest() : 'key-reused'
   }
 
-  store(key: string, command: Uint8Array, result: Uint8Array, index: LogIndex, elapsed: number): void {
+  store(key: string, command: Uint8Array, result: Uint8Array, revision: Revision, elapsed: number): void {
     const writer = new ByteWriter().uvarint(elapsed).text(key).uvarint(crc32(command)).raw(result)
     const record = writer.view().slice()
-    this.#add(index, record)
-    this.#changes?.set(`key/${index}`, record)
+    this.#add(revision, record)
+    this.#changes?.set(`key/${revision}`, record)
     this.#evict(elapsed)
   }
 
-  #add(index: LogIndex, record: Uint8Array): void {
+  #add(revision: Revision, record: Uint8Array): void {
     const reader = new ByteReader(record, RangeError)
-    const stored = { elapsed: reader.uvarint(), key: reader.text(), index, record, next: null }
+    const stored = { elapsed: reader.uvarint(), key: reader.text(), revision, record, next: null }
     this.#keys.set(stored.key, stored)
     this.#bytes += record.length
     if (this.#oldest === null) this.#oldest = stored
@@ -72,11 +72,11 @@ export class IdempotencyKeys {
   #evict(now: number): void {
     const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
     while (this.#oldest !== null) {
-      const { key, index, elapsed, record, next } = this.#oldest
+      const { key, revision, elapsed, record, next } = this.#oldest
       if (now - elapsed <= keyRetentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxKeyBytes) return
       this.#keys.delete(key)
       this.#bytes -= record.length
-      this.#changes?.set(`key/${index}`, null)
+      this.#changes?.set(`key/${revision}`, null)
       this.#oldest = next
     }
   }

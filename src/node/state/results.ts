@@ -3,12 +3,12 @@
  * the cache are indistinguishable.
  */
 
-import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import { describeCause, describeValue } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
 import { jsonCodec } from '../api/codecs.ts'
 import { CommandRejectedError, ResultCodecError } from '../api/errors.ts'
-import type { Codec } from '../api/state-machine.ts'
+import type { Codec, Revision } from '../api/state-machine.ts'
 
 export interface EncodedResult {
   readonly kind: (typeof kinds)[number]
@@ -58,14 +58,24 @@ export function decodeResult(
   }
 }
 
-/** Returns a copy of a result in the form in which it is cached. */
-export function packResult({ kind, bytes }: EncodedResult): Uint8Array {
-  const packed = new Uint8Array(1 + bytes.length)
-  packed[0] = kinds.indexOf(kind)
-  packed.set(bytes, 1)
+const writer = /* @__PURE__ */ new ByteWriter()
+
+/**
+ * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A retry that
+ * reported its own revision could give its caller a higher fencing token than that of a later holder.
+ */
+export function packResult({ kind, bytes }: EncodedResult, revision: Revision): Uint8Array {
+  writer.clear()
+  writer.byte(kinds.indexOf(kind)).uvarint(revision)
+  const packed = new Uint8Array(writer.length + bytes.length)
+  packed.set(writer.view())
+  packed.set(bytes, writer.length)
   return packed
 }
 
-export function unpackResult(packed: Uint8Array): EncodedResult {
-  return { kind: kinds[packed[0] as number] as EncodedResult['kind'], bytes: packed.subarray(1) }
+export function unpackResult(packed: Uint8Array): [result: EncodedResult, revision: Revision] {
+  const reader = new ByteReader(packed, RangeError)
+  const kind = kinds[reader.byte()] as EncodedResult['kind']
+  const revision = reader.uvarint()
+  return [{ kind, bytes: reader.rest() }, revision]
 }

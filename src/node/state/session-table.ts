@@ -1,18 +1,19 @@
 /** The replicated state of client sessions, which deduplicate retried commands (thesis §6.3). */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import type { LogIndex } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { Revision } from '../api/state-machine.ts'
 import { idRange } from '../util/clock.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
-/** Spreads the ids of consecutive entries evenly over their range. It is odd, so no two indexes give the same id. */
+/** Spreads the ids of consecutive revisions evenly over their range. It is odd, so no two revisions give the same id. */
 const idStride = 0x9_e377_9b97_f4a7n
 
 interface SessionState {
   readonly id: SessionId
-  lastUsed: LogIndex
+  /** No two sessions have the same value, so a node that loads the records evicts in the same order as the others. */
+  lastUsed: Revision
   acknowledged: number
   /** Unacknowledged results by sequence number. */
   readonly results: Map<number, Uint8Array>
@@ -50,18 +51,18 @@ export class SessionTable {
   }
 
   /**
-   * Opens a session for the entry at `index`, and evicts the least recently used one if there are too many.
+   * Opens a session at `revision`, and evicts the least recently used one if there are too many.
    *
-   * The index alone would not do as an id. A cluster that is created again, or restored under a wrong clock, repeats its
-   * indexes. A client of the old cluster would then share a session with a new one, and get that client's cached results
+   * The revision alone would not do as an id. A cluster that is created again, or restored under a wrong clock, repeats its
+   * revisions. A client of the old cluster would then share a session with a new one, and get that client's cached results
    * for commands that were never applied. A random number alone would not do either, because a second copy of the entry
    * could reopen a session that has been closed.
    * @param incarnation - the random id of the proposer's process
    */
-  open(index: LogIndex, incarnation: number): SessionId {
-    let id = 1 + Number((BigInt(incarnation) + BigInt(index) * idStride) % BigInt(idRange))
+  open(revision: Revision, incarnation: number): SessionId {
+    let id = 1 + Number((BigInt(incarnation) + BigInt(revision) * idStride) % BigInt(idRange))
     while (this.#sessions.has(id)) id++
-    this.#touch({ id, lastUsed: index, acknowledged: 0, results: new Map() })
+    this.#touch({ id, lastUsed: revision, acknowledged: 0, results: new Map() })
     const [oldest = 0] = this.#sessions.keys()
     if (this.#sessions.size > this.#limits.maxSessions) this.close(oldest)
     return id
@@ -76,16 +77,16 @@ export class SessionTable {
   }
 
   /**
-   * Processes the request id of the entry at `index`. Returns the cached result, `'new'` if the command must be executed,
+   * Processes the request id of the command at `revision`. Returns the cached result, `'new'` if the command must be executed,
    * or `'session-expired'` if the session is not open or has discarded the result.
    */
   lookUp(
     { session: id, sequence, acknowledged }: RequestId,
-    index: LogIndex,
+    revision: Revision,
   ): Uint8Array | 'new' | 'session-expired' {
     const session = this.#sessions.get(id)
     if (session === undefined) return 'session-expired'
-    session.lastUsed = index
+    session.lastUsed = revision
     this.#acknowledge(session, acknowledged)
     this.#touch(session)
     return sequence <= session.acknowledged ? 'session-expired' : (session.results.get(sequence) ?? 'new')

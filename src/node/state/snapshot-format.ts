@@ -9,7 +9,7 @@ import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
 /** The letters `qs` and the format version. The header length follows as a big-endian uint32. */
-const magic = [0x71, 0x73, 3]
+const magic = [0x71, 0x73, 4]
 
 export function encodeHeader(state: SystemState): Uint8Array {
   const writer = new ByteWriter().raw(Uint8Array.of(...magic, 0, 0, 0, 0))
@@ -46,7 +46,8 @@ export async function readHeader(
   }
   // Other implementations write an empty header.
   if (header.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
-  state.index = index
+  // A restore or a recovery stores the state under a later index than the one at which it was captured.
+  if (index !== state.index) state.skipTo(index)
   state.term = term
   return state
 }

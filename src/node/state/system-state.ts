@@ -3,15 +3,21 @@
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { Revision } from '../api/state-machine.ts'
 import { IdempotencyKeys } from './idempotency-keys.ts'
 import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
 import { SessionTable } from './session-table.ts'
 
+/** The distance to skip from a revision that is not in the past, which shows that a clock was wrong. */
+const fallbackRevisions = 1e9
+
 export class SystemState {
   /** The position of the last applied entry. */
   index: LogIndex = 0
   term: Term = 0
+  /** Each command takes the next revision, even if it is not executed. So does each migration and each new session. */
+  revision: Revision = 0
   /** The time of the last applied command. The timestamp is 0 before the first one, and after a restore. */
   timestamp = 0
   elapsed = 0
@@ -45,6 +51,7 @@ export class SystemState {
       this.term = reader.uvarint()
       this.timestamp = reader.uvarint()
       this.elapsed = reader.uvarint()
+      this.revision = reader.uvarint()
     }
     this.#storedMembership = this.membership
     this.#storedVersion = this.version
@@ -57,6 +64,12 @@ export class SystemState {
     if (this.awaitsInitialState) yield ['awaitsInitialState', encodeText('1')]
     yield* this.sessions.records()
     yield* this.keys.records()
+  }
+
+  /** Continues at the index that a restore or a recovery has derived from the time. See `skipAhead`. */
+  skipTo(index: LogIndex): void {
+    this.index = index
+    this.revision = this.revision < index ? index : this.revision + fallbackRevisions
   }
 
   /** Returns the records that changed since the last call. */
@@ -72,7 +85,7 @@ export class SystemState {
   }
 
   #encodeApplied(): Uint8Array {
-    const { index, term, timestamp, elapsed } = this
-    return new ByteWriter(32).uvarint(index).uvarint(term).uvarint(timestamp).uvarint(elapsed).view()
+    const writer = new ByteWriter(40).uvarint(this.index).uvarint(this.term)
+    return writer.uvarint(this.timestamp).uvarint(this.elapsed).uvarint(this.revision).view()
   }
 }

@@ -1,6 +1,7 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
 import type { ConfState, Term } from '../../core/types.ts'
+import type { EntryId } from '../../core/types.ts'
 import type { ApplyContext } from '../../node/api/state-machine.ts'
 import { maxClockErrorMs } from '../../node/cluster/agreed-clock.ts'
 import type { Clock } from '../../node/util/clock.ts'
@@ -89,7 +90,7 @@ export class Clocks {
   }
 
   /** Checks the time of a command whose call began at `startedAt` and has just completed. `log` identifies its cluster. */
-  check(log: object, { index, term, timestamp, elapsed }: ApplyContext, startedAt: number): void {
+  check(log: object, { index, term, timestamp, elapsed }: ApplyContext & EntryId, startedAt: number): void {
     const world = this.#world
     const { skew, slowApply } = world.config.faults
     const endedAt = world.time.now

@@ -34,7 +34,10 @@ interface Observation extends Source {
   readonly text: string
 }
 
-interface AppliedCommand extends TaggedCommand, ApplyContext {
+/** The context of a command, with the index of its entry. */
+export type EntryContext = ApplyContext & EntryId
+
+interface AppliedCommand extends TaggedCommand, EntryContext {
   readonly result: Observation
 }
 
@@ -76,9 +79,9 @@ export class CommandLog {
     this.#app = app
   }
 
-  /** The index of the last command that was executed. */
-  get lastIndex(): LogIndex {
-    return this.#commands.at(-1)?.index ?? 0
+  /** The revision of the last command that was executed. */
+  get lastRevision(): number {
+    return this.#commands.at(-1)?.revision ?? 0
   }
 
   /** Starts this log with the commands of `parent` whose entries it contains. */
@@ -102,11 +105,17 @@ export class CommandLog {
   }
 
   /** Checks that a replica at `position` may apply a command next. */
-  willApply(node: number, position: number, { id }: TaggedCommand, { index, timestamp }: ApplyContext): void {
+  willApply(node: number, position: number, { id }: TaggedCommand, context: EntryContext): void {
+    const { index, revision, timestamp } = context
     if (position === 0) this.#world.clocks.firstCommand(timestamp)
     const known = this.#commands[position]
     if (known !== undefined) {
       if (known.id === id && known.index === index) {
+        if (known.revision !== revision)
+          this.#world.violated(
+            'UniqueIdentifiers',
+            `command #${id} has the revision ${revision} on node ${node}, but ${known.revision} on node ${known.result.node}`,
+          )
         if (known.timestamp === timestamp) return
         const problem = `the command at index ${index} has the timestamp ${timestamp} on node ${node}, but ${known.timestamp} on node ${known.result.node}`
         this.#world.violated('Timestamps', problem)
@@ -115,6 +124,12 @@ export class CommandLog {
       this.#world.violated('StateMachineSafety', problem)
     }
     const previous = this.#commands[position - 1]
+    if (!(revision > (previous?.revision ?? 0)))
+      this.#world.violated(
+        'UniqueIdentifiers',
+        `command #${id} has the revision ${revision}, after ${previous?.revision}`,
+      )
+    this.#world.identifiers.applied(revision, index)
     if (previous !== undefined && position !== this.#timeResetAt && !(timestamp >= previous.timestamp))
       this.#world.violated(
         'Timestamps',
@@ -134,7 +149,7 @@ export class CommandLog {
   applied(
     source: Source,
     position: number,
-    command: TaggedCommand & ApplyContext,
+    command: TaggedCommand & EntryContext,
     result: unknown,
     machine: Machine,
   ): void {
@@ -244,7 +259,7 @@ export class CommandLog {
   }
 
   /** Returns the context in which a command was applied. */
-  contextOf(id: number): ApplyContext {
+  contextOf(id: number): EntryContext {
     return this.#commands[(this.#positions.get(id) as number) - 1] as AppliedCommand
   }
 
@@ -379,13 +394,18 @@ export class CommandLog {
   /** Returns the result of a command, or its rejection. */
   async #apply(
     machine: Model,
-    { id, bytes, index, term, timestamp, elapsed, version }: AppliedCommand,
+    { id, bytes, index, revision, term, timestamp, elapsed, version }: AppliedCommand,
   ): Promise<unknown> {
     const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
     await durable?.begin()
     let result: unknown
     try {
-      result = await execute(machine, this.#app, { id, bytes }, { index, term, timestamp, elapsed, version })
+      result = await execute(
+        machine,
+        this.#app,
+        { id, bytes },
+        { revision, term, timestamp, elapsed, version },
+      )
     } catch (error) {
       if (!(error instanceof CommandRejectedError)) throw error
       result = error

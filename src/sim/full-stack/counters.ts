@@ -103,8 +103,8 @@ function version2(counters: Counters, seed: number) {
   return {
     version: 2,
     commandVersion: (command: unknown) => ((command as Addition).amount < 0 ? 2 : 1),
-    migrate: ({ index }: ApplyContext) =>
-      void (counters.values = counters.values.map((value) => value + (index % 1000) + 1000)),
+    migrate: ({ revision }: ApplyContext) =>
+      void (counters.values = counters.values.map((value) => value + (revision % 1000) + 1000)),
     // It differs from that of version 1 except for the initial state, which the initial members compare.
     ...(seed % 7 > 0 && { checksum: () => counters.values.map((value) => 2 * value).join() }),
   }

@@ -1,4 +1,4 @@
-/** Checks that no index, term or session id is used twice, across all clusters of a run. */
+/** Checks that no index, revision, term or session id is used twice, across all clusters of a run. */
 
 import type { EntryId } from '../../core/types.ts'
 
@@ -11,7 +11,7 @@ interface World {
 export class Identifiers {
   readonly #world: World
   readonly #sessions = new Set<number>()
-  /** The highest index and the highest term that any cluster has committed. */
+  /** The highest index or revision, and the highest term, that any cluster has committed. */
   highest: EntryId = { index: 0, term: 0 }
 
   constructor(world: World) {
@@ -20,6 +20,13 @@ export class Identifiers {
 
   committed({ index, term }: EntryId): void {
     this.highest = { index: Math.max(this.highest.index, index), term: Math.max(this.highest.term, term) }
+  }
+
+  /** Records a revision. An index above 10^9 shows that its cluster has skipped ahead, so the revision must have too. */
+  applied(revision: number, index: number): void {
+    if (index > 1e9 && revision <= 1e9)
+      this.#world.violated('UniqueIdentifiers', `the revision is ${revision} at index ${index}`)
+    this.committed({ index: revision, term: 0 })
   }
 
   /** Checks the position at which a restore or a recovery continues. `used` is the value of `highest` before it began. */

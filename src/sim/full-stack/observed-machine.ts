@@ -93,6 +93,8 @@ export class ObservedMachine {
   #position = 0
   /** The number of snapshot views that have not been released. */
   openViews = 0
+  /** The node's live state, which has the index of the entry being applied. */
+  systemState: { readonly index: LogIndex } = { index: 0 }
   /** The method whose next call throws `injectedFailure`. */
   #failing: string | null = null
 
@@ -147,12 +149,13 @@ export class ObservedMachine {
     if (isDurable(this.#machine) && this.#begunAt === null) this.#overlapped('apply', 'outside a transaction')
     this.#checkResumed()
     this.#owner.database.mayBeIncomplete = false
-    commands.willApply(node, this.#position, command, context)
+    const entryContext = { index: this.systemState.index, ...context }
+    commands.willApply(node, this.#position, command, entryContext)
     const isMigration = command.id < 0
     this.#checkVersion('apply', { version: context.version - Number(isMigration) })
     const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
     const applied = (result: unknown): unknown => {
-      commands.applied(this.#source, ++this.#position, { ...command, ...context }, result, this.#machine)
+      commands.applied(this.#source, ++this.#position, { ...command, ...entryContext }, result, this.#machine)
       this.#world.trace(node, command.id)
       if (this.#isSlow) this.#work(this.#world.faults.rate('slowApply'))
       return result
@@ -163,7 +166,7 @@ export class ObservedMachine {
         applied(error)
         throw error
       }
-      const problem = `apply() threw for the command at index ${context.index}, ${excerpt(describe(decode()))}`
+      const problem = `apply() threw for the command at index ${entryContext.index}, ${excerpt(describe(decode()))}`
       const advice =
         'An exception in apply() stops every node. To reject a command, throw a CommandRejectedError.'
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)

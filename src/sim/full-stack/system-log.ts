@@ -13,7 +13,7 @@ import type { SystemState } from '../../node/state/system-state.ts'
 import type { CommandLog } from './command-log.ts'
 import { Deduplication, type Step } from './deduplication.ts'
 import { describe, showDifference } from './describe.ts'
-import { taggedCodec } from './observed-machine.ts'
+import { type ObservedMachine, taggedCodec } from './observed-machine.ts'
 import type { World } from './world.ts'
 
 type Parts = ReadonlyMap<string, Uint8Array | string>
@@ -109,9 +109,9 @@ export class SystemLog {
       index,
       term,
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
-      wasExecuted: this.#commands.lastIndex === index,
+      wasExecuted: this.#commands.lastRevision === state.revision,
       time: state.elapsed,
-      keyBytes: records.get(`key/${index}`)?.length ?? 0,
+      keyBytes: records.get(`key/${state.revision}`)?.length ?? 0,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
     })
     for (const type of hasKey ? (['key'] as const) : (['session', 'result'] as const)) {
@@ -132,10 +132,17 @@ export class SystemLog {
 }
 
 /** Returns an observer for a node, whose log is unknown until the node has a cluster. */
-export function observeState(label: string, log: () => SystemLog | undefined): StateObserver<SystemState> {
+export function observeState(
+  label: string,
+  machine: ObservedMachine,
+  log: () => SystemLog | undefined,
+): StateObserver<SystemState> {
   return {
     applied: (entry, state) => log()?.applied(label, entry, state),
-    loaded: (state) => log()?.loaded(label, state),
+    loaded: (state) => {
+      machine.systemState = state
+      log()?.loaded(label, state)
+    },
   }
 }
 

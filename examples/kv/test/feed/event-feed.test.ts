@@ -42,7 +42,8 @@ class Source {
   async emit(count: number, type: 'applied' | 'logCommitted' = 'applied'): Promise<void> {
     for (let i = 0; i < count; i++) {
       const sequence = ++this.sequence
-      if (this.isSubscribed) this.#push({ type, node: 7, sequence, at: sequence, index: sequence, term: 1 })
+      if (this.isSubscribed)
+        this.#push({ type, node: 7, sequence, at: sequence, index: sequence, revision: sequence, term: 1 })
     }
     await settle()
   }
@@ -359,7 +360,8 @@ test('streams the state and the events of a RaftNode', async () => {
   for (const command of ['a', 'b', 'c']) await node.propose(command)
   await settle()
   const reader = new Reader(feed)
-  const { index } = await node.propose('d')
+  await node.propose('d')
+  const index = node.status().applied
   await node.stop()
   await vi.waitUntil(() => reader.isEnded)
   expect(reader.lines[1]).toMatchObject({

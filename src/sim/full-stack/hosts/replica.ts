@@ -82,7 +82,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
   }
 
   get stateObserver(): StateObserver<SystemState> {
-    const observer = observeState(this.label, () => this.#storedGroup?.history.system)
+    const observer = observeState(this.label, this.machine, () => this.#storedGroup?.history.system)
     return {
       ...observer,
       loaded: (state: SystemState) => {

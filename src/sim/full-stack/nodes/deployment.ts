@@ -267,7 +267,7 @@ export class NodeProcess extends Process implements MessageObserver {
             this.#deployment.rollout.observe(
               number,
               id,
-              observeState(`node ${number}`, () => computer.history?.system),
+              observeState(`node ${number}`, this.machine, () => computer.history?.system),
             ),
         }),
         clock,
