@@ -61,6 +61,12 @@ export const allDeviations = {
    */
   separateTransferTimer: true,
   /**
+   * Liveness. A probe that is repeated after a heartbeat response has no entries. etcd/raft sends them again each time,
+   * which is faster than a slow link can carry them.
+   * Test: raft/replication.test.ts
+   */
+  emptyRepeatedProbe: true,
+  /**
    * Performance. An asynchronous write that only advances the commit index requests no response and needs no fsync.
    * Test: ready.test.ts
    */

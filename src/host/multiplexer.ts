@@ -54,6 +54,8 @@ export class Multiplexer {
   readonly #codec = new MessageCodec()
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #links = new Map<string, Link>()
+  /** The signals of the requests that wait in the queue of a link. */
+  readonly #queued = new Set<AbortSignal | undefined>()
   #catalog: CatalogNode | null = null
   #balance: Balance = () => Promise.reject(new Error('not started'))
   #hosts: { readonly membership: Membership | null; readonly ids: Map<string, NodeId> } = {
@@ -94,6 +96,7 @@ export class Multiplexer {
         }),
       send: (messages) => transport.send(messages),
       request: (...args) => transport.request?.(...args) as Promise<Uint8Array>,
+      isInTransit: (to, signal) => transport.isInTransit?.(to, signal) ?? false,
       stop: () => transport.stop(),
     }
   }
@@ -164,15 +167,26 @@ export class Multiplexer {
     signal?: AbortSignal,
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const fail = (): void =>
+      const fail = (): void => {
+        this.#queued.delete(signal)
         reject(undelivered(`host ${host ?? 'unknown'} is unreachable or its queue is full`))
+      }
       const link = host === undefined ? null : this.#link(host)
       if (link === null || host === undefined) return fail()
       const bytes = this.#encode({ type: 'relay', from, to }, request)
-      const send = (): Promise<void> =>
-        promiseTry(() => this.#send(host, bytes, signal)).then(resolve, reject)
+      const send = (): Promise<void> => {
+        this.#queued.delete(signal)
+        return promiseTry(() => this.#send(host, bytes, signal)).then(resolve, reject)
+      }
+      this.#queued.add(signal)
       link.sendBulk({ from, bytes, send, fail })
     })
+  }
+
+  isInTransit(host: string | undefined, signal: AbortSignal): boolean {
+    if (this.#queued.has(signal)) return true
+    const id = host === undefined ? undefined : this.#hostIds().get(host)
+    return id !== undefined && this.#transport.isInTransit?.(id, signal) === true
   }
 
   // Outbound.
@@ -340,6 +354,10 @@ export class ReplicaTransport implements Transport {
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     return this.#multiplexer.request(this.#self, to, this.#routes.get(to), request, signal)
+  }
+
+  isInTransit(to: NodeId, signal: AbortSignal): boolean {
+    return this.#multiplexer.isInTransit(this.#routes.get(to), signal)
   }
 
   setPeer(id: NodeId, host: string): void {

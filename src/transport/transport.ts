@@ -63,6 +63,12 @@ export interface Transport {
    */
   request?(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent?: boolean): Promise<Uint8Array>
   /**
+   * Returns whether a pending request with this `signal` is still on its way to `to`, in a queue or on the network. The
+   * timeout of a large request starts only once this returns false, so the transport must fail a request that makes no
+   * progress. Without this method, a link must carry 1 MiB within four election timeouts.
+   */
+  isInTransit?(to: NodeId, signal: AbortSignal): boolean
+  /**
    * Asks the node at `address` to describe its cluster, and resolves with the result of that node's
    * {@link TransportHandler.describe}. It works before `start`, and is authenticated like any connection.
    * Required by named nodes.

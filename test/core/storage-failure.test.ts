@@ -263,7 +263,7 @@ describe('results that the contract allows', () => {
 
   test('sends a snapshot if the entries turn out to be compacted', () => {
     const { testNode } = leader({ entries: () => 'compacted' })
-    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    testNode.step(message('MsgAppResp', { from: 3, session: null, match: 1 }))
     expect(testNode.takeSent().map(({ type, to }) => [type, to])).toEqual([['MsgSnap', 3]])
   })
 

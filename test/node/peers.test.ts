@@ -129,7 +129,8 @@ describe('forged input', () => {
           transfer: 1,
           term: term + 1,
           offset: 0,
-          last: { session: null, index: 99, term, confState },
+          index: 99,
+          last: { session: null, term, confState },
         },
       ]
       await expectNoEffect(cluster, async () => {

@@ -141,7 +141,8 @@ describe('fuzzing', () => {
         transfer: 1,
         term,
         offset: 0,
-        last: { session: null, index: 1, term: 1, confState: current },
+        index: 1,
+        last: { session: null, term: 1, confState: current },
       },
       { type: 'hello', kind: 'RaftNode', hello: hello as never },
     ]
@@ -155,7 +156,10 @@ describe('fuzzing', () => {
     try {
       const { request } = decodeRequest<RpcRequest>(bytes, nodeRequests)
       if (request.type === 'hello') return request.hello.recipient.isRemoved
-      return request.type === 'snapshot' && ((request.last?.index ?? 0) > 1 || request.term === 2 ** 53 - 1)
+      return (
+        request.type === 'snapshot' &&
+        ((request.last !== null && request.index > 1) || request.term === 2 ** 53 - 1)
+      )
     } catch {
       return false
     }

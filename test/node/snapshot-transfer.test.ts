@@ -73,7 +73,7 @@ clusterTest('a leader cancels a transfer when it steps down', async (cluster) =>
 clusterTest('a follower refuses another snapshot while it is restoring one', async (cluster) => {
   const { term } = (await cluster.bootstrap(3, { snapshots: false })).status()
   await holdInRestore(cluster, 3)
-  const request = { type: 'snapshot', transfer: 1, term, offset: 0, last: null } as const
+  const request = { type: 'snapshot', transfer: 1, term, index: 9, offset: 0, last: null } as const
   expect(await forgeRequest(cluster.host(3), 1, request)).toHaveProperty('error.reason', 'overloaded')
 })
 
@@ -95,6 +95,15 @@ for (const cause of ['the sender falls silent', 'the follower stops'])
     await (cause === 'the follower stops' ? host.node.stop() : cluster.sleep(5200))
     expect(host.snapshotFiles).toHaveLength(1)
   })
+
+clusterTest('a transfer from the leader is abandoned if the follower has its index', async (cluster) => {
+  const { term, commit: index } = (await cluster.bootstrap(3)).status()
+  const request = { type: 'snapshot', transfer: 1, term, index, offset: 0, last: null } as const
+  await forgeRequest(cluster.host(3), 1, request, [Uint8Array.of(1)])
+  expect(cluster.host(3).snapshotFiles).toHaveLength(2)
+  await cluster.sleep(5200)
+  expect(cluster.host(3).snapshotFiles).toHaveLength(1)
+})
 
 clusterTest('a chunk that does not continue the transfer is refused', async (cluster) => {
   const requests = await startTransfer(cluster)

@@ -63,19 +63,19 @@ describe('policy', () => {
 
 describe('log retention', () => {
   /** Restarts node 3 behind a snapshot that takes a second to send, under constant writes. */
-  async function catchUpUnderWrites(cluster: TestCluster, maxRetainedBytes: number): Promise<void> {
+  async function catchUpUnderWrites(cluster: TestCluster, commandBytes: number): Promise<void> {
     // The padding keeps the size of the snapshot constant.
     const machine = () =>
       Object.assign(new ListMachine(), { snapshot: () => Buffer.from('[]'.padEnd(50_000)) })
-    const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0, maxRetainedBytes }
+    const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0, maxRetainedBytes: 15_000 }
     await cluster.bootstrap(3, { machine, snapshots, maxSnapshotRate: 50_000 })
     await leaveBehind(cluster, 3)
     await cluster.start(3)
-    for (const _ of range(100)) await Promise.all([fill(cluster.node(1), 1, 1000), cluster.sleep(30)])
+    for (const _ of range(100)) await Promise.all([fill(cluster.node(1), 1, commandBytes), cluster.sleep(30)])
   }
 
   clusterTest('a follower catches up with one snapshot while the leader takes more', async (cluster) => {
-    await catchUpUnderWrites(cluster, 1_000_000)
+    await catchUpUnderWrites(cluster, 1000)
     const { applied, firstIndex } = cluster.node(1).status()
     expect(cluster.node(3).status().applied).toBe(applied)
     expect(cluster.host(3).eventsOf('snapshotInstalled')).toHaveLength(1)
@@ -83,8 +83,8 @@ describe('log retention', () => {
     expect(cluster.host(1).warnings).toEqual([])
   })
 
-  clusterTest('beyond maxRetainedBytes the leader compacts and warns', async (cluster) => {
-    await catchUpUnderWrites(cluster, 15_000)
+  clusterTest('if writes outpace the transfer, the leader compacts and warns', async (cluster) => {
+    await catchUpUnderWrites(cluster, 5000)
     expect(cluster.host(1).warnings).toEqual([
       expect.stringContaining('node 3 is more than snapshots.maxRetainedBytes'),
     ])

@@ -48,7 +48,7 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       fingerprint,
       ...position,
     })
-    const snapshot = { type: 'snapshot', transfer: 1, term: term + 1, offset: 0, last: null }
+    const snapshot = { type: 'snapshot', transfer: 1, term: term + 1, index: 9, offset: 0, last: null }
     expect(await respond(cluster, to, snapshot)).toContain('is not known as a member')
     const { cluster: identity } = JSON.parse(Buffer.from(storage.metadata() ?? []).toString()) as {
       cluster: object

@@ -146,6 +146,9 @@ export class TestCluster {
     send: () => Promise<Uint8Array>,
   ) => Promise<Uint8Array> = (_, send) => send()
 
+  /** The signals of the requests that the transports report as in transit. */
+  readonly inTransit = new Set<AbortSignal | undefined>()
+
   /** Answers the DNS query of the node on host `from`. */
   resolve = (name: string, _from: NodeId): Promise<readonly string[]> =>
     Promise.resolve(this.network.resolve(name))
@@ -385,6 +388,7 @@ export class TestCluster {
           await turn()
         }
       },
+      isInTransit: (_, signal) => this.inTransit.has(signal),
       setPeer: (id, address) => void host.peers.set(id, address),
       releasePeer: (id) => void host.peers.delete(id),
       stop: () => transport.stop(),

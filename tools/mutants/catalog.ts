@@ -1411,6 +1411,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     replace: 'void entry',
     suites: ['test/node/strangers.test.ts'],
   },
+  {
+    id: 'N110',
+    description: 'the time on a slow link counts toward the timeout of a request',
+    file: 'src/node/cluster/rpc.ts',
+    find: 'if (outcome !== stillWaiting) return',
+    replace: 'if (outcome !== null) return',
+    suites: ['test/node/slow-link.test.ts'],
+  },
 ]
 
 /** Bugs that only hosts with several groups reveal. */

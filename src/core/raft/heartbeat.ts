@@ -7,8 +7,11 @@ import { commitTo } from './commit.ts'
 import type { Follower, Leader } from './role.ts'
 import { leaderOf, type Raft, trace } from './state.ts'
 
-/** Sends a heartbeat to every peer. With lease-based reads, each broadcast starts a new round. */
-export function broadcastHeartbeat(raft: Raft, leader: Leader): void {
+/**
+ * Sends a heartbeat to every peer. With lease-based reads, each broadcast starts a new round.
+ * @param minRound - omit the peers that have not acknowledged this round
+ */
+export function broadcastHeartbeat(raft: Raft, leader: Leader, minRound = 0): void {
   const { reads } = leader
   const isLease = raft.options.readOnly === 'lease-based'
   if (isLease) {
@@ -18,7 +21,8 @@ export function broadcastHeartbeat(raft: Raft, leader: Leader): void {
   // Repeat the latest round in every heartbeat, so that a lost heartbeat only delays a read.
   const context = isLease || reads.isWaiting ? reads.round : null
   for (const progress of leader.progress.all)
-    if (progress.id !== raft.id) sendHeartbeat(raft, progress, context)
+    if (progress.id !== raft.id && reads.acknowledgedRound(progress.id) >= minRound)
+      sendHeartbeat(raft, progress, context)
 }
 
 /** Handles a heartbeat from the current leader and queues the response. */

@@ -43,11 +43,18 @@ export function confirmReads(raft: Raft, leader: Leader): void {
   for (const read of leader.reads.confirm(confirmedRound(raft, leader))) respond(raft, read, read.index)
 }
 
-/** Sends one heartbeat round for all reads received since the previous round. */
+/**
+ * Sends one heartbeat round for all reads received since the previous round.
+ *
+ * It goes only to the peers that have acknowledged the last confirmed round. They form a quorum, and under load they are
+ * the fastest one. Thousands of rounds per second would otherwise fill a slow link. If one of those peers fails, the next
+ * periodic heartbeat repeats the round to all.
+ */
 export function flushReadRound(raft: Raft, leader: Leader): void {
   if (!leader.reads.roundDue) return
+  const confirmed = confirmedRound(raft, leader)
   if (raft.options.readOnly === 'safe') leader.reads.nextRound()
-  broadcastHeartbeat(raft, leader)
+  broadcastHeartbeat(raft, leader, confirmed)
   // The leader alone may be a quorum.
   confirmReads(raft, leader)
 }

@@ -51,9 +51,14 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
   const prevLogIndex = progress.next - 1
   const prevLogTerm = log.term(prevLogIndex)
   if (typeof prevLogTerm === 'string') return maybeSendSnapshot(raft, progress)
+  // A probe with 1 MiB of entries takes eight seconds at 1 Mbit/s, and heartbeat responses arrive meanwhile. If each of
+  // them repeated the entries, the link would carry little but copies. An empty MsgApp probes just as well: if the
+  // entries were lost, the follower accepts it, and the leader resends them in StateReplicate.
+  const isRepeatedProbe = progress.hasSentProbe && raft.options.deviations.emptyRepeatedProbe
   // If every message of a full in-flight window is lost, no acknowledgment arrives to free it. An empty MsgApp is still
   // allowed: the follower rejects it, and the leader probes and resends the entries.
-  const entries = progress.full ? emptyArray : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
+  const entries =
+    progress.full || isRepeatedProbe ? emptyArray : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
   if (entries.length === 0 && !sendIfEmpty) return false
   // Storage may have been compacted since the term lookup.
   if (entries === 'compacted') return maybeSendSnapshot(raft, progress)

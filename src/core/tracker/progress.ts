@@ -43,6 +43,7 @@ export class Progress {
   #next: LogIndex = 0
   #sentCommit: LogIndex = 0
   #flowPaused = false
+  #hasSentProbe = false
 
   constructor(
     id: NodeId,
@@ -80,6 +81,11 @@ export class Progress {
   /** Whether the in-flight window is full, in which case only empty MsgApps may be sent. */
   get full(): boolean {
     return this.#state.name === 'StateReplicate' && this.#state.inflights.full
+  }
+
+  /** Whether the entries from `next` have been sent in StateProbe, and the response is outstanding. */
+  get hasSentProbe(): boolean {
+    return this.#hasSentProbe
   }
 
   /** Returns whether sending `committed` could advance the follower's commit index. */
@@ -132,8 +138,9 @@ export class Progress {
       }
       // With a full window, wait for an append or heartbeat response before sending again.
       this.#flowPaused = state.inflights.full
-    } else if (count > 0) {
+    } else if (count > 0 || this.#hasSentProbe) {
       this.#flowPaused = true
+      this.#hasSentProbe = true
     }
   }
 
@@ -170,6 +177,7 @@ export class Progress {
       // below `match` would resend those entries, or send a snapshot if they are compacted (etcd-io/raft#149).
       this.#next = Math.max(Math.min(rejected, hint + 1), this.#match + 1)
       this.#flowPaused = false
+      this.#hasSentProbe = false
     }
     this.#sentCommit = Math.min(this.#sentCommit, this.#next - 1)
     return true
@@ -179,6 +187,7 @@ export class Progress {
     this.#state = state
     this.#next = next
     this.#flowPaused = false
+    this.#hasSentProbe = false
     invariant(this.#match < this.#next, 'match < next <= lastIndex + 1')
   }
 }

@@ -80,8 +80,8 @@ export interface SnapshotPolicy {
    */
   readonly trailingEntries?: number | undefined
   /**
-   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up. Beyond it, the leader
-   * logs a warning and the follower needs another snapshot. Choose more than is written during one snapshot transfer.
+   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up, or twice the size of
+   * the snapshot if that is more. Beyond it, the leader logs a warning and the follower needs another snapshot.
    * @defaultValue 256 MiB
    */
   readonly maxRetainedBytes?: number | undefined

@@ -36,11 +36,12 @@ export interface SnapshotRequest {
   readonly transfer: number
   /** The sender's term. */
   readonly term: Term
+  /** The index of the snapshot. */
+  readonly index: LogIndex
   readonly offset: number
   /** In the last request, the remaining fields of the MsgSnap; otherwise `null`. */
   readonly last: {
     readonly session: number | null
-    readonly index: LogIndex
     readonly term: Term
     readonly confState: ConfState
   } | null
@@ -112,8 +113,8 @@ export const nodeRequests: RequestTable<RpcRequest> = {
   },
   snapshot: {
     // The core validates the MsgSnap that is built from `last`.
-    request: ({ transfer, term, offset, last }) =>
-      isUint(transfer) && isUint(term) && isUint(offset) && (last === null || isConfAtIndex(last)),
+    request: ({ transfer, term, index, offset, last }) =>
+      [transfer, term, index, offset].every(isUint) && (last === null || isConfAtIndex({ ...last, index })),
     response: isNull,
   },
   applied: { request: ({ index }) => isUint(index), response: isNull },
@@ -138,6 +139,9 @@ interface Parts {
   readonly peers: Pick<Peers, 'nameOf'>
 }
 
+/** Ends one wait for the arrival of a request. */
+const stillWaiting = new Error('The request is in transit')
+
 /** Sends requests and enforces their timeouts. */
 export class RpcClient {
   readonly #options: Config<'transport'>
@@ -150,6 +154,7 @@ export class RpcClient {
 
   /**
    * Sends a request and resolves with the value of the response.
+   * @param timeoutMs - for a request with payloads, it starts when the request has arrived, which on a slow link may take minutes
    * @throws RefusedError if the peer refused the request, or it was certainly not delivered
    * @throws IncompleteChangeError if the peer carried out part of a membership change
    * @throws OutcomeUnknownError for any other failure
@@ -176,6 +181,7 @@ export class RpcClient {
         ? new RefusedError('no-leader', problem, null, error)
         : new OutcomeUnknownError(problem, error)
     })
+    if (payloads.length > 0) await this.#awaitArrival(peer, controller.signal, delivery, timeoutMs / 4)
     const response = await tasks.timeout(delivery, timeoutMs, (cancellation) => {
       controller.abort()
       return unknownOutcomeError(`The request was sent to node ${peers.nameOf(peer)}`, cancellation)
@@ -185,5 +191,22 @@ export class RpcClient {
       peers.nameOf(peer),
       nodeRequests[request.type].response,
     ) as RpcResponses[Request['type']]
+  }
+
+  /** Resolves when the request has arrived or settled, or this node has stopped. */
+  async #awaitArrival(
+    peer: NodeId,
+    signal: AbortSignal,
+    delivery: Promise<unknown>,
+    pollMs: number,
+  ): Promise<void> {
+    while (this.#options.transport.isInTransit?.(peer, signal) === true) {
+      const outcome = await this.#parts.tasks
+        .timeout(delivery, pollMs, ({ reason, message }) =>
+          reason === 'timeout' ? stillWaiting : new Error(message),
+        )
+        .catch((error: unknown) => error)
+      if (outcome !== stillWaiting) return
+    }
   }
 }

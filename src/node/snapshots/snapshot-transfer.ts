@@ -1,7 +1,7 @@
 /** Streams snapshot data from the leader to a follower in chunks, over any transport (figure 13). */
 
 import type { MsgSnap } from '../../core/messages.ts'
-import type { NodeId, Term } from '../../core/types.ts'
+import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import { RefusedError } from '../api/errors.ts'
 import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
@@ -62,8 +62,8 @@ export class SnapshotSender {
         nextSendAt =
           Math.max(nextSendAt, clock.now() - this.#options.tickMs) + (1000 * size) / maxSnapshotRate
         const { index, confState } = snapshot
-        const last = isLast ? { session, index, term: snapshot.term, confState } : null
-        const request = { type: 'snapshot', transfer, term, offset, last } as const
+        const last = isLast ? { session, term: snapshot.term, confState } : null
+        const request = { type: 'snapshot', transfer, term, index, offset, last } as const
         try {
           await this.#rpc.request(to, request, timeoutOf(this.#options), payloads)
         } catch (error) {
@@ -109,6 +109,7 @@ interface IncomingTransfer {
   readonly peer: NodeId
   readonly id: number
   readonly term: Term
+  readonly index: LogIndex
   /** The offset of the next request, or `null` while a part is being written. */
   offset: number | null
   expiresAt: number
@@ -139,10 +140,10 @@ export class SnapshotReceiver {
    */
   async receive(
     peer: NodeId,
-    { transfer: id, term, offset, last }: SnapshotRequest,
+    { transfer: id, term, index, offset, last }: SnapshotRequest,
     payloads: readonly Uint8Array[],
   ): Promise<SnapshotRef | null> {
-    if (offset === 0 && term >= (this.#transfer?.term ?? 0)) this.#begin(peer, id, term)
+    if (offset === 0 && term >= (this.#transfer?.term ?? 0)) this.#begin(peer, id, term, index)
     const transfer = this.#transfer
     if (transfer?.peer !== peer || transfer.id !== id || transfer.offset !== offset)
       throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
@@ -159,10 +160,16 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Aborts a transfer whose sender has gone silent. */
-  expire(now: number): void {
-    if (this.#transfer !== null && this.#transfer.offset !== null && now >= this.#transfer.expiresAt)
-      this.#abort()
+  /**
+   * Aborts a transfer that its sender has abandoned. The time since the last part does not show that, because the next one
+   * may be crossing a slow link. A leader that is still in contact continues or restarts the transfer, unless this node
+   * has reached the snapshot's index in another way.
+   */
+  expire(activeLeader: NodeId | null, commit: LogIndex): void {
+    const transfer = this.#transfer
+    if (transfer === null || transfer.offset === null || this.#options.clock.now() < transfer.expiresAt)
+      return
+    if (transfer.peer !== activeLeader || commit >= transfer.index) this.#abort()
   }
 
   /** Aborts the current transfer. Resolves when its data has been discarded. */
@@ -171,12 +178,20 @@ export class SnapshotReceiver {
     await this.#saved.catch(() => {})
   }
 
-  #begin(peer: NodeId, id: number, term: Term): void {
+  #begin(peer: NodeId, id: number, term: Term, index: LogIndex): void {
     const slots = this.#options.snapshotSlots.receiving
     if (!slots.isAvailable && !this.isActive)
       throw new RefusedError('overloaded', `${slots.used} other snapshots are being received`)
     const discarded = this.stop()
-    const transfer: IncomingTransfer = { peer, id, term, offset: 0, expiresAt: Infinity, next: deferred() }
+    const transfer: IncomingTransfer = {
+      peer,
+      id,
+      term,
+      index,
+      offset: 0,
+      expiresAt: Infinity,
+      next: deferred(),
+    }
     this.#transfer = transfer
     this.#saved = slots.run(() => discarded.then(() => this.#store.save(this.#chunks(transfer))))
   }

@@ -354,7 +354,7 @@ export class Snapshots {
   ): Promise<MsgSnap | null> {
     const { id, log } = this.#options
     const { core, writes, peers } = this.#parts
-    const { term, offset, last } = request
+    const { term, index, offset, last } = request
     if (term < core.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
     if (offset === 0 && writes.snapshots.length > 0)
@@ -367,7 +367,7 @@ export class Snapshots {
       throw err
     })
     if (data === null || last === null) return null
-    const snapshot = { index: last.index, term: last.term, confState: last.confState, data }
+    const snapshot = { index, term: last.term, confState: last.confState, data }
     return { type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot }
   }
 
@@ -378,9 +378,10 @@ export class Snapshots {
     if (!isAccepted && !lifecycle.hasStopped()) await tasks.spawn(this.#snapshotter.discard(data))
   }
 
-  /** Aborts an incoming transfer whose sender has gone silent. */
+  /** Aborts an incoming transfer that its sender has abandoned. */
   expire(): void {
-    this.#receiver.expire(this.#options.clock.now())
+    const { core, peers } = this.#parts
+    if (this.#receiver.isActive) this.#receiver.expire(peers.activeLeader, core.status().commit)
   }
 
   /** Starts to restore a snapshot that is durable in the log, once nothing else uses the state machine. Part of each pass. */

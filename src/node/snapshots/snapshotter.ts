@@ -191,11 +191,14 @@ export class Snapshotter {
     const firstIndex = this.#storage.firstIndex()
     const averageSize = this.#bytesAfter(firstIndex - 1) / Math.max(1, index - firstIndex + 1)
     const target = index - Math.min(trailingEntries, Math.floor(everyBytes / (4 * averageSize + 1)))
+    // If the link is faster than the writes, less than the size of a snapshot is written during its transfer. The factor
+    // allows for the entries that already followed the snapshot when the transfer began.
+    const limit = Math.max(maxRetainedBytes, 2 * this.#lastSize)
     let compactTo = target
     for (const { id, state, match, next, pendingSnapshot } of followers) {
       const position = state === 'StateReplicate' ? match : (pendingSnapshot ?? next - 1)
       if (position >= target || position < firstIndex - 1) continue
-      if (this.#bytesAfter(position) <= maxRetainedBytes) compactTo = Math.min(compactTo, position)
+      if (this.#bytesAfter(position) <= limit) compactTo = Math.min(compactTo, position)
       else
         this.#options.log(
           'warn',

@@ -35,6 +35,12 @@ const maxPongBacklogBytes = 64 * 1024
 const maxIdleIntervals = 4
 
 /**
+ * An incomplete frame must grow by this much within `frameTimeoutMs`. If any byte counted as progress, a peer could hold
+ * the memory of a large frame for months. It is the size of a TLS record, of which no part is readable before the end.
+ */
+const minProgressBytes = 16 * 1024
+
+/**
  * A socket after its handshake, with framing, write coalescing, keepalives and timeouts. Timeouts count timer ticks
  * instead of elapsed time. After a long pause of this process, timers run before the input that arrived meanwhile is
  * read, so elapsed time would close every healthy connection.
@@ -52,11 +58,13 @@ export class Connection {
   #sinceKeepaliveMs = 0
   #idleMs = 0
   #pingSequence = 0
+  #answeredPings = 0
   #pingedAt = 0
   #rttMs: number | null = null
   #lastBytesRead = 0
   #lastFrameCount = 0
-  #frameAgeMs = 0
+  #lastPartialBytes = 0
+  #stalledMs = 0
 
   /**
    * @param batch - Frames queued while dialing.
@@ -101,6 +109,16 @@ export class Connection {
   /** The bytes of an incomplete frame that have arrived. */
   get partialBytes(): number {
     return this.#reader.partialBytes
+  }
+
+  /** The sequence number of the latest ping. */
+  get sentPings(): number {
+    return this.#pingSequence
+  }
+
+  /** The sequence number of the latest ping that the peer has answered. */
+  get answeredPings(): number {
+    return this.#answeredPings
   }
 
   /** The latest round-trip time, or `null` before the first pong. */
@@ -173,8 +191,10 @@ export class Connection {
   #handleFrame(type: number, payload: Buffer): void {
     if (type === FrameType.ping) return this.#sendPong(payload)
     if (type !== FrameType.pong) return this.#callbacks.onFrame(type, payload)
-    if (payload.length === 4 && payload.readUInt32LE(0) === this.#pingSequence && this.#pingSequence > 0)
-      this.#rttMs = performance.now() - this.#pingedAt
+    const sequence = payload.length === 4 ? payload.readUInt32LE(0) : 0
+    if (sequence === 0) return
+    this.#answeredPings = sequence
+    if (sequence === this.#pingSequence) this.#rttMs = performance.now() - this.#pingedAt
   }
 
   #scheduleFlush(): void {
@@ -210,16 +230,19 @@ export class Connection {
     if (this.#sinceKeepaliveMs >= this.#options.pingIntervalMs) this.#sendKeepalive()
   }
 
-  /** Returns an error if the current frame has taken too long. */
+  /** Returns an error if the current frame has made no progress for too long. */
   #checkFrameTimeout(): TransportError | null {
-    const { partialFrameSize, frameCount } = this.#reader
+    const { partialFrameSize, partialBytes, frameCount } = this.#reader
+    const { frameTimeoutMs } = this.#options
     const isSameFrame = partialFrameSize > 0 && frameCount === this.#lastFrameCount
-    this.#frameAgeMs = isSameFrame ? this.#frameAgeMs + this.#tickMs : 0
-    this.#lastFrameCount = frameCount
-    const timeoutMs = this.#options.frameTimeoutMs * Math.ceil(partialFrameSize / 2 ** 20)
-    if (!isSameFrame || this.#frameAgeMs <= timeoutMs) return null
+    if (!isSameFrame || partialBytes >= this.#lastPartialBytes + minProgressBytes) {
+      this.#lastFrameCount = frameCount
+      this.#lastPartialBytes = partialBytes
+      this.#stalledMs = 0
+    } else this.#stalledMs += this.#tickMs
+    if (this.#stalledMs <= frameTimeoutMs) return null
     return connectionError(
-      `Timed out after ${timeoutMs} ms receiving a frame of ${partialFrameSize} bytes`,
+      `Timed out after ${frameTimeoutMs} ms receiving a frame of ${partialFrameSize} bytes: only ${partialBytes - this.#lastPartialBytes} bytes arrived in that time`,
       'Check the network, or raise `frameTimeoutMs`',
     )
   }

@@ -91,7 +91,7 @@ export interface TcpOptions {
    */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * Timeout for receiving the rest of a frame after its first byte, per MiB of frame size (rounded up).
+   * Timeout for receiving the next 16 KiB of a frame that has started. The default allows links down to 30 kbit/s.
    * @defaultValue 5000
    */
   readonly frameTimeoutMs?: number | undefined

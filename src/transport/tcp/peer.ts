@@ -87,6 +87,10 @@ export class Peer {
     return (isUrgent ? this.#control : this.#bulk).request(request, signal)
   }
 
+  isInTransit(signal: AbortSignal): boolean {
+    return this.#streams.some((stream) => stream.isInTransit(signal))
+  }
+
   /** Drops all connections after an address change. */
   reset(error: TransportError): void {
     for (const stream of this.#streams) stream.reset(error)

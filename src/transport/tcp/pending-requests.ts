@@ -3,6 +3,8 @@ import { abortError, requestError, type TransportError } from './errors.ts'
 import { ResponseStatus } from './framing.ts'
 
 interface PendingRequest {
+  readonly signal: AbortSignal | undefined
+  readonly lastPing: number
   readonly resolve: (response: Uint8Array) => void
   readonly reject: (error: Error) => void
 }
@@ -26,11 +28,13 @@ export class PendingRequests {
   /**
    * Sends a request and resolves with the response.
    * @param signal - Cancels the request, and replaces the default timeout.
+   * @param lastPing - The sequence number of the last ping before the request.
    * @param send - Queues the frame payload; returns `false` if it was dropped.
    */
   request(
     request: Uint8Array,
     signal: AbortSignal | undefined,
+    lastPing: number,
     send: (payload: Uint8Array) => boolean,
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
@@ -64,8 +68,15 @@ export class PendingRequests {
         cleanUp()
         resolve(response)
       }
-      this.#pending.set(id, { resolve: succeed, reject: fail })
+      this.#pending.set(id, { signal, lastPing, resolve: succeed, reject: fail })
     })
+  }
+
+  /** Returns whether a request with this signal was sent after the ping with sequence number `ping`. */
+  hasRequestAfterPing(signal: AbortSignal, ping: number): boolean {
+    for (const request of this.#pending.values())
+      if (request.signal === signal && request.lastPing >= ping) return true
+    return false
   }
 
   /** Settles the matching request. Ignores a response that arrives after a timeout or an abort. */

@@ -122,7 +122,16 @@ export class Stream {
 
   /** Sends a request and resolves with the response. Rejects if the connection fails first. */
   request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    return this.#requests.request(request, signal, (payload) => this.send(FrameType.request, payload))
+    const lastPing = this.#state.name === 'open' ? this.#state.connection.sentPings : 0
+    return this.#requests.request(request, signal, lastPing, (payload) =>
+      this.send(FrameType.request, payload),
+    )
+  }
+
+  /** Frames arrive in order, so a request has arrived once the peer has answered a ping that was sent after it. */
+  isInTransit(signal: AbortSignal): boolean {
+    const answered = this.#state.name === 'open' ? this.#state.connection.answeredPings : 0
+    return this.#requests.hasRequestAfterPing(signal, answered)
   }
 
   /** Reports the peer as unreachable, once per run of dropped frames. */

@@ -149,6 +149,11 @@ export class TcpTransport implements Transport {
     return this.#peerFor(to).request(request, signal, isUrgent)
   }
 
+  /** Returns whether a pending request with this `signal` has yet to arrive. It notices the arrival within `pingIntervalMs`. */
+  isInTransit(to: NodeId, signal: AbortSignal): boolean {
+    return this.#peers.get(to)?.isInTransit(signal) ?? false
+  }
+
   /**
    * Asks the node at `address` (`host:port`) to describe its cluster, over a new connection. Works before `start`.
    * @throws TransportError if the node is unreachable or the handshake fails; see `isPermanent`

@@ -37,6 +37,22 @@ test('the next heartbeat confirms a read whose round was lost', () => {
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
+test('a round goes to the quorum that confirmed the last one, and the next heartbeat to all', () => {
+  const c = new Cluster()
+  c.elect(1)
+  for (const silent of [3, 2]) {
+    const stopDropping = c.drop((m) => m.from === silent)
+    c.sent = []
+    c.read(1, `without ${silent}`)
+    c.stabilize()
+    stopDropping()
+  }
+  expect(c.sentOf('MsgHeartbeat').map(({ to }) => to)).toEqual([2])
+  c.tick(1)
+  c.stabilize()
+  expect(c.reads(1)).toEqual(['without 3@2', 'without 2@2'])
+})
+
 test('a response to a round that was never sent is rejected', () => {
   const c = new Cluster()
   c.elect(1)

@@ -42,6 +42,7 @@ describe('a leader (§5.3)', () => {
   test('without coalesceAppends, sends immediately, and acknowledges itself after the write', () => {
     const { raft, leader } = leaderFixture({ coalesceAppends: false })
     for (const id of [2, 3]) leader.progress.get(id)?.maybeUpdate(2)
+    for (const id of [2, 3]) leader.progress.get(id)?.becomeReplicate()
     proposeOnLeader(raft, leader, [command('a')])
     const { immediate, afterPersist } = drainOutbox(raft)
     expect(immediate).toMatchObject([2, 3].map((to) => ({ type: 'MsgApp', to, entries: [entry(3, 1, 'a')] })))

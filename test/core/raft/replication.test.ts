@@ -68,12 +68,14 @@ describe('a follower in StateProbe', () => {
     return testNode
   }
 
-  test('gets one message at a time', () => {
+  test('gets its entries once, and again only if it accepts an empty probe without them', () => {
     const testNode = newLeader()
     testNode.node.propose(bytes('a'))
     testNode.stabilize()
     expect(appendsToNode2(testNode)).toEqual([])
     testNode.step(message('MsgHeartbeatResp'))
+    expect(appendsToNode2(testNode)).toEqual(['1+[] commit 1'])
+    testNode.step(ack(1))
     expect(appendsToNode2(testNode)).toEqual(['1+[- a] commit 1'])
   })
 

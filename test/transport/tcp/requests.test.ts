@@ -37,6 +37,19 @@ describe('request', () => {
     })
   })
 
+  test('is in transit until it has crossed a slow link, which may take longer than frameTimeoutMs', async () => {
+    const options = { frameTimeoutMs: 200, pingIntervalMs: 100 }
+    const node2 = await startNode(2, options)
+    const proxy = Object.assign(await TcpProxy.to(node2.port), { bytesPerSecond: 2_000_000 })
+    const node1 = await startNode(1, { ...options, peers: new Map([[2, local(proxy.port)]]) })
+    const received: number[] = []
+    node2.recorder.handleRequest = (_, { length }) => new Promise(() => void received.push(length))
+    const { signal } = new AbortController()
+    node1.transport.request(2, new Uint8Array(1_000_000), signal).catch(() => {})
+    await until(() => !node1.transport.isInTransit(2, signal), 'the arrival')
+    expect(received).toEqual([1_000_000])
+  })
+
   test('rejects with the abort reason, before or after sending', async () => {
     const [node1, node2] = await startPair()
     const reason = new Error('no time')

@@ -37,6 +37,7 @@ export class FaultInjector {
         await this.#receive()
         return response
       },
+      isInTransit: (...args) => inner.isInTransit?.(...args) ?? false,
       discover: (...args) => inner.discover?.(...args) ?? missing('discover'),
       resolve: (address) => inner.resolve?.(address) ?? missing('resolve'),
       setRevoked: (names) => inner.setRevoked?.(names),

@@ -322,7 +322,7 @@ export class Operator {
       { type: 'propose', term },
       { type: 'changeMembership', change: { remove: to }, expectedConfIndex: null, timeoutMs },
       { type: 'transferLeadership', target: null, timeoutMs },
-      { type: 'snapshot', transfer: 1, term: term + 1, offset: 0, last: null },
+      { type: 'snapshot', transfer: 1, term: term + 1, index: 9, offset: 0, last: null },
     ])
     this.#world.note(`${sender} with the id ${from} sends a forged ${forged.type} to node ${to}`)
     this.#world.cover(`forged input from ${sender}`)
