@@ -274,7 +274,20 @@ export class ByteWriter {
 
   /** Appends a string as length-prefixed UTF-8. */
   text(value: string): this {
-    return this.bytes(encodeText(value))
+    // `TextEncoder` allocates a buffer, which takes much longer than copying a short ASCII string.
+    const { length } = value
+    if (length > 0x7f) return this.bytes(encodeText(value))
+    this.grow(1 + length)
+    const buffer = this.#buffer
+    let offset = this.#length
+    buffer[offset++] = length
+    for (let i = 0; i < length; i++) {
+      const code = value.charCodeAt(i)
+      if (code > 0x7f) return this.bytes(encodeText(value))
+      buffer[offset++] = code
+    }
+    this.#length = offset
+    return this
   }
 
   /** Appends `count` zero bytes and returns their offset, so that they can be set later. */

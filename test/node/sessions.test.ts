@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
-import { withInternals } from '../../src/node/api/internals.ts'
+import { defaultLimits, withInternals } from '../../src/node/api/internals.ts'
 import { IdempotencyKeys } from '../../src/node/state/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts'
 import { SessionTable } from '../../src/node/state/session-table.ts'
@@ -189,15 +189,27 @@ describe('idempotency keys', () => {
   })
 
   test.each([
-    ['number', 100_001, 1],
-    ['size', 32, 2 ** 20],
-  ])('are evicted by %s, oldest first', (_, count, size) => {
+    [{ maxKeys: 3 }, 'abcda-bcdaéf-bg-h-abcd-af'],
+    [{ maxKeyBytes: 35 }, 'abcda-bcdaéf-bg-h-abcd-af'],
+    [{ keyRetentionMs: 3 }, 'abcda-bcdaéf-bgfhba-cd-af'],
+  ])('are evicted alike by a node that has loaded them, with %j', async (limit, executed) => {
+    const limits = { ...defaultLimits, keyBlockBytes: 70, ...limit }
     const changes: RecordChanges = new Map()
-    const original = new IdempotencyKeys([], changes)
-    for (const i of range(count)) original.store(`k${i}`, first, new Uint8Array(size), i + 1, 0)
-    expect(stored(changes)).toHaveLength(count - 1)
-    const keys = new IdempotencyKeys(stored(changes), null)
-    keys.store('last', first, new Uint8Array(size), count + 1, 0)
-    expect(['k0', 'k1', 'k2'].map((key) => keys.lookUp(key, first, 0) === 'new')).toEqual([true, true, false])
+    const original = new IdempotencyKeys(changes, limits)
+    const outcomes = []
+    // A key is used again both before and after its eviction, within a block and across blocks.
+    for (const [time, key] of Array.from('abcdaabcdaéfébgfhbabcdcaf').entries()) {
+      const copy = new IdempotencyKeys(null, limits)
+      await copy.load(stored(changes), () => undefined)
+      const [expected, actual] = [original, copy].map((keys) => {
+        const cached = keys.lookUp(key, first, time)
+        if (cached === 'new') keys.store(key, first, Uint8Array.of(time), time + 1, time)
+        return { cached, sizes: keys.sizes(), records: [...keys.records()] }
+      })
+      expect(actual).toEqual(expected)
+      outcomes.push(expected?.cached === 'new' ? key : '-')
+    }
+    expect(outcomes.join('')).toBe(executed)
+    expect(stored(changes).length).toBeLessThanOrEqual(2)
   })
 })

@@ -12,7 +12,7 @@ const membership = {
   removed: new Set([3, 4]),
 }
 const snapshot = { index: 7, term: 1, confState: membership.confState, data: new Uint8Array() }
-const header = encodeHeader(Object.assign(new SystemState(), { membership }))
+const header = await concatChunks(encodeHeader(Object.assign(SystemState.empty(), { membership })))
 
 function split(bytes: Uint8Array, size: number): ChunkReader {
   const length = Math.ceil(bytes.length / size)
@@ -28,6 +28,19 @@ test('the header and the state round-trip for any chunk size', () =>
       expect(await concatChunks(chunks.rest())).toEqual(body)
     }),
   ))
+
+test('a large header has several chunks, is point-in-time, and is read in steps', async () => {
+  const state = SystemState.empty()
+  const store = (i: number): void => state.keys.store(`k${i}`, header, new Uint8Array(100), i, 0)
+  for (let i = 1; i <= 2000; i++) store(i)
+  const [records, frames] = [[...state.keys.records()], encodeHeader(state)]
+  store(2001)
+  const chunks = [...frames]
+  let pauses = 0
+  const copy = await readHeader(snapshot, new ChunkReader(chunks), false, undefined, () => void pauses++)
+  expect(JSON.stringify([...copy.keys.records()]) === JSON.stringify(records)).toBe(true)
+  expect([chunks.length, pauses]).toEqual([4, 4 + records.length])
+})
 
 test('a truncated header or another version is a storage error', async () => {
   const truncated = Array.from(header, (_, length) => header.subarray(0, length))

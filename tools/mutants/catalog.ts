@@ -851,7 +851,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N42',
     description: 'idempotency keys are not committed to the database',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '    this.#changes?.set(`key/${revision}`, record)\n',
+    find: '    this.#changes?.set(block.name, block.data.view())\n',
     replace: '',
   },
   {
@@ -937,15 +937,15 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N93',
     description: 'the record of an evicted key stays in the database',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '      this.#changes?.set(`key/${revision}`, null)\n',
+    find: '      this.#changes?.set(block.name, null)\n',
     replace: '',
   },
   {
     id: 'N94',
     description: 'restored keys do not count toward the size limit',
     file: 'src/node/state/idempotency-keys.ts',
-    find: '      this.#add(revision, new Uint8Array(record))\n',
-    replace: '      this.#add(revision, new Uint8Array(record))\n    this.#bytes = 0\n',
+    find: '      await pause()\n',
+    replace: '      this.#bytes = 0\n',
   },
   {
     id: 'N96',
@@ -976,6 +976,13 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/state/snapshot-format.ts',
     find: 'state.skipTo(index)',
     replace: 'state.index = index',
+  },
+  {
+    id: 'N106',
+    description: 'after a load, the eviction of an earlier use of a key forgets the later one',
+    file: 'src/node/state/idempotency-keys.ts',
+    find: "if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''",
+    replace: '',
   },
   // The WAL and its snapshot store.
   {

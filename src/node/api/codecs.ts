@@ -6,6 +6,7 @@ import { createAllocator } from '../util/slab.ts'
 import type { Codec } from './state-machine.ts'
 
 const allocate = /* @__PURE__ */ createAllocator()
+const textEncoder = /* @__PURE__ */ new TextEncoder()
 
 /**
  * Passes bytes through unchanged. `decode` returns a copy, so a state machine cannot modify the log. Like a small Buffer, the
@@ -47,7 +48,10 @@ export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>
 
 function encodeJson(value: unknown): Uint8Array {
   if (value === undefined) return noBytes
-  return encodeText(isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`)
+  const text = isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`
+  // Only ASCII text fits. It takes a part of a slab, whereas `encodeText` allocates a buffer each time.
+  const bytes = allocate(text.length)
+  return textEncoder.encodeInto(text, bytes).read === text.length ? bytes : encodeText(text)
 }
 
 function decodeJson(bytes: Uint8Array): unknown {

@@ -10,6 +10,8 @@ export interface Limits {
   readonly maxKeys: number
   readonly maxKeyBytes: number
   readonly keyRetentionMs: number
+  /** The size at which a record of idempotency keys is full. An on-disk state machine rewrites the last one at each commit. */
+  readonly keyBlockBytes: number
 
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
   readonly maxApplyBatchEntries: number
@@ -38,6 +40,7 @@ export const defaultLimits: Limits = {
   maxKeys: 100_000,
   maxKeyBytes: 32 * MIB,
   keyRetentionMs: 24 * 60 * 60 * 1000,
+  keyBlockBytes: 3500,
   maxApplyBatchEntries: 1024,
   maxAsyncBatchMs: 50,
   maxCommittedBytesPerReady: 4 * MIB,

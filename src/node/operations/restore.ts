@@ -3,6 +3,7 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertNodeId, isBytes, isObject, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+import { defaultLimits } from '../api/internals.ts'
 import { isMemberName } from '../api/members.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { isEmpty, renewIdentity } from '../cluster/metadata.ts'
@@ -10,7 +11,7 @@ import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
 import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
 import { ChunkReader, type Chunks, concatChunks } from '../util/chunks.ts'
-import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
+import { type Clock, systemClock, systemRandom, timeSlices } from '../util/clock.ts'
 import { skipAhead } from './skip-ahead.ts'
 
 /** Options of {@link restoreBackup}. */
@@ -75,14 +76,14 @@ export async function restoreBackup(
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const position = { ...(await skipAhead(info, clock)), confState: membership.confState }
   const reader = new ChunkReader(data)
-  const state = await readHeader(position, reader, false)
+  const state = await readHeader(position, reader, false, defaultLimits, timeSlices(clock))
   // The certificates of revoked names are as valid as before.
   const revoked = new Set([...state.membership.revoked].filter((other) => other !== (name ?? String(id))))
   state.membership = { ...membership, confIndex: position.index, revoked }
   // This is the only way back for a timestamp that a majority of wrong clocks has moved into the future.
   state.timestamp = 0
   async function* snapshot(): AsyncGenerator<Uint8Array> {
-    yield encodeHeader(state)
+    yield* encodeHeader(state)
     yield* reader.rest()
   }
   const ref = await (writer.snapshotStore?.save(snapshot()) ?? concatChunks(snapshot()))

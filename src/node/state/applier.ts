@@ -27,7 +27,7 @@ import {
 import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { ChunkReader, concatChunks } from '../util/chunks.ts'
-import { type Clock, timeSliceMs } from '../util/clock.ts'
+import { type Clock, timeSliceMs, timeSlices } from '../util/clock.ts'
 import { Database } from './database.ts'
 import {
   type ChecksumReport,
@@ -112,7 +112,7 @@ export class Applier {
   #published: Pick<
     SystemState,
     'index' | 'term' | 'revision' | 'membership' | 'version' | 'awaitsInitialState'
-  > = new SystemState()
+  > = SystemState.empty()
   #time: AppliedTime
   #hasUnpublishedTime = false
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
@@ -131,7 +131,7 @@ export class Applier {
     identity: StoredIdentity,
   ) {
     const { stateMachine, codecs, clock, limits } = config
-    this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, limits) : null
+    this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, config) : null
     this.#machine = stateMachine
     this.#codecs = codecs
     this.#clock = clock
@@ -140,7 +140,7 @@ export class Applier {
     this.#supportedVersion = config.version
     this.#limits = limits
     this.#observer = config.observe?.(config)
-    this.#state = new SystemState([], false, limits)
+    this.#state = SystemState.empty(false, limits)
     this.#time = { timestamp: 0, elapsed: 0, term: 0, at: clock.now() }
   }
 
@@ -281,14 +281,12 @@ export class Applier {
   serializeMachine(maxBytes: number): Promise<Uint8Array | null> {
     return this.snapshot(async (chunks) => {
       const writer = new ByteWriter()
-      let isHeader = true
       for await (const chunk of chunks) {
-        if (!isHeader && writer.length + chunk.length > maxBytes) return null
-        if (!isHeader) writer.raw(chunk)
-        isHeader = false
+        if (writer.length + chunk.length > maxBytes) return null
+        writer.raw(chunk)
       }
       return writer.view()
-    })
+    }, false)
   }
 
   /** Makes the state of an on-disk state machine durable. */
@@ -301,11 +299,11 @@ export class Applier {
    * live state, so the snapshot is point-in-time however the state machine produces them.
    * @throws StateMachineError if the state machine fails
    */
-  async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+  async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>, hasHeader = true): Promise<T> {
     this.#assertIdle()
     // Commands may be applied while a view is serialized. A header that was encoded later would list sessions and keys for
     // commands that the view lacks, and a node that restores it would skip those commands as duplicates.
-    const header = encodeHeader(this.#state)
+    const header = hasHeader ? encodeHeader(this.#state) : []
     let isCapturing = true
     const resume = (): void => {
       if (isCapturing) this.#mode = 'idle'
@@ -335,7 +333,7 @@ export class Applier {
 
   /** Makes the state machine's current state that of a new cluster, at index 1. */
   async initialize(membership: Membership, awaitsInitialState: boolean): Promise<void> {
-    const state = new SystemState([], this.database !== null, this.#limits)
+    const state = SystemState.empty(this.database !== null, this.#limits)
     Object.assign(state, { index: 1, term: 1, membership, awaitsInitialState })
     await this.database?.replaceRecords(state)
     this.#publish(state)
@@ -377,7 +375,13 @@ export class Applier {
       }),
     })
     const load = async (): Promise<SystemState> => {
-      const state = await readHeader(snapshot, reader, this.database !== null, this.#limits)
+      const state = await readHeader(
+        snapshot,
+        reader,
+        this.database !== null,
+        this.#limits,
+        timeSlices(this.#clock),
+      )
       await this.#requireVersion(state.version)
       await this.#restoreMachine(reader, state.version)
       return state
@@ -661,13 +665,11 @@ export class Applier {
 
   /** Passes chunks through, and yields to the event loop after each time slice even if the source never blocks. */
   async *#timeSliced(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
-    let sliceEnd = this.#clock.now() + timeSliceMs
+    const pause = timeSlices(this.#clock)
     for await (const chunk of chunks) {
       // Buffer's `slice` and `toString` differ from those of Uint8Array, and behavior must not depend on the store.
       yield new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
-      if (this.#clock.now() < sliceEnd) continue
-      await this.#nextTurn()
-      sliceEnd = this.#clock.now() + timeSliceMs
+      await pause()
     }
   }
 }
@@ -686,11 +688,11 @@ function duplicateError(
 
 /** Yields the header and the state machine's chunks, and calls `onEnd` after the last one. */
 async function* serialize(
-  header: Uint8Array,
+  header: Iterable<Uint8Array>,
   bytes: SnapshotBytes,
   onEnd: () => void,
 ): AsyncGenerator<Uint8Array> {
-  yield header
+  yield* header
   try {
     const isIterable = isObject(bytes) && (Symbol.iterator in bytes || Symbol.asyncIterator in bytes)
     for await (const chunk of isBytes(bytes) || !isIterable ? [bytes] : bytes) {

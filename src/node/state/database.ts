@@ -3,9 +3,10 @@
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { callStateMachine, StateMachineError, StateMismatchError } from '../api/errors.ts'
-import type { Limits } from '../api/internals.ts'
 import type { AnyDurableStateMachine } from '../api/state-machine.ts'
+import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../util/async.ts'
+import { timeSlices } from '../util/clock.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
@@ -15,15 +16,15 @@ const ownerKey = 'owner'
 export class Database {
   readonly #machine: AnyDurableStateMachine
   readonly #owner: string
-  readonly #limits: Limits
+  readonly #options: Config<'clock' | 'limits'>
   /** Whether {@link Database.load} has found records of this node. */
   isInitialized = false
 
   /** @param stateId - the random id that the log's metadata holds for this purpose */
-  constructor(machine: AnyDurableStateMachine, stateId: number, limits: Limits) {
+  constructor(machine: AnyDurableStateMachine, stateId: number, options: Config<'clock' | 'limits'>) {
     this.#machine = machine
     this.#owner = String(stateId)
-    this.#limits = limits
+    this.#options = options
   }
 
   /**
@@ -40,7 +41,8 @@ export class Database {
         'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
     this.isInitialized = true
-    const state = new SystemState(records, true, this.#limits)
+    const { clock, limits } = this.#options
+    const state = await SystemState.load(records, true, limits, timeSlices(clock))
     const { index, term } = state
     // An initial member stores its initial state before it writes the log.
     if (index < log.firstIndex() - 1 || (index === 1 && log.lastIndex() === 0)) return null

@@ -1,83 +1,136 @@
-/** The replicated results of the commands that were proposed with an idempotency key. */
+/**
+ * The replicated results of the commands that were proposed with an idempotency key.
+ *
+ * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore encodes nothing, and
+ * handles about a thousand records instead of 100,000.
+ *
+ * The oldest block may begin with keys that have been evicted, and a node that loads it gets them back. That does not change
+ * any outcome. The keys in force are always the newest ones that fit the limits, so the next lookup evicts them again.
+ */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { Revision } from '../api/state-machine.ts'
+import type { Pause } from '../util/clock.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
-interface StoredKey {
-  readonly key: string
-  readonly revision: Revision
-  readonly elapsed: number
-  /** The elapsed time, the key, the checksum of the command, and the result. */
-  readonly record: Uint8Array
-  /** The next newer key. Finding the oldest entry of a Map takes linear time after many deletions. */
-  next: StoredKey | null
+interface Block {
+  /** The key of its record. */
+  readonly name: string
+  /** For each key: the elapsed time, the key, the checksum of the command, and the result. It is only appended to. */
+  readonly data: ByteWriter
+  readonly keys: string[]
+  /** The elapsed time of each key. */
+  readonly times: number[]
+  /** The offset of each key in `data`, followed by the length of `data`. */
+  readonly offsets: number[]
 }
 
 export class IdempotencyKeys {
-  readonly #keys = new Map<string, StoredKey>()
+  /** Oldest first. Each has a key that is not evicted. */
+  readonly #blocks: Block[] = []
+  readonly #blockOfKey = new Map<string, Block>()
   readonly #changes: RecordChanges | null
   readonly #limits: Limits
-  #oldest: StoredKey | null = null
-  #newest: StoredKey | null = null
+  /** The number of evicted keys in the oldest block. */
+  #evicted = 0
+  #count = 0
   #bytes = 0
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(
-    records: readonly StateRecord[],
-    changes: RecordChanges | null,
-    limits: Limits = defaultLimits,
-  ) {
+  constructor(changes: RecordChanges | null, limits: Limits = defaultLimits) {
     this.#changes = changes
     this.#limits = limits
-    for (const [[revision = 0], record] of recordsOfType(records, 'key'))
-      this.#add(revision, new Uint8Array(record))
+  }
+
+  /** Fills the empty table from the output of {@link IdempotencyKeys.records}. */
+  async load(records: readonly StateRecord[], pause: Pause): Promise<void> {
+    for (const [[revision = 0], data] of recordsOfType(records, 'keys')) {
+      const block = this.#addBlock(revision, data.length)
+      block.data.raw(data)
+      for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
+        const { key, elapsed } = readKey(reader)
+        // The key may have been evicted and used again. Evicting the earlier use once more would forget the later one on this
+        // node alone, which would then apply a retry that the others skip. The empty string is not a valid key.
+        const earlier = this.#blockOfKey.get(key)
+        if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''
+        this.#addKey(block, key, elapsed, reader.offset)
+      }
+      await pause()
+    }
   }
 
   *records(): Iterable<StateRecord> {
-    for (const { revision, record } of this.#keys.values()) yield [`key/${revision}`, record]
+    for (const { name, data } of this.#blocks) yield [name, data.view()]
+  }
+
+  /** Returns the stored size of each key that is not evicted, oldest first. The simulator compares them with its model. */
+  sizes(): number[] {
+    return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
   }
 
   /** Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command. */
   lookUp(key: string, command: Uint8Array, elapsed: number): Uint8Array | 'new' | 'key-reused' {
     this.#evict(elapsed)
-    const stored = this.#keys.get(key)
-    if (stored === undefined) return 'new'
-    const reader = new ByteReader(stored.record, RangeError)
-    reader.uvarint()
-    reader.bytes()
-    return reader.uvarint() === crc32(command) ? reader.rest() : 'key-reused'
+    const block = this.#blockOfKey.get(key)
+    if (block === undefined) return 'new'
+    const offset = block.offsets[block.keys.lastIndexOf(key)]
+    const { checksum, result } = readKey(new ByteReader(block.data.view(offset), RangeError))
+    return checksum === crc32(command) ? result : 'key-reused'
   }
 
+  /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
   store(key: string, command: Uint8Array, result: Uint8Array, revision: Revision, elapsed: number): void {
-    const writer = new ByteWriter().uvarint(elapsed).text(key).uvarint(crc32(command)).raw(result)
-    const record = writer.view().slice()
-    this.#add(revision, record)
-    this.#changes?.set(`key/${revision}`, record)
+    let block = this.#blocks.at(-1)
+    if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
+      block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
+    block.data.uvarint(elapsed).text(key).uvarint(crc32(command)).bytes(result)
+    this.#addKey(block, key, elapsed, block.data.length)
+    this.#changes?.set(block.name, block.data.view())
     this.#evict(elapsed)
   }
 
-  #add(revision: Revision, record: Uint8Array): void {
-    const reader = new ByteReader(record, RangeError)
-    const stored = { elapsed: reader.uvarint(), key: reader.text(), revision, record, next: null }
-    this.#keys.set(stored.key, stored)
-    this.#bytes += record.length
-    if (this.#oldest === null) this.#oldest = stored
-    else (this.#newest as StoredKey).next = stored
-    this.#newest = stored
+  #addBlock(revision: Revision, capacity: number): Block {
+    const data = new ByteWriter(capacity)
+    const block = { name: `keys/${revision}`, data, keys: [], times: [], offsets: [0] }
+    this.#blocks.push(block)
+    return block
+  }
+
+  #addKey(block: Block, key: string, elapsed: number, end: number): void {
+    block.keys.push(key)
+    block.times.push(elapsed)
+    block.offsets.push(end)
+    this.#blockOfKey.set(key, block)
+    this.#count++
+    this.#bytes += sizeOf(block, block.keys.length - 1)
   }
 
   #evict(now: number): void {
     const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
-    while (this.#oldest !== null) {
-      const { key, revision, elapsed, record, next } = this.#oldest
-      if (now - elapsed <= keyRetentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxKeyBytes) return
-      this.#keys.delete(key)
-      this.#bytes -= record.length
-      this.#changes?.set(`key/${revision}`, null)
-      this.#oldest = next
+    for (let block; (block = this.#blocks[0]) !== undefined;) {
+      const i = this.#evicted
+      const age = now - (block.times[i] as number)
+      if (age <= keyRetentionMs && this.#count <= maxKeys && this.#bytes <= maxKeyBytes) return
+      this.#blockOfKey.delete(block.keys[i] as string)
+      this.#count--
+      this.#bytes -= sizeOf(block, i)
+      if (++this.#evicted < block.keys.length) continue
+      this.#evicted = 0
+      this.#blocks.shift()
+      this.#changes?.set(block.name, null)
     }
   }
+}
+
+/** Room for the key that fills a block, so that its buffer rarely grows. */
+const blockSlack = 256
+
+function sizeOf({ offsets }: Block, i: number): number {
+  return (offsets[i + 1] as number) - (offsets[i] as number)
+}
+
+function readKey(reader: ByteReader): { elapsed: number; key: string; checksum: number; result: Uint8Array } {
+  return { elapsed: reader.uvarint(), key: reader.text(), checksum: reader.uvarint(), result: reader.bytes() }
 }

@@ -3,7 +3,8 @@
  * the cache are indistinguishable.
  */
 
-import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
+import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
+import { varintSize } from '../../core/entry-size.ts'
 import { describeCause, describeValue } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
 import { jsonCodec } from '../api/codecs.ts'
@@ -58,18 +59,14 @@ export function decodeResult(
   }
 }
 
-const writer = /* @__PURE__ */ new ByteWriter()
-
 /**
  * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A retry that
  * reported its own revision could give its caller a higher fencing token than that of a later holder.
  */
 export function packResult({ kind, bytes }: EncodedResult, revision: Revision): Uint8Array {
-  writer.clear()
-  writer.byte(kinds.indexOf(kind)).uvarint(revision)
-  const packed = new Uint8Array(writer.length + bytes.length)
-  packed.set(writer.view())
-  packed.set(bytes, writer.length)
+  const packed = new Uint8Array(1 + varintSize(revision) + bytes.length)
+  packed[0] = kinds.indexOf(kind)
+  packed.set(bytes, putVarint(packed, 1, revision))
   return packed
 }
 

@@ -3,49 +3,69 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { StorageError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
-import type { Limits } from '../api/internals.ts'
-import { type ChunkReader, encodeUint32 } from '../util/chunks.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { ChunkReader } from '../util/chunks.ts'
+import type { Pause } from '../util/clock.ts'
 import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
-/** The letters `qs` and the format version. The header length follows as a big-endian uint32. */
+/** The letters `qs` and the format version. */
 const magic = [0x71, 0x73, 4]
+/** The records are divided into frames of about this size, so that no step of writing or reading them takes long. */
+const frameBytes = 64 * 1024
 
-export function encodeHeader(state: SystemState): Uint8Array {
-  const writer = new ByteWriter().raw(Uint8Array.of(...magic, 0, 0, 0, 0))
-  for (const [key, value] of state.records()) writer.text(key).bytes(value)
-  const bytes = writer.view()
-  bytes.set(encodeUint32(bytes.length - magic.length - 4), magic.length)
-  return bytes
+/** Returns the chunks of a header, which has the state at the time of the call. */
+export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
+  return encodeFrames([...state.records()])
+}
+
+/** Each frame starts with its length as a big-endian uint32, and the last one is empty. */
+function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
+  const writer = new ByteWriter().raw(Uint8Array.from(magic))
+  let start = writer.reserve(4)
+  for (const [i, [key, value]] of records.entries()) {
+    writer.text(key).bytes(value)
+    const isFull = writer.length >= frameBytes
+    if (!isFull && i < records.length - 1) continue
+    writer.setUint32(start, writer.length - start - 4)
+    if (isFull) yield writer.take(2 * frameBytes)
+    start = writer.reserve(4)
+  }
+  yield writer.view()
 }
 
 /**
  * Reads the header, and leaves `data` at the state machine's bytes.
- * @param tracksChanges - see {@link SystemState}
+ * @param tracksChanges - see {@link SystemState.load}
  * @throws StorageError if the header is malformed
  */
 export async function readHeader(
   { index, term, confState }: Omit<Snapshot, 'data'>,
   data: ChunkReader,
   tracksChanges: boolean,
-  limits?: Limits,
+  limits: Limits = defaultLimits,
+  pause: Pause = () => undefined,
 ): Promise<SystemState> {
   const problem = `The snapshot at index ${index} was not written by this version of RaftNode, or is in a snapshot store that is not in use`
   const prefix = await data.read(magic.length)
-  const length = magic.every((byte, i) => prefix?.[i] === byte) ? await data.readUint32() : null
-  const header = length === null ? null : await data.read(length)
-  if (header === null) throw new StorageError(problem, index)
+  if (!magic.every((byte, i) => prefix?.[i] === byte)) throw new StorageError(problem, index)
+  const frames: Uint8Array[] = []
+  for (let length; (length = await data.readUint32()) !== 0; await pause()) {
+    const frame = length === null ? null : await data.read(length)
+    if (frame === null) throw new StorageError(problem, index)
+    frames.push(frame)
+  }
   let state: SystemState
   try {
-    const reader = new ByteReader(header, RangeError)
     const records: StateRecord[] = []
-    while (!reader.isAtEnd) records.push([reader.text(), reader.bytes()])
-    state = new SystemState(records, tracksChanges, limits)
+    for (const reader of frames.map((frame) => new ByteReader(frame, RangeError)))
+      while (!reader.isAtEnd) records.push([reader.text(), reader.bytes()])
+    state = await SystemState.load(records, tracksChanges, limits, pause)
   } catch (cause) {
     throw new StorageError(problem, index, cause)
   }
   // Other implementations write an empty header.
-  if (header.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
+  if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
   // A restore or a recovery stores the state under a later index than the one at which it was captured.
   if (index !== state.index) state.skipTo(index)
   state.term = term

@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/byte
 import type { LogIndex, Term } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { Revision } from '../api/state-machine.ts'
+import type { Pause } from '../util/clock.ts'
 import { IdempotencyKeys } from './idempotency-keys.ts'
 import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
@@ -33,14 +34,29 @@ export class SystemState {
   #storedVersion: number
 
   /**
-   * @param records - the output of {@link SystemState.records}, or none for the empty state
+   * @param records - the output of {@link SystemState.records}
    * @param tracksChanges - enables {@link SystemState.takeChanges}
    * @throws if a record is malformed
    */
-  constructor(records: readonly StateRecord[] = [], tracksChanges = false, limits: Limits = defaultLimits) {
+  static async load(
+    records: readonly StateRecord[],
+    tracksChanges: boolean,
+    limits: Limits,
+    pause: Pause,
+  ): Promise<SystemState> {
+    const state = new SystemState(records, tracksChanges, limits)
+    await state.keys.load(records, pause)
+    return state
+  }
+
+  static empty(tracksChanges = false, limits: Limits = defaultLimits): SystemState {
+    return new SystemState([], tracksChanges, limits)
+  }
+
+  private constructor(records: readonly StateRecord[], tracksChanges: boolean, limits: Limits) {
     this.#changes = tracksChanges ? new Map() : null
     this.sessions = new SessionTable(records, this.#changes, limits)
-    this.keys = new IdempotencyKeys(records, this.#changes, limits)
+    this.keys = new IdempotencyKeys(this.#changes, limits)
     for (const [key, value] of records) {
       if (key === 'membership') this.membership = decodeMembership(decodeText(value))
       if (key === 'version') this.version = Number(decodeText(value))
@@ -57,6 +73,7 @@ export class SystemState {
     this.#storedVersion = this.version
   }
 
+  /** Later changes of the state do not modify the values. */
   *records(): Iterable<StateRecord> {
     yield ['applied', this.#encodeApplied()]
     yield ['membership', encodeText(encodeMembership(this.membership))]

@@ -11,6 +11,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   // The record of one key must fit.
   maxKeyBytes: [150, 400],
   keyRetentionMs: [50, 300, 2_000],
+  keyBlockBytes: [1, 100],
   maxApplyBatchEntries: [1, 2, 5],
   maxAsyncBatchMs: [0, 8],
   maxCommittedBytesPerReady: [1, 500],

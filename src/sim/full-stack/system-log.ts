@@ -101,7 +101,8 @@ export class SystemLog {
       return this.#world.cover('command refused before its version')
     const hasKey = isCommand && operation.idempotencyKey !== null
     if (isCommand ? !hasKey && operation.requestId === null : !operation.type.endsWith('Session')) return
-    const records = new Map(hasKey ? state.keys.records() : state.sessions.records())
+    const records = new Map(hasKey ? [] : state.sessions.records())
+    const keySizes = hasKey ? state.keys.sizes() : []
     const idsOf = (type: string): string[] =>
       [...records.keys()].flatMap((name) => (name.startsWith(`${type}/`) ? name.slice(type.length + 1) : []))
     this.#step({
@@ -111,11 +112,11 @@ export class SystemLog {
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
       wasExecuted: this.#commands.lastRevision === state.revision,
       time: state.elapsed,
-      keyBytes: records.get(`key/${state.revision}`)?.length ?? 0,
+      keyBytes: keySizes.at(-1) ?? 0,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
     })
     for (const type of hasKey ? (['key'] as const) : (['session', 'result'] as const)) {
-      const [actual, expected] = [idsOf(type).length, this.deduplication.count(type)]
+      const [actual, expected] = [(hasKey ? keySizes : idsOf(type)).length, this.deduplication.count(type)]
       if (actual !== expected)
         this.#world.violated(
           'SystemState',
