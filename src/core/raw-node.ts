@@ -20,7 +20,7 @@ import { handleSnapshotStatus, handleUnreachable, type SnapshotOutcome } from '.
 import { startRaft } from './raft/start.ts'
 import { forgetLeader, leaderOf, type Raft } from './raft/state.ts'
 import { step, storageAppended, storageApplied } from './raft/step.ts'
-import { tick } from './raft/tick.ts'
+import { stepDownWithoutQuorum, tick } from './raft/tick.ts'
 import { startTransfer, type TransferRefusal } from './raft/transfer.ts'
 import { type Ready, ReadyCycle } from './ready.ts'
 import { type Status, statusOf } from './status.ts'
@@ -372,6 +372,17 @@ export class RawNode {
   releaseLease(): void {
     this.#run(() => {
       if (this.#raft.role.name === 'leader') this.#raft.role.reads.releaseLease()
+    })
+  }
+
+  /**
+   * Reports that another failure detector has found no quorum for an election timeout. With `checkQuorum`, a leader steps down
+   * as if its own check had failed (thesis §6.2). Use it for a leader that is not ticked.
+   */
+  reportQuorumLost(): void {
+    this.#run(() => {
+      const raft = this.#raft
+      if (raft.role.name === 'leader' && raft.options.checkQuorum) stepDownWithoutQuorum(raft)
     })
   }
 

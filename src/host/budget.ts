@@ -1,10 +1,10 @@
 /** Divides a number of bytes among users. Any user may fill the first half; the second is for those below an equal share. */
 export class Budget {
-  readonly #limit: number
+  readonly #limit: () => number
   #total = 0
   #users = 0
 
-  constructor(limit: number) {
+  constructor(limit: () => number) {
     this.#limit = limit
   }
 
@@ -16,8 +16,8 @@ export class Budget {
   reserve(held: number, size: number): boolean {
     const users = this.#users + (held === 0 ? 1 : 0)
     const total = this.#total + size
-    const half = this.#limit / 2
-    if (this.#total > 0 && total > half && (total > this.#limit || held + size > half / users)) return false
+    const half = this.#limit() / 2
+    if (this.#total > 0 && total > half && (total > 2 * half || held + size > half / users)) return false
     this.#users = users
     this.#total = total
     return true

@@ -10,12 +10,16 @@ import { createSnapshotSlots } from '../node/runtime/slots.ts'
 import { Budget } from './budget.ts'
 import type { HostLimits } from './limits.ts'
 import { Pacer } from './pacer.ts'
+import { WakeQueue } from './wake-queue.ts'
 
 /** The configuration that all replicas of a host share. */
 export interface HostConfig extends NodeConfig {
   readonly quiesceAfterMs: number
   readonly limits: HostLimits
   readonly pacer: Pacer
+  /** Paces the heartbeats to followers that are behind. A slow host or link may have thousands of them for a long time. */
+  readonly probePacer: Pacer
+  readonly wakeQueue: WakeQueue
   /** The bytes of the proposals of all groups that are not applied yet. */
   readonly pendingBytes: Budget
 }
@@ -39,13 +43,18 @@ export function hostConfig(
   },
 ): HostConfig {
   const config = standalone(options)
-  const pendingBytes = new Budget(limits.maxPendingBytes)
+  const pendingBytes = new Budget(() => limits.maxPendingBytes)
   return {
     ...config,
     kind: 'RaftHost',
     quiesceAfterMs: limits.quiesceAfterMs,
     limits: options.limits,
     pacer: new Pacer(config.scheduler, options.limits),
+    probePacer: new Pacer(config.scheduler, {
+      ...options.limits,
+      maxResumesPerTick: options.limits.maxProbesPerTick,
+    }),
+    wakeQueue: new WakeQueue(options.limits.maxWakingReplicas),
     pendingBytes,
     seeds: [],
     expectedSize: null,

@@ -6,13 +6,17 @@ import type { RaftNodeOptions, SnapshotPolicy } from '../node/api/options.ts'
 export interface HostLimits extends Limits {
   /** The bytes of entries and requests that are in flight to one other host. */
   readonly linkWindowBytes: number
-  readonly maxLinkQueueBytes: number
+  /** The bytes that wait for room in those windows. Each other host has an equal share. */
+  readonly maxQueuedBytes: number
   readonly linkBatchBytes: number
   /** The number of ticking replicas above which only `minResumesPerTick` are resumed. */
   readonly maxTickingReplicas: number
   /** Guarantees progress on a host whose groups are all busy. */
   readonly minResumesPerTick: number
   readonly maxResumesPerTick: number
+  readonly maxProbesPerTick: number
+  /** The number of replicas that work at a time on the requests that have resumed them. */
+  readonly maxWakingReplicas: number
   readonly maxConcurrentStarts: number
   readonly maxConcurrentMoveSteps: number
   readonly maxConcurrentTransfers: number
@@ -34,11 +38,13 @@ export const defaultHostLimits: HostLimits = {
   // The transfers share a window with the entries of all groups.
   maxSnapshotChunkBytes: 256 * 1024,
   linkWindowBytes: 4 * 2 ** 20,
-  maxLinkQueueBytes: 64 * 2 ** 20,
+  maxQueuedBytes: 128 * 2 ** 20,
   linkBatchBytes: 256 * 1024,
   maxTickingReplicas: 500,
   minResumesPerTick: 2,
   maxResumesPerTick: 25,
+  maxProbesPerTick: 5,
+  maxWakingReplicas: 256,
   maxConcurrentStarts: 32,
   maxConcurrentMoveSteps: 16,
   maxConcurrentTransfers: 64,

@@ -91,6 +91,10 @@ export class Multiplexer {
       start: (self, handler) =>
         transport.start(self, {
           ...handler,
+          unreachable: (peer) => {
+            handler.unreachable(peer)
+            this.#links.get(this.#catalog?.applier.membership.names.get(peer) ?? '')?.reportLoss()
+          },
           handleRequest: (peer, request, peerName) =>
             detached(() => this.#serve(handler, peer, request, peerName)).catch(encodeErrorResponse),
         }),
@@ -142,20 +146,21 @@ export class Multiplexer {
     this.#endpoints.set(id, endpoint)
   }
 
-  /** Tells the peers that a replica has stopped, which they would not notice while they are quiesced. */
   detach(id: NodeId): void {
-    const routes = this.#endpoints.get(id)?.routes ?? []
     this.#endpoints.delete(id)
-    for (const [peer, host] of routes)
-      this.#link(host)?.sendUrgent(itemType.stopped, new ByteWriter(16).uvarint(id).uvarint(peer).view())
   }
 
-  send(from: NodeId, host: string | undefined, message: TransportMessage, quiesce: boolean): void {
+  /** Tells a peer that the keepalives of this host no longer cover replica `from`. */
+  withdraw(from: NodeId, to: NodeId, host: string): void {
+    this.#link(host)?.sendUrgent(itemType.withdrawn, new ByteWriter(16).uvarint(from).uvarint(to).view())
+  }
+
+  send(from: NodeId, host: string | undefined, message: TransportMessage, isCovered: boolean): void {
     const link = host === undefined ? null : this.#link(host)
     if (link === null) return
     const { type, to } = message
     const bytes = this.#codec.encode(message)
-    if (type !== 'MsgApp') return link.sendUrgent(quiesce ? itemType.quiesce : itemType.message, bytes)
+    if (type !== 'MsgApp') return link.sendUrgent(isCovered ? itemType.covered : itemType.message, bytes)
     link.sendBulk({ from, bytes, fail: () => this.#endpoints.get(from)?.handler.unreachable(to) })
   }
 
@@ -195,7 +200,7 @@ export class Multiplexer {
     const ids = this.#hostIds()
     for (const [name, link] of this.#links) {
       link.tick()
-      if (ids.has(name) || link.isUp) continue
+      if (ids.has(name) || link.state !== 'silent') continue
       link.close()
       this.#links.delete(name)
     }
@@ -208,10 +213,12 @@ export class Multiplexer {
     const { random, raft, log } = this.#options
     let isReportedLost = false
     link = new Link({
-      send: async (body, signal, isUrgent) => {
+      request: async (body, signal, isUrgent) => {
         const response = await this.#send(host, this.#encode({ type: 'batch' }, body), signal, isUrgent)
         return decodeResponse(response, host, hostRequests.batch.response) as number
       },
+      notify:
+        this.#transport.notify === undefined ? null : (body, isUrgent) => this.#notify(host, body, isUrgent),
       onInterrupted: () => {
         // A host that has just joined is refused until the others have learned of it.
         const isLost = link?.isUp === false && link.hasResponded
@@ -221,13 +228,14 @@ export class Multiplexer {
           })
         isReportedLost = isLost
         for (const { ticker, routes } of this.#endpoints.values())
-          for (const [peer, route] of routes) if (route === host) ticker.peerInterrupted(peer, link?.isUp)
+          for (const [peer, route] of routes)
+            if (route === host) ticker.peerInterrupted(peer, (link as Link).state)
       },
       initialEpoch: randomId(random),
       timeoutTicks: Math.ceil(raft.electionTick / raft.heartbeatTick),
       batchBytes: this.#batchBytes,
       windowBytes: this.#options.limits.linkWindowBytes,
-      maxQueuedBytes: this.#options.limits.maxLinkQueueBytes,
+      maxQueuedBytes: () => this.#options.limits.maxQueuedBytes / Math.max(2, this.#links.size),
     })
     this.#links.set(host, link)
     return link
@@ -254,6 +262,12 @@ export class Multiplexer {
     if (id === undefined) throw undelivered(`host ${host} is not a member`)
     // A connection that this request opens outlives the caller.
     return detached(() => this.#transport.request?.(id, request, signal, isUrgent) as Promise<Uint8Array>)
+  }
+
+  #notify(host: string, body: Uint8Array, isUrgent: boolean): void {
+    const id = this.#hostIds().get(host)
+    if (id !== undefined)
+      detached(() => this.#transport.notify?.(id, this.#encode({ type: 'batch' }, body), isUrgent))
   }
 
   // Inbound.
@@ -285,7 +299,7 @@ export class Multiplexer {
     const endpoint = this.#endpoint(to, from, host)
     if (endpoint === undefined)
       throw new RefusedError('stopped', `Host ${this.#options.name} is not running replica ${to}`)
-    endpoint.ticker.requestReceived()
+    endpoint.ticker.requestReceived(from)
     return endpoint.handler.handleRequest?.(from, payload) as Promise<Uint8Array>
   }
 
@@ -296,17 +310,17 @@ export class Multiplexer {
     while (!reader.isAtEnd) {
       const type = reader.byte()
       const bytes = reader.bytes()
-      if (type === itemType.stopped) {
+      if (type === itemType.withdrawn) {
         const ids = new ByteReader(bytes, RangeError)
         const [from, to] = [ids.uvarint(), ids.uvarint()]
-        this.#endpoints.get(to)?.ticker.peerInterrupted(from)
+        this.#endpoints.get(to)?.ticker.peerInterrupted(from, 'up')
         continue
       }
       const message = this.#codec.decode(bytes)
       // In a forwarded read, `from` is the originator, which may be on another host.
       const endpoint = this.#endpoint(message.to, message.type === 'MsgReadIndex' ? null : message.from, host)
       const delivered: ReplicaMessage =
-        type === itemType.quiesce && isCurrent ? { quiesce: true, ...message } : message
+        type === itemType.covered && isCurrent ? { covered: true, ...message } : message
       endpoint?.handler.receive(delivered)
     }
     return epoch
@@ -362,6 +376,16 @@ export class ReplicaTransport implements Transport {
 
   setPeer(id: NodeId, host: string): void {
     this.#routes.set(id, host)
+  }
+
+  /** A leader sends nothing more to a member that it has removed, which would go on relying on it. */
+  releasePeer(id: NodeId): void {
+    const host = this.#routes.get(id)
+    if (host !== undefined) this.#multiplexer.withdraw(this.#self, id, host)
+  }
+
+  withdraw(): void {
+    for (const [peer, host] of this.#routes) this.#multiplexer.withdraw(this.#self, peer, host)
   }
 
   stop(): Promise<void> {

@@ -8,21 +8,31 @@
 import type { Scheduler } from '../node/runtime/scheduler.ts'
 import type { HostLimits } from './limits.ts'
 
+type Limits = Pick<HostLimits, 'minResumesPerTick' | 'maxResumesPerTick' | 'maxTickingReplicas'>
+
 export class Pacer {
   readonly #scheduler: Scheduler
-  readonly #limits: HostLimits
+  readonly #limits: Limits
+  readonly #urgent = new Set<() => void>()
   readonly #queue = new Set<() => void>()
+  /** The replicas that hold elections or exchange heartbeats of their own. */
+  readonly #ticking = new Set<object>()
 
-  constructor(scheduler: Scheduler, limits: HostLimits) {
+  constructor(scheduler: Scheduler, limits: Limits) {
     this.#limits = limits
     this.#scheduler = scheduler
   }
 
   /** The number of replicas that may be resumed or created in this tick. */
   get allowance(): number {
-    const { isLate, size } = this.#scheduler
     const { minResumesPerTick, maxResumesPerTick, maxTickingReplicas } = this.#limits
-    return Math.max(minResumesPerTick, Math.min(maxResumesPerTick, isLate ? 0 : maxTickingReplicas - size))
+    const room = this.#scheduler.isLate ? 0 : maxTickingReplicas - this.#ticking.size
+    return Math.max(minResumesPerTick, Math.min(maxResumesPerTick, room))
+  }
+
+  setTicking(replica: object, isTicking: boolean): void {
+    if (isTicking) this.#ticking.add(replica)
+    else this.#ticking.delete(replica)
   }
 
   /** Invokes `callback` once, at a tick whose allowance permits it. */
@@ -31,16 +41,28 @@ export class Pacer {
     this.#scheduler.add(this.#tick)
   }
 
+  /** Like {@link Pacer.add}, but ahead of its callbacks, and at once while few replicas tick. */
+  addUrgent(callback: () => void): void {
+    if (this.#urgent.size === 0 && this.#ticking.size < this.#limits.maxTickingReplicas) return callback()
+    this.#urgent.add(callback)
+    this.#scheduler.add(this.#tick)
+  }
+
   remove(callback: () => void): void {
-    if (this.#queue.delete(callback) && this.#queue.size === 0) this.#scheduler.remove(this.#tick)
+    this.#urgent.delete(callback)
+    this.#queue.delete(callback)
+    if (this.#urgent.size + this.#queue.size === 0) this.#scheduler.remove(this.#tick)
   }
 
   readonly #tick = (): void => {
-    let count = this.allowance
-    for (const callback of this.#queue) {
-      if (count-- === 0) break
-      this.remove(callback)
-      callback()
+    // The second queue always advances, because requests to groups without a quorum may never end.
+    for (const queue of [this.#urgent, this.#queue]) {
+      let count = this.allowance
+      for (const callback of queue) {
+        if (count-- === 0) break
+        this.remove(callback)
+        callback()
+      }
     }
   }
 }

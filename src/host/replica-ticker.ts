@@ -1,118 +1,174 @@
 /**
- * Ticks a replica, and suspends its ticks while its group is idle (docs/internals/adr/0021-quiescence.md).
+ * Ticks a replica only while the keepalives between hosts cannot take the place of its heartbeats
+ * (docs/internals/adr/0021-quiescence.md).
  *
- * An idle leader flags its heartbeats. A follower that has the whole log quiesces and flags its response. The leader
- * quiesces once all active followers have done so. Any activity resumes a replica, as does the loss of a host that it
- * depends on. Safety does not depend on any of this, since Raft assumes nothing about timing (§5.6), except for leases.
+ * A leader and a follower exchange one heartbeat with the `covered` flag. With it, each promises to send a notice when it
+ * stops working in that role and term. Until that notice, or an interruption of the link, the peer is covered: it counts
+ * as active without messages. A follower whose leader is covered does not tick, nor does a leader with a covered quorum.
+ * If such a replica is also idle, it quiesces: its timer stops as well.
+ *
+ * The core never sees a keepalive, so one can neither confirm a read nor renew a lease. Everything else here only delays
+ * ticks, and Raft assumes nothing about timing (§5.6).
  */
 
 import { isJoint, memberIds } from '../core/conf-state.ts'
-import type { MsgHeartbeat, PeerMessage } from '../core/messages.ts'
+import type { PeerMessage } from '../core/messages.ts'
+import type { Status } from '../core/status.ts'
 import type { TraceEvent } from '../core/trace.ts'
-import type { NodeId } from '../core/types.ts'
+import type { LogIndex, NodeId } from '../core/types.ts'
 import type { Config } from '../node/runtime/config.ts'
-import type { PendingWork } from '../node/runtime/ticker.ts'
+import type { PendingWork, RequestKind } from '../node/runtime/ticker.ts'
 import type { TransportMessage } from '../transport/transport.ts'
+import type { HostConfig } from './config.ts'
 import { HostTicker, type HostTickerOptions, type HostTickerParts } from './host-ticker.ts'
-import type { Pacer } from './pacer.ts'
+import type { LinkState } from './link.ts'
 import { TieBreaker } from './tie-breaker.ts'
 
 /** A message between the replicas of a group. Only a heartbeat or its response can have the flag. */
-export type ReplicaMessage = TransportMessage & { readonly quiesce?: boolean }
+export type ReplicaMessage = TransportMessage & { readonly covered?: boolean }
 
 type Options = HostTickerOptions &
-  Config<'heartbeatIntervalMs'> & { readonly quiesceAfterMs: number; readonly pacer: Pacer }
+  Config<'heartbeatIntervalMs'> &
+  Pick<HostConfig, 'quiesceAfterMs' | 'pacer' | 'probePacer' | 'wakeQueue'>
+
+interface Callbacks {
+  /** Tells the peers that the keepalives of this host no longer cover this replica. */
+  readonly withdraw: () => void
+  /** Called whenever the replica contacts its peers because it has no leader. */
+  readonly onLeaderless: () => void
+}
 
 export class ReplicaTicker extends HostTicker {
   readonly #options: Options
   readonly #parts: HostTickerParts
+  readonly #callbacks: Callbacks
   readonly #tieBreaker: TieBreaker
-  readonly #onLeaderless: () => void
+  #isTicking = true
+  /** While the core does not tick, the time up to which its election timer is accurate. */
+  #tickedAt = 0
+  /** Whether a peer may count on this replica because of a flagged message. */
+  #hasPromised = false
   #isQuiesced = false
-  /** The time of the first tick after the latest activity, which saves reading the clock for each message. */
+  #isWaiting = false
+  /** The time at which the replica gives up its place in the wake queue, or `null` if it has none. */
+  #wakingUntil: number | null = null
+  /** The time of the first timer after the latest activity, which saves reading the clock for each message. */
   #idleSince: number | null = null
   /** The time of the latest sign that a peer may have returned. */
   #contactAt: number
-  /** While a leader flags its heartbeats, the followers that have quiesced. */
-  #followers: Set<NodeId> | null = null
-  /** Without a leader, the time at which the replica next resumes its peers. */
-  #resumePeersAt = -Infinity
+  /** The commit index at the previous timer, and the time since which work has been waiting for it to advance. */
+  #commit: LogIndex = 0
+  #stuckSince: number | null = null
+  /** On a leader, the last index at the previous timer. */
+  #lastIndex: LogIndex = 0
+  /** On a leader, the commit index that a heartbeat has carried to all active followers. */
+  #announced: LogIndex = 0
+  /** On a leader, whether the next timer repeats the heartbeats of a read, in case a follower is slow to confirm it. */
+  #hasRead = false
+  /** The time until which a leader sends heartbeats even to covered followers. */
+  #heartbeatsUntil = -Infinity
+  /** Without a leader, the time at which the replica next contacts its peers. */
+  #contactPeersAt = -Infinity
   /** The time at which the first replica of a new group next campaigns. */
   #campaignAt = Infinity
 
-  /**
-   * @param isFirst - whether this is the first replica of a group that has yet to be bootstrapped
-   * @param onLeaderless - called whenever the replica resumes its peers because it has no leader
-   */
-  constructor(options: Options, parts: HostTickerParts, isFirst: boolean, onLeaderless: () => void) {
+  /** @param isFirst - whether this is the first replica of a group that has yet to be bootstrapped */
+  constructor(options: Options, parts: HostTickerParts, isFirst: boolean, callbacks: Callbacks) {
     super(options, parts)
-    this.#onLeaderless = onLeaderless
     this.#options = options
     this.#parts = parts
+    this.#callbacks = callbacks
     this.#tieBreaker = new TieBreaker(options)
     this.#contactAt = options.clock.now()
     if (isFirst) parts.lifecycle.onActive(() => (this.#campaignAt = -Infinity))
-    parts.lifecycle.onStopped(() => {
-      this.#isQuiesced = false
-      options.pacer.remove(this.#resume)
-    })
+    const end = (): void => this.#end()
+    parts.lifecycle.onShutOut(end)
+    parts.lifecycle.onStopped(end)
   }
 
   override get isQuiesced(): boolean {
     return this.#isQuiesced
   }
 
+  override get isWaiting(): boolean {
+    return this.#isWaiting
+  }
+
   /** A host restarts thousands of replicas at once, so a stored one starts quiesced and is resumed in its turn. */
   override start(pending: () => PendingWork): void {
     super.start(pending)
+    this.#setTicking(this.#isTicking)
     if (!this.#parts.lifecycle.isActive || this.#options.quiesceAfterMs === Infinity) return
     this.#quiesce()
     this.#options.pacer.add(this.#resume)
   }
 
+  /** Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election. */
+  override recordRequest(kind: RequestKind): void {
+    const { pacer, wakeQueue } = this.#options
+    if (kind !== 'proposal') this.#recordRead(kind === 'lease')
+    if (this.#isWaiting) return
+    if (!this.#isQuiesced) return this.recordActivity()
+    this.#isWaiting = true
+    if (this.#parts.peers.activeLeader === null) pacer.addUrgent(this.#resume)
+    else wakeQueue.enter(this.#resume)
+  }
+
   /** Postpones quiescence, or ends it. */
   override recordActivity(): void {
+    const { clock, pacer, wakeQueue, electionTimeoutMs } = this.#options
     this.#idleSince = null
-    this.#followers = null
-    if (!this.#isQuiesced) return
-    const { clock, tickMs, raft, pacer } = this.#options
-    const { lifecycle, loop, core, peers } = this.#parts
-    const missedTicks = Math.floor((clock.now() - this.lastTickAt) / tickMs)
-    this.#isQuiesced = false
-    this.#contactAt = clock.now()
-    this.lastTickAt = clock.now()
-    peers.resume()
-    pacer.remove(this.#resume)
-    loop.startTimer()
-    if (!lifecycle.isActive) return
-    // The core measures the lease in ticks, and has had none. The followers may have resumed and elected another leader
-    // long ago, so a read under the old lease could return stale data (thesis §6.4.1).
-    core.timing.releaseLease()
-    if (peers.activeLeader !== null) return
-    // The leader's silence counts toward the election timeout, except for the time that it needs to resume if it is alive.
-    const limit = raft.electionTick - 2 * raft.heartbeatTick
-    for (let count = Math.min(missedTicks, limit); count > 0; count--) core.timing.tick()
-    this.#resumePeersAt = -Infinity
+    if (this.#isQuiesced) {
+      const isWaking = this.#isWaiting && wakeQueue.stopWaiting(this.#resume)
+      if (isWaking) this.#wakingUntil = clock.now() + electionTimeoutMs / 2
+      this.#isQuiesced = this.#isWaiting = false
+      this.#contactAt = clock.now()
+      this.#contactPeersAt = -Infinity
+      pacer.remove(this.#resume)
+      this.#parts.loop.startTimer()
+    }
+    this.#tickUnlessCovered()
+  }
+
+  override afterPass(): void {
+    if (this.#wakingUntil !== null && !this.pending().needsLeader) this.#endWaking()
   }
 
   override beforeTimer(): readonly PeerMessage[] {
-    const { clock, electionTimeoutMs } = this.#options
-    const { lifecycle, peers } = this.#parts
-    const now = clock.now()
-    if (!this.#isQuiesced && this.#canQuiesce(now)) this.#quiesce()
+    const { id, clock, quiesceAfterMs, electionTimeoutMs } = this.#options
+    const { lifecycle, core, peers } = this.#parts
     if (this.#isQuiesced) return []
+    const now = clock.now()
+    // A group that is busy or stuck must not keep the others from waking.
+    if (now >= (this.#wakingUntil ?? Infinity)) this.#endWaking()
     if (now >= this.#campaignAt) this.#campaignFirst()
-    if (lifecycle.isRemoved || peers.activeLeader !== null || now < this.#resumePeersAt) return []
-    // The leader may be silent only because it has quiesced.
-    this.#resumePeersAt = now + 2 * electionTimeoutMs
-    this.#onLeaderless()
-    return this.#resumePeers()
+    const work = this.pending()
+    const status = core.status()
+    const hasWork = work.needsLeader || (core.leader === id && status.commit < status.lastIndex)
+    if (work.isSilent) this.#withdraw()
+    // The peers' hosts are alive, but the peers may not be working. Only their own messages count from here on.
+    const isInDoubt = this.#isStuck(now, hasWork, status.commit) || work.isSilent
+    if (isInDoubt) peers.uncoverAllExcept(null)
+    this.#tickUnlessCovered()
+    const isSettled =
+      core.leader === id ? this.#lead(now, work, status) : this.#isLeaderCovered() || this.#isAlone(now, work)
+    this.#idleSince ??= now
+    if (isSettled && !work.needsLeader && now - this.#idleSince >= quiesceAfterMs) this.#quiesce()
+    if (this.#isQuiesced || lifecycle.isRemoved || core.leader === id) return []
+    const leader = peers.activeLeader
+    if (leader !== null) return isInDoubt ? this.#contact([leader]) : []
+    if (now < this.#contactPeersAt) return []
+    // The leader may be silent only because it does not tick.
+    this.#contactPeersAt = now + 2 * electionTimeoutMs
+    this.#callbacks.onLeaderless()
+    return this.#contact(memberIds(this.#parts.applier.membership.confState))
   }
 
   override beforeStep(message: ReplicaMessage): boolean {
     const { core } = this.#parts
-    const { type, quiesce = false } = message
-    if (!quiesce && (type !== 'MsgHeartbeatResp' || this.#isQuiesced)) this.recordActivity()
+    const { type } = message
+    this.recordActivity()
+    if (type === 'MsgReadIndex') this.#recordRead(message.requireQuorum !== true)
     if (type === 'MsgPreVote' && this.#tieBreaker.contests(message, core.status())) {
       core.timing.campaign()
       return false
@@ -121,121 +177,219 @@ export class ReplicaTicker extends HostTicker {
   }
 
   override afterStep(message: ReplicaMessage): void {
-    const { type, from, quiesce = false } = message
-    if (type === 'MsgHeartbeat' && quiesce) this.#quiesceAsFollower(message)
-    else if (type === 'MsgHeartbeatResp' && quiesce) this.#followers?.add(from)
-    else if (type === 'MsgHeartbeatResp') this.#followers?.delete(from)
+    const { core, peers } = this.#parts
+    const { type, from, covered = false } = message
+    // A response may extend the leader's lease. If the time before the heartbeat later counted toward the election timeout,
+    // this replica could vote for another leader while that lease is still valid.
+    if (type !== 'MsgPreVote') this.#tickedAt = this.lastTickAt
+    if (type === 'MsgHeartbeatResp' && !covered && from !== core.leader) return peers.uncover(from)
+    if ((type !== 'MsgHeartbeat' && type !== 'MsgHeartbeatResp') || !covered) return
+    const { id, leader, term } = core.status()
+    if (message.term !== term || leader !== (type === 'MsgHeartbeat' ? from : id)) return
+    peers.cover(from)
+    if (leader !== id) this.#setTicking(false)
   }
 
-  override leaderElected(): readonly PeerMessage[] {
-    this.#tieBreaker.recordLeader()
-    const { id, quiesceAfterMs } = this.#options
-    // A quiesced peer that the new leader cannot reach would otherwise never learn of this term.
-    if (this.#parts.core.leader !== id && quiesceAfterMs !== Infinity) return this.#resumePeers()
-    this.recordActivity()
-    return []
+  /** A promise holds only for one leader, in both directions. */
+  override leaderChanged(): void {
+    const { core, peers } = this.#parts
+    this.#withdraw()
+    peers.uncoverAllExcept(core.leader)
+    this.#announced = 0
+    if (core.leader !== null) this.#tieBreaker.recordLeader()
+    // A leader that has stepped down while it was quiesced waits for its turn to campaign.
+    if (!this.#isQuiesced) this.#setTicking(!this.#isLeaderCovered())
   }
 
   override trace(event: TraceEvent): void {
     if (event.type === 'voteGranted' && event.preVote) this.#tieBreaker.recordGrant()
   }
 
-  /** Records an outgoing message, and returns whether it gets the `quiesce` flag. */
-  beforeSend({ type }: PeerMessage): boolean {
-    if (type === 'MsgHeartbeat') return this.#followers !== null
-    if (type === 'MsgHeartbeatResp') return this.#isQuiesced
-    this.recordActivity()
-    return false
+  /** Records an outgoing message, and returns whether it gets the `covered` flag. */
+  beforeSend({ type, to }: PeerMessage): boolean {
+    const { id, quiesceAfterMs } = this.#options
+    const { core, peers } = this.#parts
+    if (type !== 'MsgHeartbeat' && type !== 'MsgHeartbeatResp') this.recordActivity()
+    const isFlagged =
+      type === 'MsgHeartbeat'
+        ? core.leader === id && quiesceAfterMs !== Infinity
+        : type === 'MsgHeartbeatResp' && to === core.leader && peers.isCovered(to)
+    this.#hasPromised ||= isFlagged
+    return isFlagged
   }
 
-  /** Records a request from a peer. One that has just joined the group needs a quiesced leader to resume its heartbeats. */
-  requestReceived(): void {
+  /** Records a request from a peer. One that has just joined the group is waiting for the leader's heartbeats. */
+  requestReceived(peer: NodeId): void {
     this.recordActivity()
     this.#contactAt = this.#options.clock.now()
+    if (!this.#parts.peers.isCovered(peer)) this.#sendHeartbeats()
+  }
+
+  /** Reports that a peer has withdrawn its promise, or that the link to its host was interrupted and is now in `state`. */
+  peerInterrupted(peer: NodeId, state: LinkState): void {
+    const { id, clock, pacer, probePacer } = this.#options
+    const { core, peers } = this.#parts
+    peers.forget(peer)
+    this.#contactAt = clock.now()
+    if (!this.#takesPart()) return
+    const isAffected = core.leader === id ? !this.#hasQuorum(false) : peers.activeLeader === null
+    if (isAffected && this.#isQuiesced) pacer.add(this.#resume)
+    if (core.leader !== id) return
+    // The follower may have seen no interruption, and would then never make contact.
+    if (state === 'up') probePacer.add(this.#probe)
+    // CheckQuorum cannot wait for this replica's turn: with thousands of groups, leader tasks would run on for minutes.
+    else if (state === 'silent' && isAffected) this.#run(() => core.timing.reportQuorumLost())
   }
 
   /**
-   * Reports that a peer has stopped, or that the connection to its host was lost or restored. A quiesced replica relies on
-   * it instead of heartbeats.
-   * @param isReachable - whether the peer may well be running, because its host responds
+   * Drops all ticks while the keepalives take their place. {@link Ticker.catchUp} then releases the lease, which the core
+   * measures in ticks. The followers may have elected another leader since, so a read under it could be stale (thesis §6.4.1).
    */
-  peerInterrupted(peer: NodeId, isReachable = false): void {
-    const { id, clock, pacer } = this.#options
-    const { core, peers } = this.#parts
-    // After a delayed batch, only this side sees an interruption, and the follower does not make contact. A leader that stayed
-    // quiesced would report it as missing until the next request.
-    const isInDoubt = isReachable && peers.isActive(peer)
-    peers.forget(peer)
-    this.#contactAt = clock.now()
-    // The same holds for a leader that is about to quiesce. It no longer waits for the peer, which may have quiesced already.
-    if (!this.#isQuiesced) return isInDoubt && core.leader === id ? this.recordActivity() : undefined
-    const isUnaffected = core.leader === id ? this.#hasActiveQuorum() : peers.activeLeader !== null
-    if (!isUnaffected || (isInDoubt && core.leader === id)) pacer.add(this.#resume)
+  protected override maxOverdueTicks(): number {
+    return this.#isTicking ? super.maxOverdueTicks() : 0
   }
 
-  readonly #resume = (): void => {
+  /** On a leader, decides which heartbeats are needed. Returns whether it may quiesce. */
+  #lead(now: number, work: PendingWork, status: Status): boolean {
+    const { peers } = this.#parts
+    const { id: self, commit, applied, lastIndex, progress, transferee, confState } = status
+    // An inactive follower contacts the leader when it returns.
+    const followers = progress.filter(({ id }) => id !== self && peers.isActive(id))
+    const isCovered = followers.every(({ id }) => peers.isCovered(id)) && this.#hasQuorum(true)
+    const isChanging = work.needsFollowers || transferee !== null || isJoint(confState)
+    const wasTicking = this.#isTicking
+    this.#setTicking(!isCovered || isChanging || now < this.#heartbeatsUntil)
+    const match = followers.reduce((least, follower) => Math.min(least, follower.match), commit)
+    // The entries of a busy group carry its commit index. The last one needs a message whose loss the link would detect.
+    const isAnnouncing = match === lastIndex && this.#announced < lastIndex
+    if (this.#isTicking ? !wasTicking : isAnnouncing || this.#hasRead) this.#heartbeat()
+    // Entries may have been lost, and only the response to a heartbeat makes the core send them again.
+    else if (!this.#isTicking && match < this.#lastIndex) this.#options.probePacer.add(this.#probe)
+    if (isAnnouncing && !this.#isTicking) this.#announced = lastIndex
+    const isUnchanged = lastIndex === this.#lastIndex
+    this.#lastIndex = lastIndex
+    this.#hasRead = false
+    return !this.#isTicking && isUnchanged && applied === lastIndex && !work.isWriting
+  }
+
+  /** Returns whether a replica without a covered leader can do nothing until a peer returns, which resumes it. */
+  #isAlone(now: number, work: PendingWork): boolean {
+    const { lifecycle, peers } = this.#parts
+    // A new replica waits for the leader to add it.
+    if (!lifecycle.isActive) return !work.isForming && !work.isWriting
+    // The delay outlasts any election timeout.
+    const isOver = now - this.#contactAt >= 3 * this.#options.electionTimeoutMs
+    return isOver && peers.hasNoQuorum && !work.isWriting && !this.#hasQuorum(false)
+  }
+
+  /** Returns whether work has been waiting for an election timeout without any progress of the commit index. */
+  #isStuck(now: number, hasWork: boolean, commit: LogIndex): boolean {
+    this.#stuckSince = hasWork && commit === this.#commit ? (this.#stuckSince ?? now) : null
+    this.#commit = commit
+    return now - (this.#stuckSince ?? now) >= this.#options.electionTimeoutMs
+  }
+
+  #recordRead(needsLease: boolean): void {
+    this.#hasRead = true
+    if (needsLease && this.#options.raft.readOnly === 'lease-based') this.#sendHeartbeats()
+  }
+
+  /** Makes a leader tick for a while. */
+  #sendHeartbeats(): void {
+    const { id, clock, quiesceAfterMs } = this.#options
+    if (this.#parts.core.leader !== id) return
+    this.#heartbeatsUntil = clock.now() + quiesceAfterMs
+    if (!this.#isQuiesced) this.#setTicking(true)
+  }
+
+  /** Makes a leader that does not tick send one round of heartbeats. Ticks that come early only shorten its lease. */
+  #heartbeat(): void {
+    for (let count = this.#options.raft.heartbeatTick; count > 0; count--) this.#parts.core.timing.tick()
+  }
+
+  readonly #probe = (): void => {
+    if (this.#parts.core.leader !== this.#options.id) return
+    this.#run(() => {
+      this.recordActivity()
+      this.#heartbeat()
+    })
+  }
+
+  readonly #resume = (): void => this.#run(() => this.recordActivity())
+
+  /** Calls the core outside the driver. */
+  #run(action: () => void): void {
     const { lifecycle, loop } = this.#parts
     try {
-      this.recordActivity()
+      action()
     } catch (error) {
       lifecycle.fail(error)
     }
     loop.wake()
   }
 
-  #quiesce(): void {
-    if (this.#isQuiesced) return
-    this.#isQuiesced = true
-    this.#parts.peers.pause()
+  #setTicking(isTicking: boolean): void {
+    // This drops the ticks that were missed so far.
+    if (isTicking && !this.#isTicking) this.catchUp()
+    if (!isTicking && this.#isTicking) this.#tickedAt = this.lastTickAt
+    this.#isTicking = isTicking
+    this.#options.pacer.setTicking(this, isTicking)
   }
 
-  #canQuiesce(now: number): boolean {
-    const { id, quiesceAfterMs, electionTimeoutMs } = this.#options
+  /** Starts the election timer of a replica that has no covered leader. */
+  #tickUnlessCovered(): void {
+    const { id, tickMs, raft } = this.#options
     const { lifecycle, core, peers } = this.#parts
-    if (quiesceAfterMs === Infinity) return false
-    this.#idleSince ??= now
-    const isIdle = now - this.#idleSince >= quiesceAfterMs
-    const { needsLeader, needsFollowers, isForming, isWriting } = this.pending()
-    if (needsLeader || isWriting) return false
-    if (core.leader === id) return isIdle && !needsFollowers && this.#haveFollowersQuiesced()
-    // A new replica waits for the leader to add it.
-    if (!lifecycle.isActive) return isIdle && !isForming
-    // No election can succeed until a peer returns, which resumes this replica. The delay outlasts any election timeout.
-    return peers.hasNoQuorum && now - this.#contactAt >= 3 * electionTimeoutMs && !this.#hasActiveQuorum()
+    if (this.#isTicking || core.leader === id || this.#isLeaderCovered() || !this.#takesPart()) return
+    this.#setTicking(true)
+    if (!lifecycle.isActive || peers.activeLeader !== null) return
+    // The leader's silence counts toward the election timeout, except for the time that it needs to respond if it is alive.
+    const missedTicks = Math.floor((this.lastTickAt - this.#tickedAt) / tickMs)
+    const limit = raft.electionTick - 2 * raft.heartbeatTick
+    for (let count = Math.min(missedTicks, limit); count > 0; count--) core.timing.tick()
   }
 
-  /** On an idle leader, starts or stops flagging the heartbeats. Returns whether the leader may quiesce. */
-  #haveFollowersQuiesced(): boolean {
+  #quiesce(): void {
+    this.#isQuiesced = true
+    this.#setTicking(false)
+  }
+
+  #withdraw(): void {
+    if (this.#hasPromised) this.#callbacks.withdraw()
+    this.#hasPromised = false
+  }
+
+  #endWaking(): void {
+    this.#wakingUntil = null
+    this.#options.wakeQueue.leave(this.#resume)
+  }
+
+  /** Runs when the replica has stopped or has been shut out. */
+  #end(): void {
+    this.#callbacks.withdraw()
+    this.#setTicking(false)
+    this.#isQuiesced = this.#isWaiting = false
+    this.#endWaking()
+    this.#options.pacer.remove(this.#resume)
+    this.#options.probePacer.remove(this.#probe)
+  }
+
+  #takesPart(): boolean {
+    const { isStarted, shutOut } = this.#parts.lifecycle
+    return isStarted && shutOut === null
+  }
+
+  #isLeaderCovered(): boolean {
     const { core, peers } = this.#parts
-    const { id: self, lastIndex, applied, progress, transferee, confState } = core.status()
-    // An inactive follower contacts the leader when it returns.
-    const active = progress.filter(({ id }) => id !== self && peers.isActive(id))
-    const isReplicated = applied === lastIndex && active.every(({ match }) => match === lastIndex)
-    if (!isReplicated || transferee !== null || isJoint(confState)) {
-      this.#followers = null
-      return false
-    }
-    const followers = this.#followers ?? new Set()
-    this.#followers = followers
-    return active.every(({ id }) => followers.has(id)) && this.#hasActiveQuorum()
+    return core.leader !== null && peers.isCovered(core.leader)
   }
 
-  #quiesceAsFollower({ from, term, commit }: MsgHeartbeat): void {
-    // The response may extend the leader's lease. If the time before this heartbeat counted toward the election timeout
-    // when this replica resumes, it could vote for another leader while that lease is still valid.
-    this.lastTickAt = this.#options.clock.now()
-    const status = this.#parts.core.status()
-    const isCurrent = status.leader === from && status.term === term && status.lastIndex === commit
-    if (isCurrent && !this.pending().needsLeader) this.#quiesce()
-    else this.recordActivity()
-  }
-
-  /** Returns whether this replica and its active peers are a majority of the voters. */
-  #hasActiveQuorum(): boolean {
+  /** Returns whether this replica and its covered, or else its active peers are a majority of the voters. */
+  #hasQuorum(mustBeCovered: boolean): boolean {
     const { applier, peers } = this.#parts
     const { voters } = applier.membership.confState
-    const active = voters.filter((id) => id === this.#options.id || peers.isActive(id))
-    return 2 * active.length > voters.length
+    const counts = (id: NodeId): boolean => (mustBeCovered ? peers.isCovered(id) : peers.isActive(id))
+    return 2 * voters.filter((id) => id === this.#options.id || counts(id)).length > voters.length
   }
 
   /**
@@ -250,13 +404,12 @@ export class ReplicaTicker extends HostTicker {
     if (isFirstTerm) core.timing.campaign()
   }
 
-  /** Resumes the peers other than an active leader. An unsolicited heartbeat response tells them nothing but the term. */
-  #resumePeers(): readonly PeerMessage[] {
-    const { lifecycle, core, applier, peers } = this.#parts
-    const { id, term } = core.status()
-    if (!lifecycle.isActive || term === 0) return []
-    return memberIds(applier.membership.confState)
-      .filter((peer) => peer !== id && peer !== peers.activeLeader)
+  /** Resumes peers, and asks a leader among them for heartbeats. An unsolicited response tells them nothing but the term. */
+  #contact(peers: readonly NodeId[]): readonly PeerMessage[] {
+    const { id, term } = this.#parts.core.status()
+    if (!this.#parts.lifecycle.isActive || term === 0) return []
+    return peers
+      .filter((peer) => peer !== id)
       .map((to) => ({ type: 'MsgHeartbeatResp', from: id, to, term, context: null }))
   }
 }

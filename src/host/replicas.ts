@@ -426,7 +426,7 @@ export class Replicas {
           config,
           parts,
           id === record?.id && record.initialMembers.length > 1 && isEmpty(storage),
-          () => this.#greetUnknownPeers(replica),
+          { withdraw: () => transport.withdraw(), onLeaderless: () => this.#greetUnknownPeers(replica) },
         )
         transport.setTicker(ticker)
         return ticker

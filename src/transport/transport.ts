@@ -69,6 +69,11 @@ export interface Transport {
    */
   isInTransit?(to: NodeId, signal: AbortSignal): boolean
   /**
+   * Like `request`, but without a response: the result of the peer's handler is discarded. It never throws. Report a known
+   * loss with {@link TransportHandler.unreachable}. `RaftHost` sends most batches this way, or as requests if it is missing.
+   */
+  notify?(to: NodeId, request: Uint8Array, isUrgent: boolean): void
+  /**
    * Asks the node at `address` to describe its cluster, and resolves with the result of that node's
    * {@link TransportHandler.describe}. It works before `start`, and is authenticated like any connection.
    * Required by named nodes.

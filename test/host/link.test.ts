@@ -9,34 +9,47 @@ import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 const KIB = 1024
 
 /** A link whose batches stay in flight until the test responds. Each item starts with the id of its sender. */
-function createLink() {
-  const batches: { senders: number[]; isUrgent: boolean; respond: () => void }[] = []
-  const state = { interruptions: 0, failed: [] as number[] }
-  const link = new Link({
+function createLink(canNotify = false) {
+  const batches: { senders: number[]; sequence: number; isUrgent: boolean; respond: (() => void) | null }[] =
+    []
+  const state = { interruptions: [] as string[], failed: [] as number[] }
+  const record = (body: Uint8Array, isUrgent: boolean, respond: (() => void) | null = null): void => {
+    const reader = new ByteReader(body)
+    const [, sequence] = [reader.uvarint(), reader.uvarint(), reader.raw(2)]
+    const senders: number[] = []
+    while (!reader.isAtEnd && reader.byte() >= 0) senders.push(reader.bytes()[0] as number)
+    batches.push({ senders, sequence, isUrgent, respond })
+  }
+  const link: Link = new Link({
     windowBytes: defaultHostLimits.linkWindowBytes,
-    maxQueuedBytes: defaultHostLimits.maxLinkQueueBytes,
-    send: (body, _, isUrgent) =>
-      new Promise((resolve) => {
-        const reader = new ByteReader(body)
-        reader.uvarint()
-        reader.uvarint()
-        const senders: number[] = []
-        while (!reader.isAtEnd && reader.byte() >= 0) senders.push(reader.bytes()[0] as number)
-        batches.push({ senders, isUrgent, respond: () => resolve(7) })
-      }),
-    onInterrupted: () => void state.interruptions++,
+    maxQueuedBytes: () => 64 * 1024 * KIB,
+    request: (body, _, isUrgent) => new Promise((resolve) => record(body, isUrgent, () => resolve(5))),
+    notify: canNotify ? record : null,
+    onInterrupted: () => void state.interruptions.push(link.state),
     initialEpoch: 1,
     timeoutTicks: 8,
     batchBytes: 256 * KIB,
   })
   const sendBulk = (from: number, size: number) =>
     link.sendBulk({ from, bytes: new Uint8Array(size).fill(from), fail: () => void state.failed.push(from) })
-  return { link, batches, state, sendBulk }
+  /** Advances time. The peer sends and answers keepalives, unless it is told not to. */
+  const tick = async (count: number, { sends = true, responds = true } = {}): Promise<void> => {
+    for (; count > 0; count--) {
+      link.tick()
+      if (sends) link.receive(header(5, 0))
+      const keepalive = batches.at(-1)?.senders.length === 0 ? batches.pop() : undefined
+      if (responds) keepalive?.respond?.()
+      await settle()
+    }
+  }
+  return { link, batches, state, sendBulk, tick }
 }
 
 const settle = () => new Promise(setImmediate)
-const header = (epoch: number, sequence: number) =>
-  new ByteReader(new ByteWriter().uvarint(epoch).uvarint(sequence).view())
+const header = (epoch: number, sequence: number, ...acks: number[]) =>
+  new ByteReader(
+    [epoch, sequence, 1, acks.length, ...acks].reduce((w, n) => w.uvarint(n), new ByteWriter()).view(),
+  )
 
 describe('Link', () => {
   test('coalesces the heartbeats of all groups into one batch', async () => {
@@ -50,33 +63,58 @@ describe('Link', () => {
     const { link, batches, sendBulk } = createLink()
     for (let i = 0; i < 100; i++) sendBulk(1, 256 * KIB)
     await settle()
-    const inFlight = batches.splice(0)
-    expect(inFlight).toHaveLength(16)
+    const [inFlight] = batches.splice(0)
     sendBulk(2, 10)
     link.sendUrgent(itemType.message, Uint8Array.of(3))
     await settle()
     expect(batches.splice(0)).toMatchObject([{ senders: [3] }])
-    for (const batch of inFlight.slice(0, 2)) batch.respond()
+    inFlight?.respond?.()
     await settle()
     expect(batches.flatMap(({ senders }) => senders).slice(0, 2)).toEqual([1, 2])
   })
 
   test('a full queue drops the items of the group that has filled it', async () => {
     const { link, state, sendBulk } = createLink()
-    for (let i = 0; i < 40; i++) sendBulk(1, 1024 * KIB)
-    sendBulk(2, 1024 * KIB)
-    expect(link.metrics('peer').queuedBytes).toBe(33 * 1024 * KIB)
+    for (let i = 0; i < 32; i++) sendBulk(1, 1024 * KIB)
+    for (const from of [2, 1]) sendBulk(from, 1024 * KIB)
+    expect(link.metrics('peer').queuedBytes).toBe(1024 * KIB)
     await settle()
-    expect(state.failed).toEqual(Array(8).fill(1))
+    expect(state.failed).toEqual(Array(33).fill(1))
   })
 
-  test('reports a silent peer once, and again when it responds', async () => {
-    const { link, batches, state } = createLink()
-    for (let i = 0; i < 40; i++) link.tick()
-    expect([link.isUp, state.interruptions]).toEqual([false, 1])
-    batches.at(-1)?.respond()
-    await settle()
-    expect([link.isUp, state.interruptions]).toEqual([true, 2])
+  test('a backlog on a slow link is sent once, with little of it in flight', async () => {
+    const { batches, state, sendBulk, tick } = createLink(true)
+    for (let i = 0; i < 8; i++) sendBulk(1, 256 * KIB)
+    for (let i = 0; i < 8; i++) {
+      // Each batch takes 15 election timeouts.
+      await tick(120)
+      expect(batches).toHaveLength(1)
+      batches.pop()?.respond?.()
+    }
+    expect(state).toEqual({ interruptions: [], failed: [] })
+  })
+
+  test('a batch needs no response, but its loss is an interruption', async () => {
+    const { link, batches, state, tick } = createLink(true)
+    for (const isDelivered of [true, false]) {
+      link.sendUrgent(itemType.message, Uint8Array.of(1))
+      await settle()
+      const { sequence = 0, respond } = batches.pop() ?? {}
+      expect(respond).toBeNull()
+      if (isDelivered) link.receive(header(5, 0, sequence))
+      await tick(20)
+      expect(state.interruptions).toEqual(isDelivered ? [] : ['down', 'up'])
+    }
+  })
+
+  test.each([
+    [{ responds: false }, ['down', 'silent', 'up']],
+    [{ sends: false }, ['silent', 'up']],
+  ])('reports a peer with %o once, and again when it returns', async (fault, interruptions) => {
+    const { state, tick } = createLink()
+    await tick(40, fault)
+    await tick(2)
+    expect(state.interruptions).toEqual(interruptions)
   })
 
   test('reports a new epoch of the peer, and marks delayed batches', () => {
@@ -86,9 +124,9 @@ describe('Link', () => {
       false,
       true,
     ])
-    expect(state.interruptions).toBe(0)
+    expect(state.interruptions).toEqual([])
     link.receive(header(6, 1))
-    expect(state.interruptions).toBe(1)
+    expect(state.interruptions).toEqual(['up'])
   })
 })
 
@@ -112,14 +150,10 @@ describe('Scheduler', () => {
     const scheduler = new Scheduler(time.createClock(), 20)
     const pacer = new Pacer(scheduler, defaultHostLimits)
     let awake = 0
-    for (let i = 0; i < 5000; i++)
-      pacer.add(() => {
-        awake++
-        scheduler.add(() => {})
-      })
+    for (let i = 0; i < 5000; i++) pacer.add(() => pacer.setTicking({ id: awake++ }, true))
     await time.run(25)
     expect(awake).toBe(25)
     await time.run(580)
-    expect(awake).toBe(499 + 10 * 2)
+    expect(awake).toBe(500 + 10 * 2)
   })
 })

@@ -1145,6 +1145,14 @@ export const fullStackMutants: readonly Mutant[] = [
 
 export const suiteMutants: readonly SuiteMutant[] = [
   {
+    id: 'H77',
+    description: 'keepalives go on covering a leader whose disk hangs',
+    file: 'src/host/replica-ticker.ts',
+    find: '    if (work.isSilent) this.#withdraw()\n',
+    replace: '',
+    suites: ['test/host/overload.test.ts'],
+  },
+  {
     id: 'N67',
     description: 'the votes of an old copy count until it learns that it is shut out',
     file: 'src/node/formation/message-filter.ts',
@@ -1494,10 +1502,11 @@ export const hostMutants: readonly Mutant[] = [
   // Quiescence.
   {
     id: 'H09',
-    description: 'a leader keeps its lease while it is quiesced',
+    description: 'a leader keeps its lease while keepalives replace its ticks',
     file: 'src/host/replica-ticker.ts',
-    find: '    core.timing.releaseLease()\n',
-    replace: '',
+    find: '  protected override maxOverdueTicks(): number {\n',
+    replace:
+      '  override catchUp(): void {\n    if (this.#isTicking) super.catchUp()\n    else this.lastTickAt = this.#options.clock.now()\n  }\n  protected override maxOverdueTicks(): number {\n',
   },
   {
     id: 'H10',
@@ -1508,9 +1517,9 @@ export const hostMutants: readonly Mutant[] = [
   },
   {
     id: 'H11',
-    description: 'the peers of a stopped replica are not told',
+    description: 'keepalives go on covering a replica that has stopped',
     file: 'src/host/multiplexer.ts',
-    find: 'this.#endpoints.get(to)?.ticker.peerInterrupted(from)',
+    find: "this.#endpoints.get(to)?.ticker.peerInterrupted(from, 'up')",
     replace: '',
   },
   {
@@ -1529,10 +1538,24 @@ export const hostMutants: readonly Mutant[] = [
   },
   {
     id: 'H14',
-    description: 'a heartbeat response always counts as activity, so no group quiesces',
+    description: 'a leader does not flag its heartbeats, so no group quiesces',
     file: 'src/host/replica-ticker.ts',
-    find: "(type !== 'MsgHeartbeatResp' || this.#isQuiesced)",
-    replace: 'true',
+    find: 'core.leader === id && quiesceAfterMs !== Infinity',
+    replace: 'false',
+  },
+  {
+    id: 'H75',
+    description: 'keepalives go on covering a replica in a role or term that it has left',
+    file: 'src/host/replica-ticker.ts',
+    find: '    this.#withdraw()\n    peers.uncoverAllExcept(core.leader)\n',
+    replace: '    peers.uncoverAllExcept(core.leader)\n',
+  },
+  {
+    id: 'H76',
+    description: 'keepalives count for CheckQuorum although they cover no quorum',
+    file: 'src/host/replica-ticker.ts',
+    find: 'return 2 * voters.filter((id) => id === this.#options.id || counts(id)).length > voters.length',
+    replace: 'return this.#parts.core.leader === this.#options.id',
   },
 
   // Moves.

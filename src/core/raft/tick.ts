@@ -46,8 +46,11 @@ function checkQuorum(raft: Raft, leader: Leader): boolean {
   if (own !== undefined) own.recentActive = true
   const active = leader.progress.quorumActive()
   for (const progress of leader.progress.all) if (progress !== own) progress.recentActive = false
-  if (active) return true
+  if (!active) stepDownWithoutQuorum(raft)
+  return active
+}
+
+export function stepDownWithoutQuorum(raft: Raft): void {
   trace(raft, { type: 'steppedDown', reason: 'no-quorum' })
   becomeFollower(raft, raft.term, null)
-  return false
 }

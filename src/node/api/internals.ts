@@ -30,6 +30,8 @@ export interface Limits {
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
+  /** The size of the writes in flight to one disk, above which no entries are accepted. */
+  readonly maxUnwrittenBytes: number
 }
 
 const MIB = 1024 * 1024
@@ -52,6 +54,7 @@ export const defaultLimits: Limits = {
   maxSnapshotSlotMs: 60_000,
   backupFrameBytes: 256 * 1024,
   maxGreetedPeers: 1024,
+  maxUnwrittenBytes: 64 * MIB,
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */

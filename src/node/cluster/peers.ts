@@ -26,12 +26,11 @@ export class Peers {
   readonly #parts: Parts
   /** The membership whose addresses the transport has. */
   #membership = emptyMembership
+  /** The time of each peer's last message, or `Infinity` while the peer is covered. */
   readonly #seenAt = new Map<NodeId, number>()
   /** Includes the members that a joining node knows only from discovery, and former members. */
   readonly #names = new Map<NodeId, string>()
   readonly #addedAt = new Map<NodeId, number>()
-  /** The time at which this node stopped ticking. From then on, a peer's silence does not count against it. */
-  #pausedAt: number | null = null
   /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
   #leaderlessSince: number | null = null
 
@@ -97,7 +96,7 @@ export class Peers {
   }
 
   recordMessage(peer: NodeId): void {
-    this.#seenAt.set(peer, this.#now())
+    if (!this.isCovered(peer)) this.#seenAt.set(peer, this.#options.clock.now())
   }
 
   /** Makes a peer inactive until its next message. */
@@ -105,33 +104,40 @@ export class Peers {
     this.#seenAt.delete(peer)
   }
 
-  pause(): void {
-    this.#pausedAt = this.#now()
+  /** Makes a peer active without messages, because another failure detector watches it. */
+  cover(peer: NodeId): void {
+    this.#seenAt.set(peer, Infinity)
   }
 
-  resume(): void {
-    const pauseMs = this.#options.clock.now() - this.#now()
-    for (const [peer, time] of this.#seenAt) this.#seenAt.set(peer, time + pauseMs)
-    this.#pausedAt = null
+  isCovered(peer: NodeId): boolean {
+    return this.#seenAt.get(peer) === Infinity
   }
 
-  /** Returns the time of the last message from the peer, or `-Infinity`. */
+  /** Makes the silence of a covered peer count from now on. */
+  uncover(peer: NodeId): void {
+    if (this.isCovered(peer)) this.#seenAt.set(peer, this.#options.clock.now())
+  }
+
+  uncoverAllExcept(kept: NodeId | null): void {
+    for (const peer of this.#seenAt.keys()) if (peer !== kept) this.uncover(peer)
+  }
+
+  /** Returns the time of the last message from the peer, or `-Infinity`. For a covered peer it is the current time. */
   lastSeen(peer: NodeId): number {
-    return this.#seenAt.get(peer) ?? -Infinity
+    return this.isCovered(peer) ? this.#options.clock.now() : (this.#seenAt.get(peer) ?? -Infinity)
   }
 
   /** Returns whether a message from the peer arrived within two election timeouts. */
   isActive(peer: NodeId): boolean {
-    return this.#now() - this.lastSeen(peer) < 2 * this.#options.electionTimeoutMs
+    return (
+      this.isCovered(peer) ||
+      this.#options.clock.now() - this.lastSeen(peer) < 2 * this.#options.electionTimeoutMs
+    )
   }
 
   /** Returns whether the peer became a member within two election timeouts. */
   isNew(peer: NodeId): boolean {
     const { clock, electionTimeoutMs } = this.#options
     return clock.now() - (this.#addedAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
-  }
-
-  #now(): number {
-    return this.#pausedAt ?? this.#options.clock.now()
   }
 }

@@ -113,13 +113,13 @@ export class Driver {
     ticker.afterStep(message)
   }
 
-  /** Returns whether the entries that wait for the state machine have reached their limit. */
+  /** Returns whether the entries that wait for the disk or the state machine have reached their limit. */
   #hasFullBacklog(): boolean {
     const { maxPendingEntries, maxPendingBytes } = this.#options
     const { writes, applier } = this.#parts
     const { entries, bytes } = writes.backlog
     const unapplied = applier.hasBacklog ? this.#commitIndex - applier.index : 0
-    return unapplied + entries >= maxPendingEntries || bytes >= maxPendingBytes
+    return writes.isFull || unapplied + entries >= maxPendingEntries || bytes >= maxPendingBytes
   }
 
   #step(message: PeerMessage): void {
@@ -139,6 +139,8 @@ export class Driver {
     try {
       tasks.expire(formation.explainDelay)
       snapshots.expire()
+      // Thousands of nodes may be waiting, and only their deadlines need the timer.
+      if (ticker.isWaiting && !tasks.hasConditions) return
       this.#transmit(ticker.beforeTimer())
       if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
       this.#pass()
@@ -161,8 +163,10 @@ export class Driver {
       ticker.catchUp()
       if (lifecycle.isActive) {
         this.#acknowledgeWrites()
-        proposals.submit(this.#raw)
-        reads.submit(this.#raw)
+        if (!ticker.isWaiting) {
+          proposals.submit(this.#raw)
+          reads.submit(this.#raw)
+        }
         this.#handleReadys()
         if (applier.membership.removed.has(this.#options.id)) lifecycle.markRemoved()
       } else formation.advance()
@@ -170,6 +174,7 @@ export class Driver {
       leaderTasks.update()
       snapshots.takeIfDue()
       tasks.evaluate()
+      ticker.afterPass()
       events.flush()
     } catch (error) {
       lifecycle.fail(error)
@@ -203,11 +208,11 @@ export class Driver {
     const leader = core.setLeader(reported)
     monitor.setLeader(previous, leader, core.leaderTerm)
     if (leader === previous) return
+    ticker.leaderChanged()
     proposals.leaderChanged()
     reads.requeue()
     if (leader === null) return
     formation.leaderElected()
-    this.#transmit(ticker.leaderElected())
     loop.wake()
   }
 
@@ -341,6 +346,7 @@ export class Driver {
       needsFollowers: tasks.hasConditions || snapshots.isSending,
       isForming: formation.isForming,
       isWriting: writes.inFlight > 0,
+      isSilent: this.#parts.succession.mustBeSilent,
       needsEveryTick: tasks.needsEveryTick || proposals.queued > 0,
       hasDeadlines:
         loop.isPassScheduled || tasks.hasDeadlines || snapshots.hasDeadlines || leaderTasks.isRestartPending,

@@ -78,8 +78,8 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
-  readonly ticker: Pick<Ticker, 'recordActivity'>
-  readonly writes: Pick<WriteQueue, 'age'>
+  readonly ticker: Pick<Ticker, 'recordActivity' | 'recordRequest'>
+  readonly writes: Pick<WriteQueue, 'age' | 'isFull'>
   readonly applier: Pick<Applier, 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
@@ -133,7 +133,7 @@ export class Proposals {
     const { maxPendingEntries, maxPendingBytes, proposalQuota } = this.#options
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
-    ticker.recordActivity()
+    ticker.recordRequest('proposal')
     tasks.wake()
     const id = this.#nextId++
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
@@ -318,6 +318,12 @@ export class Proposals {
     this.#assertLeader(term)
     if (this.isPaused)
       throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
+    if (this.#parts.writes.isFull)
+      throw new RefusedError(
+        'overloaded',
+        `The disk of node ${peers.nameOf(id)} is behind with its writes`,
+        id,
+      )
     const { lastIndex, applied } = core.status()
     if (entries.some((data) => hasTime(decodeEnvelope(data).operation)))
       setTime(entries, timekeeper.stamp(term))

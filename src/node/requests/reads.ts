@@ -38,7 +38,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
-  readonly ticker: Pick<Ticker, 'recordActivity'>
+  readonly ticker: Pick<Ticker, 'recordRequest'>
   readonly applier: Pick<
     Applier,
     'index' | 'revision' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'
@@ -177,7 +177,7 @@ export class Reads {
   #add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
-    if (typeof target === 'string') ticker.recordActivity()
+    if (typeof target === 'string') ticker.recordRequest(target)
     tasks.wake()
     return new Promise((resolve, reject) => {
       // The index of a revision is unknown, so the read waits with those for the first entry.

@@ -15,6 +15,8 @@ interface Environment {
   readonly scheduler: Scheduler
   readonly latencies: Latencies
   readonly snapshotSlots: SnapshotSlots
+  /** The size of the writes in flight, of all nodes that share `maxUnwrittenBytes`. */
+  readonly unwritten: { bytes: number }
   /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
   readonly proposalQuota: {
     /** @throws RefusedError if the bytes are not available */
@@ -91,6 +93,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     latencies,
     countWrites: () => latencies.fsync.count,
     snapshotSlots: createSnapshotSlots(Infinity),
+    unwritten: { bytes: 0 },
     proposalQuota: { reserve() {}, release() {} },
     watchesPeers: true,
     agreedVersion: () => 1,

@@ -15,6 +15,9 @@ export interface TickerParts {
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
 }
 
+/** A request that needs the leader. */
+export type RequestKind = 'proposal' | 'linearizable' | 'lease'
+
 /** What a node is waiting for, which determines whether it can do with fewer ticks. */
 export interface PendingWork {
   /** A proposal or a read cannot complete without a leader. */
@@ -24,6 +27,8 @@ export interface PendingWork {
   /** The node is bootstrapping or joining a cluster. */
   readonly isForming: boolean
   readonly isWriting: boolean
+  /** The node is a leader that sends no messages, because its disk has stalled. */
+  readonly isSilent: boolean
   /** A retry or a condition is due sooner than the next heartbeat. */
   readonly needsEveryTick: boolean
   /** Something besides the core is waiting for time to pass. */
@@ -45,8 +50,13 @@ export class Ticker {
     this.#parts = parts
   }
 
-  /** Whether ticking is suspended until {@link Ticker.recordActivity} is called. */
+  /** Whether ticking and periodic work are suspended until {@link Ticker.recordActivity} is called. */
   get isQuiesced(): boolean {
+    return false
+  }
+
+  /** Whether the node's requests must wait until it is resumed. They can still time out. */
+  get isWaiting(): boolean {
     return false
   }
 
@@ -63,7 +73,6 @@ export class Ticker {
    * counted the missed ticks, its lease would still appear valid, and it would return stale data.
    */
   catchUp(): void {
-    if (this.isQuiesced) return
     const { clock, tickMs } = this.#options
     const { lifecycle, core } = this.#parts
     const overdue = Math.floor((clock.now() - this.lastTickAt) / tickMs)
@@ -75,8 +84,13 @@ export class Ticker {
     if (overdue > limit) core.timing.releaseLease()
   }
 
-  /** Reports work that needs the cluster, such as a proposal. */
+  /** Reports a request of the application. */
+  recordRequest(_kind: RequestKind): void {}
+
+  /** Reports other work that needs the cluster. */
   recordActivity(): void {}
+
+  afterPass(): void {}
 
   /** Called when the timer fires, before the pass. Returns messages to send. */
   beforeTimer(): readonly PeerMessage[] {
@@ -93,10 +107,8 @@ export class Ticker {
 
   afterStep(_message: PeerMessage): void {}
 
-  /** Called when the node learns of a new leader. Returns messages to send. */
-  leaderElected(): readonly PeerMessage[] {
-    return []
-  }
+  /** Called when the node has lost its leader or learned of another, before it sends any further message. */
+  leaderChanged(): void {}
 
   /** Receives the trace events of the core. */
   trace(_event: TraceEvent): void {}

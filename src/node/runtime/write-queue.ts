@@ -6,7 +6,11 @@ import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages
 import type { Snapshot } from '../../core/types.ts'
 import type { Config } from './config.ts'
 
-type Options = Config<'id' | 'clock' | 'storage' | 'latencies'>
+type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'unwritten' | 'limits'>
+
+/** Estimates of the memory that a write and each of its entries hold, apart from the payloads. */
+const writeOverheadBytes = 1024
+const entryOverheadBytes = 128
 
 /** A durable write that has not been acknowledged to the core. */
 interface DurableWrite {
@@ -29,6 +33,11 @@ export class WriteQueue {
 
   get inFlight(): number {
     return this.#startTimes.length
+  }
+
+  /** Whether so much is waiting for the disk that the node must accept no more entries. */
+  get isFull(): boolean {
+    return this.#options.unwritten.bytes >= this.#options.limits.maxUnwrittenBytes
   }
 
   /** The age of the oldest write in flight in milliseconds, or `null` if there is none. */
@@ -57,15 +66,22 @@ export class WriteQueue {
 
   /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
-    const { id, clock, storage, latencies } = this.#options
+    const { id, clock, storage, latencies, unwritten } = this.#options
     const { snapshot, entries, responses } = write
+    const bytes = payloadsSize(entries)
     if (snapshot !== null) this.#snapshots.push(snapshot)
     if (this.#snapshots.length > 0) {
       this.#backlog.entries += entries.length
-      this.#backlog.bytes += payloadsSize(entries)
+      this.#backlog.bytes += bytes
     }
     this.#startTimes.push(clock.now())
-    await storage.write(write)
+    const size = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
+    unwritten.bytes += size
+    try {
+      await storage.write(write)
+    } finally {
+      unwritten.bytes -= size
+    }
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) latencies.fsync.record(clock.now() - startTime)
     const local: Message[] = []

@@ -159,6 +159,16 @@ export class SimulatedTransport implements Transport {
     )
   }
 
+  notify(to: NodeId, request: Uint8Array): void {
+    const { number, name } = this.#endpoint
+    const [address, bytes] = [this.#addressOf(to), request.slice()]
+    const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
+    const deliver = (peer: SimulatedTransport): void =>
+      void peer.handler?.handleRequest?.(this.#id, bytes, name)
+    const arrive = (): void => this.#atPeer(address, to, deliver, lost)
+    this.#transmit(number, bytes, { type: 'request', to: computerOf(address), lost, arrive })
+  }
+
   discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
     return this.#exchange(address, null, new Uint8Array(), signal, (handler) =>
       Promise.resolve(handler.describe?.() as Uint8Array),

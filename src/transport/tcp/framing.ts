@@ -27,6 +27,8 @@ export const FrameType = {
   pong: 5,
   /** The result of the handler's `describe`. The only frame on a discovery stream. Sent by the listener. */
   description: 6,
+  /** The body of a request that gets no response. Sent by the dialer. */
+  notification: 7,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
@@ -46,6 +48,7 @@ export function messageLimits(maxMessageBytes: number): FrameLimits {
   return {
     [FrameType.message]: maxMessageBytes,
     [FrameType.request]: maxMessageBytes + 4,
+    [FrameType.notification]: maxMessageBytes,
     [FrameType.ping]: 4,
   }
 }

@@ -420,7 +420,8 @@ class MessageReceiver {
   onFrame(type: number, payload: Buffer): void {
     this.#stats.recordReceived(payload.length)
     if (type === FrameType.message) this.#receive(payload)
-    else void this.#handleRequest(payload)
+    else if (type === FrameType.notification) void this.#handleRequest(payload, null)
+    else if (payload.length >= 4) void this.#handleRequest(payload.subarray(4), payload)
   }
 
   /** Delivers the MsgSnap in a request on a snapshot stream, and responds with the outcome. */
@@ -459,8 +460,8 @@ class MessageReceiver {
     return false
   }
 
-  async #handleRequest(payload: Buffer): Promise<void> {
-    if (payload.length < 4) return
+  /** @param payload - starts with the id of the request; `null` for a notification */
+  async #handleRequest(request: Buffer, payload: Buffer | null): Promise<void> {
     const { handler, options, addresses, registry } = this.#context
     let response: Uint8Array | null = null
     // Bound the memory that a peer's requests can hold.
@@ -470,7 +471,6 @@ class MessageReceiver {
       owner === 'strangers' ? registry.maxStrangerBytes : Infinity,
     )
     const active = this.#activeRequests.get(owner) ?? { count: 0, bytes: 0 }
-    const request = payload.subarray(4)
     const hasCapacity = active.count < maxConcurrentRequests && active.bytes + request.length <= maxBytes
     let status: number = ResponseStatus.rejected
     if (handler?.handleRequest !== undefined && hasCapacity) {
@@ -486,6 +486,7 @@ class MessageReceiver {
       active.bytes -= request.length
       if (--active.count === 0) this.#activeRequests.delete(owner)
     }
+    if (payload === null) return
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(
         `Cannot send a response of ${response.length} bytes to node ${this.#peer}; the limit is ${options.maxMessageBytes}`,

@@ -240,7 +240,13 @@ export class HostProcess extends Process {
           error,
         )
     }
-    for (const replica of this.replicas.values()) replica.checkQuiescence()
+    const { network } = this.#deployment.wire
+    const isReachable = (other: number): boolean =>
+      other === this.number || (network.isOpen(this.number, other) && network.isOpen(other, this.number))
+    for (const replica of this.replicas.values()) {
+      replica.checkQuiescence()
+      replica.checkKeepalives(50, isReachable)
+    }
     this.clock.setTimer(50, () => this.#checkReplicas(host))
   }
 

@@ -40,6 +40,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
   readonly #log: AsyncStorage
   readonly #database: Database
   #hadFollowerBehind = false
+  #unsupportedMs = 0
   node: SimulatedNode | null = null
   task: LeaderTask | null = null
   /** The group whose checkers follow this replica. `null` until the replica takes part in it. */
@@ -141,6 +142,29 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
         `${this.label} has quiesced as the leader, although ${behind.name} is active and behind`,
       )
     this.#hadFollowerBehind = behind !== undefined
+  }
+
+  /**
+   * Checks that a quiesced replica relies on keepalives only for peers that are reachable and work in its term: a follower
+   * for its leader, and a leader for a quorum. Hosts need a few election timeouts to find out.
+   */
+  checkKeepalives(elapsedMs: number, isReachable: (host: number) => boolean): void {
+    const status = this.node?.status()
+    if (!status?.isQuiesced || status.leader === null) return void (this.#unsupportedMs = 0)
+    const { leader, term, confState } = status
+    const working = (this.group?.running ?? []).flatMap(({ id, number, node }) =>
+      isReachable(number) && node.leader === leader && node.status().term === term ? [id] : [],
+    )
+    const isSupported =
+      leader === this.id
+        ? 2 * confState.voters.filter((id) => working.includes(id)).length > confState.voters.length
+        : working.includes(leader)
+    this.#unsupportedMs = isSupported ? 0 : this.#unsupportedMs + elapsedMs
+    if (this.#unsupportedMs > 3 * this.#world.config.node.electionTimeoutMs + 200)
+      this.#world.violated(
+        'Quiescence',
+        `${this.label} relies on keepalives for leader ${leader} of term ${term}, but only [${working.join()}] work in it`,
+      )
   }
 
   get #storedGroup(): Group | null {

@@ -1,0 +1,128 @@
+import { describe, expect } from 'vitest'
+import { payloadsSize } from '../../src/core/entry-size.ts'
+import type { HostInternals } from '../../src/host/limits.ts'
+import { withInternals } from '../../src/node/api/internals.ts'
+import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
+import { groupNames, type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
+
+const limits = (lowered: HostInternals['limits']): object => withInternals({ limits: { ...lowered } })
+const nodesOf = (host: TestHost): TestNode[] => host.replicas().map(({ node }) => node as TestNode)
+
+/** Starts three hosts, of which a leads all groups. The others accept no transfer of leadership. */
+async function bootstrap(cluster: HostCluster, groups: number): Promise<[TestHost, TestHost, TestHost]> {
+  const hosts = await cluster.bootstrap(groupNames(groups))
+  await Promise.all([hosts[1].drain(), hosts[2].drain()])
+  await cluster.quiesced()
+  return hosts
+}
+
+/** Makes the writes of a host's groups wait until `end` is called. */
+function stallDisk(cluster: HostCluster, name: string) {
+  const { storage } = cluster.machine(name)
+  const stall = { bytes: 0, end: (): void => {} }
+  const ended = new Promise<void>((resolve) => (stall.end = resolve))
+  for (const log of storage.logs().flatMap((id) => (id.includes('@') ? [storage.log(id)] : []))) {
+    const write = log.write.bind(log)
+    log.write = (batch) => {
+      stall.bytes += payloadsSize(batch.entries ?? [])
+      return ended.then(() => write(batch))
+    }
+  }
+  return stall
+}
+
+describe('a host under load', () => {
+  hostTest('a busy group sends no heartbeats, and its batches need no responses', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    const leader = await a.group('g')
+    const counts = { heartbeats: 0, requests: 0 }
+    leader.on('messageSent', ({ message }) => void (counts.heartbeats += +(message.type === 'MsgHeartbeat')))
+    const { transport } = cluster.machine('a')
+    const request = transport.request.bind(transport)
+    transport.request = (...args) => (counts.requests++, request(...args))
+    for (let i = 0; i < 200; i++) await leader.propose('x')
+    expect(counts.heartbeats).toBe(0)
+    expect(counts.requests).toBeLessThan(20)
+  })
+
+  hostTest('few groups wake at a time, and stuck ones let the others pass', async (cluster) => {
+    const stuck = () => Object.assign(new ListMachine(), { apply: () => new Promise(() => {}) })
+    cluster.options = {
+      ...limits({ maxWakingReplicas: 2 }),
+      stateMachine: (group) => (group === 'g0' || group === 'g1' ? stuck() : new ListMachine()),
+    }
+    const [a] = await bootstrap(cluster, 8)
+    const outcomes = nodesOf(a).map((node, i) =>
+      node.propose('x', { timeoutMs: i === 2 ? 200 : 2000 }).then(
+        () => 'yes',
+        (error: { applied: string }) => error.applied,
+      ),
+    )
+    await cluster.sleep(100)
+    expect(a.metrics().quiesced).toBe(6)
+    expect(await Promise.all(outcomes)).toEqual(['unknown', 'unknown', 'no', ...Array(5).fill('yes')])
+  })
+
+  for (const [name, role] of [
+    ['c', 'follower'],
+    ['a', 'leader'],
+  ] as const)
+    hostTest(`the unwritten entries of all ${role}s on a stalled disk share one limit`, async (cluster) => {
+      cluster.options = limits({ maxUnwrittenBytes: 50_000 })
+      const [, b] = await bootstrap(cluster, 6)
+      const stall = stallDisk(cluster, name)
+      const writes = nodesOf(b).map(async (node, i) => {
+        await cluster.sleep(20 * i)
+        return node.propose('x'.repeat(20_000)).then(
+          () => 1,
+          (error: { reason: string }) => (error.reason === 'overloaded' ? 0 : NaN),
+        )
+      })
+      await cluster.sleep(1500)
+      expect(stall.bytes).toBeLessThan(70_000)
+      stall.end()
+      const counts = await Promise.all(writes)
+      await cluster.quiesced()
+      for (const [i, node] of nodesOf(cluster.machine(name).host as TestHost).entries())
+        expect(await node.read(null, { consistency: 'local' })).toHaveLength(counts[i] as number)
+    })
+
+  hostTest('the heartbeats to a host that is behind in all groups are paced', async (cluster) => {
+    cluster.options = limits({ maxProbesPerTick: 1, minResumesPerTick: 1 })
+    const [a] = await bootstrap(cluster, 12)
+    stallDisk(cluster, 'c')
+    await Promise.all(nodesOf(a).map((node) => node.propose('x')))
+    let heartbeats = 0
+    for (const node of nodesOf(a))
+      node.on('messageSent', ({ message }) => void (heartbeats += +(message.type === 'MsgHeartbeat')))
+    await cluster.sleep(1000)
+    // One group per tick, to two followers.
+    expect(heartbeats).toBeLessThanOrEqual(100)
+  })
+
+  hostTest('keepalives do not keep a leader whose disk hangs', async (cluster) => {
+    cluster.options = { diskStallTimeoutMs: 1000 }
+    const [a, b, c] = await bootstrap(cluster, 1)
+    const leader = await a.group('g0')
+    stallDisk(cluster, 'a')
+    leader.propose('x').catch(() => {})
+    await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 1, 5000)
+  })
+
+  hostTest('a cut-off host ends all leader tasks within two election timeouts', async (cluster) => {
+    cluster.options = limits({ minResumesPerTick: 1, maxResumesPerTick: 1 })
+    const [a] = await bootstrap(cluster, 20)
+    const signals: AbortSignal[] = []
+    for (const node of nodesOf(a)) node.whileLeader(({ signal }) => void signals.push(signal))
+    await cluster.until(() => signals.length === 20)
+    // The requests of this host still get responses.
+    for (const name of ['b', 'c']) {
+      const { transport } = cluster.machine(name)
+      const id = a.hosts().find((host) => host.name === 'a')?.id
+      const [request, notify] = [transport.request.bind(transport), transport.notify.bind(transport)]
+      transport.request = (to, ...rest) => (to === id ? new Promise(() => {}) : request(to, ...rest))
+      transport.notify = (to, bytes) => (to === id ? undefined : notify(to, bytes))
+    }
+    await cluster.until(() => signals.every(({ aborted }) => aborted), 1500)
+  })
+})
