@@ -182,7 +182,6 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     codecs: undefined,
     leases: undefined,
     forward: undefined,
-    maxPendingEntries: undefined,
     maxPendingBytes: undefined,
   })
   const host = hostConfig(

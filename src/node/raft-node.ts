@@ -183,6 +183,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const context = this.#begin(options, proposeOptions)
     const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
     const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
+    const refusal = this.#node.proposals.refusal(context)
+    if (refusal !== null) return refusal
     const operation = {
       type: 'command',
       requestId,

@@ -1,5 +1,6 @@
 import { MemStorage, type NodeId } from 'quorate'
 import { describe, expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, holdInRestore, outcomeOf, range, SlowMachine, track } from './helpers.ts'
 
@@ -104,7 +105,7 @@ describe('a follower that is restoring a snapshot', () => {
   clusterTest('accepts a bounded number of entries, and a later snapshot afterwards', async (cluster) => {
     const leader = await cluster.bootstrap(3, {
       snapshots: { trailingEntries: 0, maxRetainedBytes: 0 },
-      maxPendingEntries: 20,
+      ...withInternals({ limits: { maxBacklogEntries: 20 } }),
     })
     const finish = await holdInRestore(cluster, 3)
     const { lastIndex } = leader.status()

@@ -2,7 +2,7 @@ import type { Health, NodeId } from 'quorate'
 import { expect } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
 import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
-import { fill, outcomeOf, range, stallDisk, track } from './helpers.ts'
+import { fill, stallDisk, track } from './helpers.ts'
 
 /** Makes each command of a node wait for `delay`. Returns a function that ends that. */
 function delayApply(cluster: TestCluster, id: NodeId, delay: () => Promise<void>): () => void {
@@ -61,7 +61,7 @@ clusterTest('a leader whose disk has stalled is not ready after it has stepped d
 })
 
 clusterTest('a leader whose state machine has stalled transfers leadership', async (cluster) => {
-  await cluster.bootstrap(3, { maxPendingEntries: 4 })
+  await cluster.bootstrap(3)
   stallApply(cluster, 1)
   await fill(cluster.node(2), 4)
   await cluster.leader([2, 3])
@@ -75,19 +75,6 @@ clusterTest('leadership stays where it is if one command stalls every member', a
   track(leader.propose('a'))
   await cluster.sleep(5000)
   expect(leader.status().term).toBe(term)
-})
-
-clusterTest('an overloaded cluster stays ready', async (cluster) => {
-  const leader = await cluster.bootstrap(3, { maxPendingEntries: 200 })
-  await cluster.sleep(200)
-  const changes: Health[] = []
-  for (const id of cluster.ids) {
-    delayApply(cluster, id, () => cluster.sleep(20))
-    cluster.node(id).on('healthChanged', ({ to }) => changes.push(to))
-  }
-  const outcomes = await Promise.all(range(300).map((i) => outcomeOf(leader.propose(i))))
-  expect(new Set(outcomes)).toEqual(new Set(['ok', 'overloaded']))
-  expect(changes).toEqual([])
 })
 
 clusterTest('any member describes all members, also without a quorum', async (cluster) => {

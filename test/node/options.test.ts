@@ -30,7 +30,6 @@ test.each<[string, object]>([
   ['timeoutMs', { timeoutMs: 0 }],
   ['diskStallTimeoutMs', { diskStallTimeoutMs: -1 }],
   ['maxSnapshotRate', { maxSnapshotRate: NaN }],
-  ['maxPendingEntries', { maxPendingEntries: 0 }],
   ['maxPendingBytes', { maxPendingBytes: '1' }],
   ['maxCommandBytes', { transport: { ...minimalTransport, request() {}, maxMessageBytes: 65_536 } }],
   ['leases', { leases: 1 }],

@@ -1,5 +1,6 @@
 import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
 import { encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
 import { decodeEnvelope } from '../../src/node/state/envelope.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
@@ -11,8 +12,6 @@ import {
   recordMessages,
   recordRequests,
   rejectionOf,
-  SlowMachine,
-  stallDisk,
   track,
 } from './helpers.ts'
 
@@ -98,11 +97,11 @@ describe('forwarding', () => {
   })
 
   clusterTest('proposals of one turn share a request, up to a size limit', async (cluster) => {
-    await cluster.bootstrap(3)
+    await cluster.bootstrap(3, withInternals({ limits: { maxProposalBatchBytes: 4000 } }))
     const requests = recordRequests(cluster, 'propose')
-    await fill(cluster.node(2), 100)
+    await fill(cluster.node(2), 10)
     expect(requests).toHaveLength(1)
-    await fill(cluster.node(2), 5, 1_000_000)
+    await fill(cluster.node(2), 5, 1000)
     expect(requests).toHaveLength(3)
   })
 
@@ -239,7 +238,7 @@ describe('timeouts and aborts', () => {
     await cluster.bootstrap(3)
     const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
     cluster.host(2).diskLatencyMs = 100
-    const refusal = encodeErrorResponse(new RefusedError('overloaded', 'Full'))
+    const refusal = encodeErrorResponse(new RefusedError('removed', 'Removed'))
     cluster.intercept = async (_, send) => {
       cluster.intercept = () => Promise.resolve(refusal)
       await send()
@@ -280,46 +279,5 @@ describe('timeouts and aborts', () => {
     expect(await aborted).toBe('aborted')
     await cluster.start(2)
     expect(await cluster.converged()).toEqual([])
-  })
-})
-
-describe('backpressure', () => {
-  for (const limit of [{ maxPendingEntries: 3 }, { maxPendingBytes: 3500 }])
-    clusterTest(
-      `refuses proposals beyond ${Object.keys(limit).join()} until earlier ones complete`,
-      async (cluster) => {
-        const node = await cluster.bootstrap(1, limit)
-        const burst = () => Promise.all(range(5).map(() => outcomeOf(node.propose('x'.repeat(1000)))))
-        for (const _ of range(2))
-          expect(await burst()).toEqual(['ok', 'ok', 'ok', 'overloaded', 'overloaded'])
-        expect(await cluster.converged()).toHaveLength(6)
-      },
-    )
-
-  clusterTest(
-    'the leader counts uncommitted entries, including abandoned and forwarded ones',
-    async (cluster) => {
-      const leader = await cluster.bootstrap(3, { maxPendingEntries: 4 })
-      const resumes = [2, 3].map((id) => stallDisk(cluster.host(id)))
-      await Promise.all(range(4).map((i) => outcomeOf(leader.propose(i, { timeoutMs: 20 }))))
-      for (const id of [1, 2]) expect(await outcomeOf(cluster.node(id).propose('refused'))).toBe('overloaded')
-      for (const resume of resumes) resume()
-      await cluster.sleep(20)
-      await cluster.node(2).propose(4)
-      expect(await cluster.converged()).toEqual(range(5))
-    },
-  )
-
-  clusterTest('a follower that applies slowly stops accepting entries', async (cluster) => {
-    const leader = await cluster.bootstrap(3, {
-      maxPendingEntries: 20,
-      raft: { maxSizePerMsg: 100, maxInflightMsgs: 4 },
-    })
-    const follower = await cluster.restart(3, { machine: (host) => new SlowMachine(host, 5) })
-    let maxLag = 0
-    follower.on('logAppended', ({ to }) => (maxLag = Math.max(maxLag, to - follower.status().applied)))
-    for (const _ of range(30)) await fill(leader, 10)
-    expect(await cluster.converged()).toHaveLength(300)
-    expect(maxLag).toBeLessThan(100)
   })
 })

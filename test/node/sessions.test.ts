@@ -57,7 +57,7 @@ clusterTest(
       decode: (bytes: Uint8Array) => bytes[0],
     }
     const session = await (
-      await cluster.bootstrap(1, { codecs: { command }, maxPendingEntries: 2 })
+      await cluster.bootstrap(1, { codecs: { command }, maxPendingBytes: 600 })
     ).openSession()
     await Promise.all(range(8).map((i) => session.propose(i)))
     expect(new Set((await cluster.converged()) as number[])).toEqual(new Set(range(8)))
@@ -118,7 +118,7 @@ describe('Session', () => {
   clusterTest(
     'applies each command once through lost responses, overload and a long outage',
     async (cluster) => {
-      await cluster.bootstrap(3, { maxPendingEntries: 900 })
+      await cluster.bootstrap(3, { maxPendingBytes: 250_000 })
       const session = await cluster.node(2).openSession()
       let requests = 0
       cluster.intercept = async (request, send) => {

@@ -56,8 +56,11 @@ export function explainQuorumLoss(error: unknown, node: KvNode): HttpError {
 
 function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error
-  if (error instanceof RefusedError)
-    return fromRaftError(refusalStatus[error.reason] ?? 503, error, { reason: error.reason, applied: 'no' })
+  if (error instanceof RefusedError) {
+    const { reason, retryAfterMs } = error
+    const details = { reason, applied: 'no', ...(retryAfterMs !== null && { retryAfterMs }) }
+    return fromRaftError(refusalStatus[reason] ?? 503, error, details)
+  }
   if (error instanceof OutcomeUnknownError) {
     const fix = 'The request may still take effect. Check the current state before retrying'
     return fromRaftError(504, error, { fix, applied: 'unknown' })
@@ -76,7 +79,8 @@ function fromRaftError(status: number, { code, message, fix }: RaftError, detail
 
 export function sendError(error: unknown, _request: FastifyRequest, reply: FastifyReply): void {
   const { status, code, message, details } = toHttpError(error)
-  if (status === 503) reply.header('retry-after', '1')
+  const { retryAfterMs = 1000 } = details as { readonly retryAfterMs?: number }
+  if (status === 503) reply.header('retry-after', Math.ceil(retryAfterMs / 1000))
   // Fastify would close the connection while the client is still uploading, and the TCP reset could
   // discard this response (RFC 9112 §9.6). Let Node drain the body instead, up to `requestTimeout`.
   if (status === 413) reply.removeHeader('connection')

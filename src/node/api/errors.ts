@@ -13,7 +13,7 @@ export type RefusalReason =
   | 'no-leader'
   /** This node is not the leader and does not forward requests. */
   | 'not-leader'
-  /** `maxPendingEntries`, `maxPendingBytes` or a host's `maxHostPendingBytes` is reached. */
+  /** The request could not complete within its timeout at the current throughput, or too many requests are waiting. */
   | 'overloaded'
   /** A leadership transfer is in progress. */
   | 'transferring'
@@ -67,7 +67,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
     'Retry once all members are upgraded and the version is activated; see clusterStatus()',
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
-  overloaded: 'Retry after pending proposals have completed',
+  overloaded: 'Retry after `retryAfterMs`, or send fewer requests',
   stopped: 'Send the request to another node',
   'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
@@ -101,12 +101,25 @@ export class RefusedError extends RaftError {
   readonly leader: NodeId | null
   /** The request was not applied and never will be. */
   readonly applied = 'no'
+  /** For the reason `overloaded`, the time to wait before a retry, in whole milliseconds. Otherwise `null`. */
+  readonly retryAfterMs: number | null
 
-  constructor(reason: RefusalReason, what: string, leader: NodeId | null = null, cause?: unknown) {
+  constructor(
+    reason: RefusalReason,
+    what: string,
+    leader: NodeId | null = null,
+    cause?: unknown,
+    retryAfterMs = 250,
+  ) {
     super('ERR_REFUSED', what, fixes[reason] ?? 'The request is safe to retry', reason, cause)
     this.reason = reason
     this.leader = leader
+    this.retryAfterMs = reason === 'overloaded' ? Math.ceil(retryAfterMs) : null
   }
+}
+
+export function overloadedError(what: string, retryAfterMs?: number): RefusedError {
+  return new RefusedError('overloaded', what, null, undefined, retryAfterMs)
 }
 
 /**

@@ -13,6 +13,13 @@ export interface Limits {
   /** The size at which a record of idempotency keys is full. An on-disk state machine rewrites the last one at each commit. */
   readonly keyBlockBytes: number
 
+  /** The time within which the commands that a node has submitted should be applied. Further ones wait in its queue. */
+  readonly maxBacklogMs: number
+  /** The committed entries that may wait for the state machine, whatever they are expected to cost. */
+  readonly maxBacklogEntries: number
+  /** The small commands that a node may submit at once without a recent measurement, if they were cheap to apply before. */
+  readonly minWindow: number
+  readonly maxWindow: number
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
   readonly maxApplyBatchEntries: number
   /** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
@@ -21,6 +28,8 @@ export interface Limits {
   readonly maxCommittedBytesPerReady: number
   readonly maxProposalBatchEntries: number
   readonly maxProposalBatchBytes: number
+  /** Applies to queries and to barriers separately. */
+  readonly maxPendingReads: number
   readonly maxReadsPerSlice: number
   /** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
   readonly maxTimeoutsPerTurn: number
@@ -43,11 +52,16 @@ export const defaultLimits: Limits = {
   maxKeyBytes: 32 * MIB,
   keyRetentionMs: 24 * 60 * 60 * 1000,
   keyBlockBytes: 3500,
+  maxBacklogMs: 1000,
+  maxBacklogEntries: 65_536,
+  minWindow: 128,
+  maxWindow: 1024,
   maxApplyBatchEntries: 1024,
   maxAsyncBatchMs: 50,
   maxCommittedBytesPerReady: 4 * MIB,
   maxProposalBatchEntries: 1024,
   maxProposalBatchBytes: 4 * MIB,
+  maxPendingReads: 250_000,
   maxReadsPerSlice: 1024,
   maxTimeoutsPerTurn: 250,
   maxSnapshotChunkBytes: MIB,

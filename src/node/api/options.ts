@@ -209,13 +209,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * Maximum number of commands that are proposed but not yet applied. Further proposals are refused with `overloaded`,
-   * and a follower with this many committed entries to apply stops accepting more.
-   * @defaultValue 65_536
-   */
-  readonly maxPendingEntries?: number | undefined
-  /**
-   * Maximum size in bytes of the commands that are proposed but not yet applied.
+   * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each counts with its size
+   * plus 256 bytes. Further proposals are refused with `overloaded`.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
@@ -352,7 +347,6 @@ const defaults = () => ({
   forward: true,
   timeoutMs: 10_000,
   maxCommandBytes: MIB,
-  maxPendingEntries: 65_536,
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
   checksumIntervalMs: 300_000,
@@ -386,12 +380,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       transport,
       'Implement it; nodes use it to verify that they belong to the same cluster',
     )
-  for (const option of [
-    'heartbeatIntervalMs',
-    'maxCommandBytes',
-    'maxPendingEntries',
-    'maxPendingBytes',
-  ] as const)
+  for (const option of ['heartbeatIntervalMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
     assertInteger(option, options[option], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs)
     throw new OptionsError(

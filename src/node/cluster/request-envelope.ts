@@ -77,7 +77,8 @@ export function encodeResponse(value: unknown): Uint8Array {
 export function encodeErrorResponse(error: unknown): Uint8Array {
   const message = withoutFix(error)
   let details = {}
-  if (error instanceof RefusedError) details = { reason: error.reason, leader: error.leader }
+  if (error instanceof RefusedError)
+    details = { reason: error.reason, leader: error.leader, retryAfterMs: error.retryAfterMs ?? undefined }
   else if (error instanceof IncompleteChangeError)
     details = { reason: error.reason, confState: error.confState, index: error.confIndex }
   return encodeText(JSON.stringify({ error: { message, ...details } }))
@@ -101,7 +102,7 @@ export function decodeResponse(
   }
   const { value, error } = response
   if (error === undefined && isValid(value)) return value
-  const { message, reason, leader, confState, index } = (error ?? {}) as Fields
+  const { message, reason, leader, retryAfterMs, confState, index } = (error ?? {}) as Fields
   if (typeof message !== 'string') throw new OutcomeUnknownError(`Node ${peer} sent a malformed response`)
   if (typeof reason !== 'string') throw new OutcomeUnknownError(`Node ${peer} responded: ${message}`)
   if (!isConfAtIndex(error))
@@ -109,6 +110,8 @@ export function decodeResponse(
       reason as RefusalReason,
       `Node ${peer} refused: ${message}`,
       isNodeId(leader) ? leader : null,
+      undefined,
+      isUint(retryAfterMs) ? retryAfterMs : undefined,
     )
   const progress = { confState: confState as ConfState, confIndex: index as LogIndex }
   throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, progress)

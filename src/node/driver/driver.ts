@@ -11,7 +11,7 @@ import { invariant, MessageError } from '../../core/errors.ts'
 import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { TraceEvent } from '../../core/trace.ts'
-import type { LogIndex, NodeId, Term } from '../../core/types.ts'
+import type { NodeId, Term } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
 import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
@@ -20,18 +20,7 @@ import type { AppliedBatch } from '../state/applier.ts'
 import { Outbox } from './outbox.ts'
 import type { Parts } from './parts.ts'
 
-type Options = Config<
-  | 'id'
-  | 'clock'
-  | 'log'
-  | 'raft'
-  | 'storage'
-  | 'transport'
-  | 'scheduler'
-  | 'latencies'
-  | 'maxPendingEntries'
-  | 'maxPendingBytes'
->
+type Options = Config<'id' | 'clock' | 'log' | 'raft' | 'storage' | 'transport' | 'scheduler' | 'latencies'>
 
 export class Driver {
   readonly #options: Options
@@ -39,7 +28,6 @@ export class Driver {
   readonly #outbox = new Outbox()
   /** `null` until the node is active. */
   #rawNode: RawNode | null = null
-  #commitIndex: LogIndex = 0
   #lastWrite: Promise<void> = Promise.resolve()
 
   constructor(options: Options, parts: Parts) {
@@ -102,24 +90,14 @@ export class Driver {
   }
 
   #receive(message: TransportMessage): void {
-    const { filter, ticker, peers } = this.#parts
+    const { filter, backlog, ticker, peers } = this.#parts
     if (!filter.accepts(message)) return
-    // The leader resends the entries after a later heartbeat.
-    if (message.type === 'MsgApp' && this.#hasFullBacklog()) return
+    if (message.type === 'MsgApp' && !backlog.accepts(message)) return
     const isAccepted = ticker.beforeStep(message)
     peers.recordMessage(message.from)
     if (!isAccepted) return
     this.#step(message)
     ticker.afterStep(message)
-  }
-
-  /** Returns whether the entries that wait for the disk or the state machine have reached their limit. */
-  #hasFullBacklog(): boolean {
-    const { maxPendingEntries, maxPendingBytes } = this.#options
-    const { writes, applier } = this.#parts
-    const { entries, bytes } = writes.backlog
-    const unapplied = applier.hasBacklog ? this.#commitIndex - applier.index : 0
-    return writes.isFull || unapplied + entries >= maxPendingEntries || bytes >= maxPendingBytes
   }
 
   #step(message: PeerMessage): void {
@@ -235,7 +213,7 @@ export class Driver {
 
   #applied(batch: AppliedBatch): void {
     const { id, clock, latencies } = this.#options
-    const { applier, proposals, snapshots, checksums, versions, events } = this.#parts
+    const { applier, backlog, proposals, snapshots, checksums, versions, events } = this.#parts
     const { entries, bytes, completions, confChange } = batch
     if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
     else if (confChange !== null) {
@@ -243,9 +221,11 @@ export class Driver {
       this.#membershipChanged()
     }
     this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: id, entries })
+    const durationMs = clock.now() - batch.startedAt
+    backlog.applied(applier.revision - batch.previousRevision, durationMs)
     proposals.applied(completions, applier.term)
     snapshots.recordApplied(entries.length, bytes)
-    latencies.apply.record(clock.now() - batch.startedAt)
+    latencies.apply.record(durationMs)
     checksums.applied(batch)
     versions.update()
     events.enqueue('applied', { index: applier.index, revision: applier.revision })
@@ -328,9 +308,9 @@ export class Driver {
   }
 
   readonly #trace = (event: TraceEvent): void => {
-    const { proposals, snapshots, monitor, ticker, events } = this.#parts
+    const { backlog, proposals, snapshots, monitor, ticker, events } = this.#parts
     if (event.type === 'committed') {
-      this.#commitIndex = event.to
+      backlog.committed(event.to)
       proposals.committed(event.to)
     } else if (event.type === 'snapshotWithheld') snapshots.request()
     else if (event.type === 'electionStarted' && !event.preVote) monitor.electionStarted(event.term)

@@ -17,6 +17,7 @@ import { Candidacy } from '../formation/candidacy.ts'
 import { Timekeeper } from '../cluster/timekeeper.ts'
 import { Formation } from '../formation/formation.ts'
 import { MessageFilter } from '../formation/message-filter.ts'
+import { Backlog } from '../requests/backlog.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
@@ -55,6 +56,7 @@ export interface Parts {
   readonly monitor: Monitor
   readonly agreedTime: AgreedTime
   readonly timekeeper: Timekeeper
+  readonly backlog: Backlog
   readonly proposals: Proposals
   readonly reads: Reads
   readonly leaderTasks: LeaderTasks
@@ -114,7 +116,9 @@ export function createParts(
   const agreedTime = config.agreedTime ?? new AgreedClock(config, { events, applier, reports })
   const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
 
+  const backlog = new Backlog(config, { writes, applier })
   const proposals = new Proposals(config, incarnation, {
+    backlog,
     lifecycle,
     tasks,
     core,
@@ -210,6 +214,7 @@ export function createParts(
     monitor,
     agreedTime,
     timekeeper,
+    backlog,
     proposals,
     reads,
     leaderTasks,

@@ -1,11 +1,12 @@
 /** The client side of a session (thesis §6.3). */
 
 import { UsageError } from '../../core/errors.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import { RefusedError } from '../api/errors.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
+import { proposalOverhead } from '../requests/proposals.ts'
 import type { Config } from '../runtime/config.ts'
-import { refusalError, type RequestContext } from '../runtime/waiters.ts'
+import { abortCancellation, refusalError, type RequestContext } from '../runtime/waiters.ts'
 import type { Applied } from '../state/applier.ts'
 import type { SessionId } from '../state/envelope.ts'
 
@@ -24,9 +25,10 @@ export interface Session<Command, Result> extends AsyncDisposable {
   /** The id, for a remote client that builds each {@link RequestId} itself. Do not combine that with `propose`. */
   readonly id: SessionId
   /**
-   * Like {@link RaftNode.propose}, but waits out elections, partitions and overload. By default there is no timeout.
-   * Concurrent commands may be applied in any order.
+   * Like {@link RaftNode.propose}, but by default without a timeout, so that it waits out elections, partitions and
+   * overload. Concurrent commands may be applied in any order.
    * @throws OutcomeUnknownError only after a timeout, an abort or a stop, or if the session has expired
+   * @throws RefusedError with `overloaded` if it cannot complete within a given timeout, or `maxPendingBytes` are waiting
    * @throws UsageError if the session is closed
    */
   propose(command: Command, options?: CallOptions): Promise<Applied<Result>>
@@ -37,7 +39,7 @@ export interface Session<Command, Result> extends AsyncDisposable {
   close(options?: CallOptions): Promise<void>
 }
 
-type Options = Config<'clock' | 'tickMs' | 'electionTimeoutMs' | 'limits'>
+type Options = Config<'maxPendingBytes' | 'limits'>
 type Parts = Pick<AllParts, 'tasks' | 'proposals'>
 
 /** Numbers the commands of one session. */
@@ -52,6 +54,7 @@ export class SessionClient {
   #state: 'open' | 'closing' | 'closed' = 'open'
   /** The commands that wait for a sequence number, in order of arrival. */
   readonly #waiting = new Set<(sequence: number) => void>()
+  #waitingBytes = 0
 
   constructor(options: Options, parts: Parts, id: SessionId) {
     this.#options = options
@@ -62,9 +65,12 @@ export class SessionClient {
   async propose(encoded: Uint8Array, version: number, context: RequestContext): Promise<Applied<unknown>> {
     if (this.#state !== 'open')
       throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
+    const refusal =
+      context.deadline < Infinity ? this.#parts.proposals.refusal(context, this.#waiting.size) : null
+    if (refusal !== null) return refusal
     // The codec may reuse its buffer for the next command, while this one waits for a sequence number or a retry.
     const command = new Uint8Array(encoded)
-    const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
+    const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context, command.length))
     try {
       return await this.#submit(sequence, command, version, context)
     } finally {
@@ -79,42 +85,26 @@ export class SessionClient {
     this.#state = 'closed'
   }
 
-  /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
+  /** Repeats a proposal without a timeout while the node is overloaded. The node itself repeats it after any other transient failure. */
   async #submit(
     sequence: number,
     command: Uint8Array,
     version: number,
     context: RequestContext,
   ): Promise<Applied<unknown>> {
-    const { tasks, proposals } = this.#parts
-    const { clock, tickMs, electionTimeoutMs } = this.#options
-    let isInDoubt = false
-    try {
-      for (let delayMs = tickMs; ; delayMs = Math.min(2 * delayMs, electionTimeoutMs)) {
-        const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
-        try {
-          return await proposals.propose(
-            { type: 'command', requestId, idempotencyKey: null, command, version },
-            context,
-          )
-        } catch (error) {
-          const refusal = error instanceof OutcomeUnknownError ? error.cause : error
-          if (!(refusal instanceof RefusedError) || refusal.reason !== 'overloaded') throw error
-          isInDoubt ||= refusal !== error
-        }
-        const retryAt = clock.now() + delayMs
-        await tasks.until(
-          () => clock.now() >= retryAt,
-          context,
-          (cancellation) => refusalError('The cluster is overloaded', cancellation),
-        )
+    const { proposals } = this.#parts
+    const { deadline, signal } = context
+    for (;;) {
+      const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
+      try {
+        return await (proposals.refusal(context) ??
+          proposals.propose({ type: 'command', requestId, idempotencyKey: null, command, version }, context))
+      } catch (error) {
+        // The node delays each refusal, so this loop needs no delay of its own.
+        if (!(error instanceof RefusedError) || error.reason !== 'overloaded' || deadline < Infinity)
+          throw error
       }
-    } catch (error) {
-      if (!isInDoubt || !(error instanceof RefusedError)) throw error
-      throw new OutcomeUnknownError(
-        `The command was submitted, and a retry failed: ${withoutFix(error)}`,
-        error,
-      )
+      if (signal?.aborted === true) throw refusalError('The node is overloaded', abortCancellation(signal))
     }
   }
 
@@ -130,7 +120,11 @@ export class SessionClient {
     return this.#nextSequence++
   }
 
-  async #awaitSequence(context: RequestContext): Promise<number> {
+  async #awaitSequence(context: RequestContext, size: number): Promise<number> {
+    const bytes = size + proposalOverhead
+    if (this.#waitingBytes >= this.#options.maxPendingBytes)
+      return this.#parts.proposals.refuse(`Session ${this.#id} has ${this.#waiting.size} commands waiting`)
+    this.#waitingBytes += bytes
     let grant!: (sequence: number) => void
     const granted = new Promise<number>((resolve) => (grant = resolve))
     this.#waiting.add(grant)
@@ -144,6 +138,8 @@ export class SessionClient {
     } catch (error) {
       if (!this.#waiting.delete(grant)) this.#release(await granted)
       throw error
+    } finally {
+      this.#waitingBytes -= bytes
     }
   }
 

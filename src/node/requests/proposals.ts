@@ -4,6 +4,9 @@
  * A proposal completes when this node applies its entry, whichever node appended it. Each submission is valid for one
  * term only. Terms never decrease along the log (§5.3), so once an entry of a later term is applied, an earlier
  * submission will never commit and the proposal can safely be submitted again.
+ *
+ * An entry cannot be withdrawn, and reads wait for it. A node therefore submits only as much as it expects to apply within
+ * `maxBacklogMs`. The rest waits in its queue, where a proposal can still be refused or expire without any effect.
  */
 
 import { describeCause } from '../../core/errors.ts'
@@ -12,6 +15,7 @@ import {
   CommandRejectedError,
   isRetryable,
   OutcomeUnknownError,
+  overloadedError,
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
@@ -34,19 +38,28 @@ import {
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applied, Applier, Completion } from '../state/applier.ts'
 import { decodeEnvelope, encodeEnvelope, hasTime, type Operation, setTime } from '../state/envelope.ts'
+import { Admission } from './admission.ts'
+import type { Backlog } from './backlog.ts'
+import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
+import { Window } from './window.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
 interface Submission {
   readonly proposals: readonly Proposal[]
+  readonly entryCount: number
   readonly leader: NodeId
   readonly term: Term
+  readonly work: number
+  /** The work in the window once this submission had joined it. */
+  readonly windowUsed: number
+  readonly submittedAt: number
   /** The index of the first entry, once the leader has reported it. */
   index: LogIndex | null
   /** The index of a snapshot that was restored while `index` was unknown. It may include the entries. */
   snapshotIndex: LogIndex
 }
 
-interface Proposal extends Waiter {
+interface Proposal extends Waiter, Queued {
   readonly id: number
   data: Uint8Array
   /** Whether applying it twice is harmless, so that it may be resubmitted while an earlier submission is unresolved. */
@@ -67,7 +80,7 @@ type Options = Config<
   | 'latencies'
   | 'tickMs'
   | 'electionTimeoutMs'
-  | 'maxPendingEntries'
+  | 'timeoutMs'
   | 'maxPendingBytes'
   | 'maxMessageBytes'
   | 'proposalQuota'
@@ -80,7 +93,8 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity' | 'recordRequest'>
   readonly writes: Pick<WriteQueue, 'age' | 'isFull'>
-  readonly applier: Pick<Applier, 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
+  readonly backlog: Pick<Backlog, 'isMeasured' | 'msPerCommand' | 'assertCanAppend'>
+  readonly applier: Pick<Applier, 'index' | 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'stamp'>
@@ -88,6 +102,12 @@ interface Parts {
 
 /** Keeps the response small if every command of a batch is undecodable. */
 const maxProblemLength = 200
+/** The memory that a pending proposal needs besides its data. */
+export const proposalOverhead = 256
+/** Work is measured in small commands. A larger one counts once for each of these sizes, since it costs a disk or a link more. */
+const bytesPerWork = 2048
+/** The window of a node that has never applied a command. */
+const initialWindow = 16
 
 export class Proposals {
   /** While set, this node appends no proposals as leader. Their proposers submit them again. */
@@ -98,8 +118,15 @@ export class Proposals {
   readonly #commitLatency: CommitLatency
   readonly #pending = new Map<number, Proposal>()
   /** The pending proposals that are waiting to be submitted. */
-  readonly #queue = new Set<Proposal>()
+  readonly #queue = new ProposalQueue<Proposal>()
+  /** The submissions that occupy the window until they are applied, even if their callers have stopped waiting. */
+  readonly #submitted = new Set<Submission>()
+  readonly #window: Window
+  readonly #admission: Admission
+  #submittedCommands = 0
   #pendingBytes = 0
+  /** Set from a refusal for lack of memory until a proposal releases some. */
+  #memoryError: RefusedError | null = null
   #nextId = 1
   #appliedTerm: Term = 0
   /** Delays the next submission after a refusal. */
@@ -113,6 +140,8 @@ export class Proposals {
       for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
     })
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
+    this.#window = new Window(options, options.limits.maxBacklogMs)
+    this.#admission = new Admission(options, parts.tasks)
   }
 
   /** The number of proposals that are not settled. */
@@ -126,28 +155,45 @@ export class Proposals {
   }
 
   /**
+   * Returns the rejection for a request that cannot complete in time, or else `null`. Callers check this before they encode
+   * a command, so that a refusal is cheap.
+   * @param waiting - the number of commands that the caller has yet to propose before this one
+   */
+  refusal(context: RequestContext, waiting = 0): Promise<never> | null {
+    if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
+    const ahead = this.#window.used + this.#queue.workAhead(this.#laneOf(context), waiting)
+    return this.#admission.check(context, ahead)
+  }
+
+  /** Refuses a request with `overloaded`, after the same delay as other refusals. */
+  refuse(problem: string): Promise<never> {
+    return this.#admission.refuse(overloadedError(problem))
+  }
+
+  /**
    * Queues an operation for the next pass, and resolves when this node has applied it.
-   * @throws RefusedError if the node does not accept requests, or too many proposals are pending
+   * @throws RefusedError if the node does not accept requests
    */
   propose(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
-    const { maxPendingEntries, maxPendingBytes, proposalQuota } = this.#options
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
     ticker.recordRequest('proposal')
     tasks.wake()
     const id = this.#nextId++
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
-    const { size } = this.#pending
-    if (size >= maxPendingEntries || (size > 0 && this.#pendingBytes + data.length > maxPendingBytes))
-      throw new RefusedError(
-        'overloaded',
-        `Cannot accept the proposal: ${size} proposals of ${this.#pendingBytes} bytes are pending`,
-      )
-    proposalQuota.reserve(this.#pendingBytes, data.length)
+    const lane = isInternal(operation) ? 'internal' : this.#laneOf(context)
+    try {
+      if (lane !== 'internal') this.#reserve(data.length)
+    } catch (error) {
+      if (this.#pendingBytes > 0) this.#memoryError = error as RefusedError
+      return this.#admission.refuse(error as RefusedError)
+    }
     return new Promise((resolve, reject) => {
       const proposal: Proposal = {
         id,
         data,
+        lane,
+        work: Math.ceil(data.length / bytesPerWork),
         // Opening a session twice only leaves an unused one, which is eventually evicted. A command with an idempotency key
         // does not qualify. If the key were evicted between two copies of the command, the second would count as new and be
         // applied again. The second copy of a session command is refused instead, because its session is gone.
@@ -160,7 +206,6 @@ export class Proposals {
         cancel: (cancellation) => this.#cancel(proposal, cancellation),
       }
       this.#pending.set(id, proposal)
-      this.#pendingBytes += data.length
       this.#queue.add(proposal)
       tasks.requests.add(proposal)
     })
@@ -179,11 +224,14 @@ export class Proposals {
       if (isWriting || applier.term < term || !applier.isInitialized || !timekeeper.isReady()) return
     } else if (!forward) {
       const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
-      for (const proposal of this.#queue) this.#refuse(proposal, error)
+      for (const proposal of this.#pending.values())
+        if (proposal.submission === null) this.#refuse(proposal, error)
       return
     }
-    const submission = this.#takeBatch(leader, term)
-    const entries = submission.proposals.map(({ data }) => data)
+    const proposals = this.#takeBatch()
+    if (proposals.length === 0) return
+    const entries = toEntries(proposals)
+    const submission = this.#startSubmission(proposals, entries.length, leader, term)
     if (leader !== id) void this.#forward(submission, entries)
     else {
       try {
@@ -205,11 +253,12 @@ export class Proposals {
   appendForwarded(entries: readonly Uint8Array[], term: Term): RpcResponses['propose'] {
     if (entries.length === 0) throw new RangeError('malformed propose request')
     this.#assertLeader(term)
-    const { applier } = this.#parts
+    const { applier, backlog } = this.#parts
     if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
     const undecodable: [number, string][] = []
     for (const [position, data] of entries.entries()) {
       const { operation } = decodeEnvelope(data)
+      if (position === 0 && !isInternal(operation)) backlog.assertCanAppend(entries.length)
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
@@ -245,6 +294,10 @@ export class Proposals {
     const { leader, leaderTerm: term } = this.#parts.core
     this.#submitAt = -Infinity
     this.#commitLatency.leaderChanged()
+    // The next leader appends nothing until it has applied the earlier entries, and it may have another capacity.
+    for (const submission of this.#submitted) this.#leaveWindow(submission)
+    this.#window.reset()
+    this.#admission.reset()
     if (leader === null) return
     for (const proposal of this.#pending.values())
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
@@ -259,6 +312,7 @@ export class Proposals {
       if (outcome instanceof RefusedError) this.#refuse(proposal, outcome)
       else this.#settle(proposal, outcome)
     }
+    this.#advanceWindow()
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term
     for (const proposal of this.#pending.values()) {
@@ -290,22 +344,119 @@ export class Proposals {
     for (const proposal of this.#pending.values()) this.#cancel(proposal, removal)
   }
 
-  /** Removes at least one proposal from the queue, for submission to `leader`. */
-  #takeBatch(leader: NodeId, term: Term): Submission {
-    const { maxPendingEntries, maxMessageBytes, limits } = this.#options
-    const maxEntries = Math.min(limits.maxProposalBatchEntries, maxPendingEntries)
+  #laneOf({ timeoutMs }: RequestContext): Lane {
+    return timeoutMs > this.#options.timeoutMs ? 'patient' : 'normal'
+  }
+
+  /** @throws RefusedError if the pending proposals have used up their memory */
+  #reserve(bytes: number): void {
+    const { maxPendingBytes, proposalQuota } = this.#options
+    const { size } = this.#pending
+    if (
+      this.#pendingBytes > 0 &&
+      this.#pendingBytes + bytes + (size + 1) * proposalOverhead > maxPendingBytes
+    )
+      throw overloadedError(
+        `Cannot accept the proposal: ${size} proposals of ${this.#pendingBytes} bytes are pending`,
+      )
+    proposalQuota.reserve(this.#pendingBytes, bytes)
+    this.#pendingBytes += bytes
+  }
+
+  /** Removes the proposals from the queue that fit in the window and in one request. Internal ones form their own batch. */
+  #takeBatch(): Proposal[] {
+    const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
+    const minimum = this.#minWindow()
+    const size = Math.max(minimum, this.#window.size())
+    // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
+    const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))
+    // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
+    const maxCommands =
+      Math.max(1, limits.maxBacklogMs / this.#parts.backlog.msPerCommand) - this.#submittedCommands
     const proposals: Proposal[] = []
-    const submission: Submission = { proposals, leader, term, index: null, snapshotIndex: 0 }
     let bytes = 0
-    for (const proposal of this.#queue) {
+    let work = 0
+    this.#queue.visit((proposal) => {
+      if (proposal.lane !== 'internal') {
+        if (proposals[0]?.lane === 'internal') return false
+        if (work >= room || proposals.length >= maxCommands) {
+          this.#admission.saturated()
+          return false
+        }
+        const error = this.#admission.errorAtStart(proposal.context, this.#window.used + work)
+        if (error !== null) {
+          this.#refuse(proposal, error)
+          return true
+        }
+      }
       bytes += proposal.data.length
-      if (proposals.length > 0 && (proposals.length >= maxEntries || bytes > maxBytes)) break
+      if (proposals.length > 0 && bytes > maxBytes) return false
+      work += proposal.work
       this.#queue.delete(proposal)
-      proposal.submission = submission
-      proposals.push(proposal)
+      return proposals.push(proposal) < limits.maxProposalBatchEntries
+    })
+    return proposals
+  }
+
+  /**
+   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
+   * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
+   */
+  #minWindow(): number {
+    const { minWindow, maxBacklogMs } = this.#options.limits
+    const { isMeasured, msPerCommand } = this.#parts.backlog
+    return Math.min(minWindow, isMeasured ? Math.max(1, maxBacklogMs / 4 / msPerCommand) : initialWindow)
+  }
+
+  #startSubmission(proposals: Proposal[], entryCount: number, leader: NodeId, term: Term): Submission {
+    const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
+    const submission: Submission = {
+      proposals,
+      entryCount,
+      leader,
+      term,
+      work,
+      windowUsed: (this.#window.used += work),
+      submittedAt: this.#options.clock.now(),
+      index: null,
+      snapshotIndex: 0,
     }
+    for (const proposal of proposals) proposal.submission = submission
+    this.#submitted.add(submission)
+    this.#submittedCommands += proposals.length
     return submission
+  }
+
+  /** Measures the submissions that have been applied, and makes room for further ones. */
+  #advanceWindow(): void {
+    const { applier, tasks } = this.#parts
+    for (const submission of this.#submitted) {
+      const { index, entryCount, term, work, windowUsed, submittedAt } = submission
+      if (index === null && term >= applier.term) continue
+      if (index !== null && index + entryCount - 1 > applier.index && term >= applier.term) return
+      this.#window.record(windowUsed, this.#options.clock.now() - submittedAt)
+      this.#leaveWindow(submission)
+      if (this.#admission.completed(work)) this.#refuseLate()
+      if (this.#queue.size > 0) tasks.wake()
+    }
+  }
+
+  #leaveWindow(submission: Submission): void {
+    if (!this.#submitted.delete(submission)) return
+    this.#window.used -= submission.work
+    this.#submittedCommands -= submission.proposals.length
+  }
+
+  /** Refuses the queued proposals that a new estimate shows to be too late, such as the end of a burst. */
+  #refuseLate(): void {
+    let ahead = this.#window.used
+    this.#queue.visit((proposal) => {
+      const error = proposal.lane === 'internal' ? null : this.#admission.errorIfLate(proposal.context, ahead)
+      if (error === null) ahead += proposal.work
+      else this.#refuse(proposal, error)
+      return true
+    })
   }
 
   /**
@@ -313,31 +464,22 @@ export class Proposals {
    * @throws RefusedError if nothing was appended
    */
   #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): LogIndex {
-    const { id, maxPendingEntries } = this.#options
-    const { core, peers, timekeeper } = this.#parts
+    const { id } = this.#options
+    const { peers, timekeeper } = this.#parts
     this.#assertLeader(term)
     if (this.isPaused)
       throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
     if (this.#parts.writes.isFull)
-      throw new RefusedError(
-        'overloaded',
-        `The disk of node ${peers.nameOf(id)} is behind with its writes`,
-        id,
-      )
-    const { lastIndex, applied } = core.status()
+      throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
     if (entries.some((data) => hasTime(decodeEnvelope(data).operation)))
       setTime(entries, timekeeper.stamp(term))
-    const pending = lastIndex - applied
-    const isFull = pending > 0 && pending + entries.length > maxPendingEntries
-    const { index, dropped } = isFull
-      ? { index: undefined, dropped: 'overloaded' }
-      : raw.proposeBatch(entries)
+    const { index, dropped } = raw.proposeBatch(entries)
     if (index !== undefined) {
       this.#commitLatency.appended(index + entries.length - 1)
       return index
     }
     if (dropped === 'overloaded' || dropped === 'index-overflow')
-      throw new RefusedError('overloaded', `The leader has ${pending} entries that are not applied yet`, id)
+      throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
     throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
   }
 
@@ -373,6 +515,7 @@ export class Proposals {
           this.#refuse(proposal, new RefusedError('undecodable-command', what, leader))
       }
       for (const proposal of currentProposals(submission)) this.#requeue(proposal)
+      this.#leaveWindow(submission)
       tasks.wake()
     } catch (error) {
       this.#submissionFailed(submission, error)
@@ -385,21 +528,30 @@ export class Proposals {
     const { snapshotIndex } = submission
     submission.snapshotIndex = 0
     if (snapshotIndex >= index) this.#coveredBySnapshot(submission, snapshotIndex - index + 1)
+    // A follower may apply the entries before the response arrives.
+    if (index <= this.#parts.applier.index) this.#advanceWindow()
   }
 
   #submissionFailed(submission: Submission, error: unknown): void {
     const { clock, tickMs } = this.#options
     const proposals = currentProposals(submission)
+    let delayMs = tickMs
+    this.#leaveWindow(submission)
+    this.#window.reset()
     if (!(error instanceof RefusedError)) {
       // The leader may have appended the batch, and only the response may be lost, so submitting it again could apply a
       // command twice. A proposal that is not idempotent waits until this node applies its entry or one of a later term.
       for (const proposal of proposals) if (proposal.isIdempotent) this.#resubmit(proposal)
+    } else if (error.retryAfterMs !== null) {
+      for (const proposal of proposals) this.#requeue(proposal)
+      this.#admission.saturated()
+      delayMs = Math.min(error.retryAfterMs + tickMs, this.#options.limits.maxBacklogMs)
     } else if (isRetryable(error)) for (const proposal of proposals) this.#requeue(proposal)
     else {
       for (const proposal of proposals) this.#refuse(proposal, error)
       return
     }
-    if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + tickMs
+    if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + delayMs
   }
 
   /** Handles the first `count` proposals of a submission, whose indexes are within a restored snapshot. */
@@ -436,22 +588,41 @@ export class Proposals {
   #cancel(proposal: Proposal, cancellation: Cancellation): void {
     const { submission, isInDoubt } = proposal
     if (submission === null && !isInDoubt)
-      return this.#settle(proposal, refusalError('No leader has accepted the request', cancellation))
+      return this.#settle(proposal, refusalError(this.#whyQueued(), cancellation))
     const recipient =
       submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
   }
 
+  #whyQueued(): string {
+    return this.#window.used > 0
+      ? 'The request was waiting for earlier ones to be applied'
+      : 'No leader has accepted the request'
+  }
+
   #settle(proposal: Proposal, outcome: Completion['outcome']): void {
     proposal.submission = null
     this.#pending.delete(proposal.id)
-    this.#options.proposalQuota.release(this.#pendingBytes, proposal.data.length)
-    this.#pendingBytes -= proposal.data.length
+    if (proposal.lane !== 'internal') {
+      this.#options.proposalQuota.release(this.#pendingBytes, proposal.data.length)
+      this.#pendingBytes -= proposal.data.length
+      this.#memoryError = null
+    }
     this.#queue.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
     if (outcome instanceof Error) proposal.reject(outcome)
     else proposal.resolve(outcome)
   }
+}
+
+/** Returns the entries for a batch of proposals. */
+function toEntries(proposals: readonly Proposal[]): Uint8Array[] {
+  return proposals.map(({ data }) => data)
+}
+
+/** Returns whether the node itself proposes the operation. There are few of these, and they are never refused. */
+function isInternal({ type }: Operation): boolean {
+  return type !== 'command' && type !== 'openSession' && type !== 'closeSession'
 }
 
 /** Returns the proposals of a submission that have not been settled or submitted again. */

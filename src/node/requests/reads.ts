@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex } from '../../core/types.ts'
+import { overloadedError, type RefusedError } from '../api/errors.ts'
 import type { Revision } from '../api/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -10,8 +11,9 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Ticker } from '../runtime/ticker.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../runtime/waiters.ts'
 import type { Applier } from '../state/applier.ts'
-import { promiseTry } from '../util/async.ts'
 import { randomId, timeSliceMs } from '../util/clock.ts'
+import { Admission } from './admission.ts'
+import { Window } from './window.ts'
 
 /** What a read waits for: a known index or revision, or a read index that is confirmed by a quorum or by the leader's lease. */
 export type ReadTarget = LogIndex | { readonly revision: Revision } | 'linearizable' | 'lease'
@@ -29,10 +31,16 @@ interface Read extends Waiter {
   group: Set<Read>
   index: LogIndex | null
   readonly revision: Revision
-  readonly execute: () => void
+  readonly kind: 'barrier' | 'query'
+  readonly query: unknown
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
 }
 
-type Options = Config<'clock' | 'random' | 'electionTimeoutMs' | 'limits'>
+/** The asynchronous queries that may run at once however long they take. */
+const minRunningQueries = 32
+
+type Options = Config<'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -54,20 +62,27 @@ export class Reads {
   readonly #rounds = new Map<string, Round>()
   /** Reads by the index that they wait for. */
   readonly #confirmed = new Map<LogIndex, Set<Read>>()
+  /** The queries whose index is applied. Barriers never wait behind them, because membership changes need barriers. */
+  readonly #runnable = new Set<Read>()
+  /** Limits the asynchronous queries in progress, since entries are applied only after all of them have ended. */
+  readonly #window: Window
+  readonly #admission: Admission
+  readonly #counts = { barrier: 0, query: 0 }
+  #limitError: RefusedError | null = null
   #nextRound = 1
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
+    this.#window = new Window(options, options.limits.maxBacklogMs / 2)
+    this.#admission = new Admission(options, parts.tasks)
     parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
     parts.lifecycle.onShutOut((cancellation) => this.#cancelAll(cancellation))
   }
 
   /** The number of reads that have not been executed. */
   get size(): number {
-    const rounds = Array.from(this.#rounds.values(), ({ reads }) => reads)
-    const groups = [...Object.values(this.#queued), ...rounds, ...this.#confirmed.values()]
-    return groups.reduce((sum, { size }) => sum + size, 0)
+    return this.#counts.barrier + this.#counts.query
   }
 
   /** Whether any read is waiting for the leader. */
@@ -77,20 +92,16 @@ export class Reads {
 
   /** Resolves with the index that `target` stands for, once this node has applied it. */
   barrier(target: ReadTarget, context: RequestContext): Promise<LogIndex> {
-    return this.#add(target, context, (index) => index)
+    return this.#add('barrier', target, context, undefined) as Promise<LogIndex>
   }
 
   /** Runs a query on the state machine, once this node has applied `target`. */
   query(target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
-    const { tasks, applier } = this.#parts
-    return this.#add(target, context, () => {
-      const result = applier.query(query)
-      if (!(result instanceof Promise)) return result
-      void tasks.spawn(Promise.allSettled([result]).then(() => tasks.wake()))
-      return tasks.race(result, context, (cancellation) =>
-        refusalError('The query has not completed', cancellation),
-      )
-    })
+    const { timeoutMs } = this.#options
+    // Queries run in order, so a backlog of queries with long timeouts would keep the others out for just as long.
+    const limit = context.timeoutMs > timeoutMs ? this.#parts.tasks.context(timeoutMs) : context
+    const ahead = this.#runnable.size + this.#window.used
+    return this.#admission.check(limit, ahead) ?? this.#add('query', target, context, query)
   }
 
   /**
@@ -137,7 +148,7 @@ export class Reads {
     this.#rounds.delete(key)
     for (const read of round.reads) {
       read.index = index
-      move(read, this.#groupAt(index))
+      move(read, this.#groupFor(read.kind, index))
     }
   }
 
@@ -155,28 +166,82 @@ export class Reads {
    */
   execute(isWriterWaiting: boolean): boolean {
     const { applier } = this.#parts
-    if (!applier.isReadable || (applier.hasRunningQueries && isWriterWaiting)) return true
-    const { clock } = this.#options
-    // Only local reads, which wait for index 0, may see the state from before the entries that start a cluster.
-    const applied = applier.isInitialized ? applier.index : 0
-    const deadline = clock.now() + timeSliceMs
+    if (!applier.isReadable || this.size === 0) return true
+    const { clock, limits } = this.#options
+    const applied = this.#applied
     let count = 0
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
       for (const read of reads) {
         if (read.revision > applier.revision) continue
-        if (count++ > 0 && (count > this.#options.limits.maxReadsPerSlice || clock.now() >= deadline))
-          return false
-        read.execute()
+        if (read.kind === 'query') {
+          this.#leaveGroup(read)
+          move(read, this.#runnable)
+          continue
+        }
+        if (count++ >= limits.maxReadsPerSlice) return false
+        this.#delete(read)
+        read.resolve(index)
       }
+    }
+    if (this.#runnable.size === 0 || (applier.hasRunningQueries && isWriterWaiting)) return true
+    const windowSize = Math.max(minRunningQueries, this.#window.size())
+    const deadline = clock.now() + timeSliceMs
+    count = 0
+    for (const read of this.#runnable) {
+      const isWindowFull = this.#window.used >= windowSize
+      if (isWindowFull || (count++ > 0 && (count > limits.maxReadsPerSlice || clock.now() >= deadline))) {
+        this.#admission.saturated()
+        // The end of a query schedules a pass.
+        return isWindowFull
+      }
+      this.#runQuery(read)
     }
     return true
   }
 
-  /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
-  #add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
+  /** Only local reads, which wait for index 0, may see the state from before the entries that start a cluster. */
+  get #applied(): LogIndex {
+    const { applier } = this.#parts
+    return applier.isInitialized ? applier.index : 0
+  }
+
+  #runQuery(read: Read): void {
+    this.#delete(read)
+    const refusal = this.#admission.errorAtStart(read.context, this.#window.used)
+    if (refusal !== null) return read.reject(refusal)
+    try {
+      const result = this.#parts.applier.query(read.query)
+      if (result instanceof Promise) return read.resolve(this.#awaitQuery(result, read.context))
+      read.resolve(result)
+    } catch (error) {
+      read.reject(error)
+    }
+    this.#admission.completed(1)
+  }
+
+  #awaitQuery(result: Promise<unknown>, context: RequestContext): Promise<unknown> {
+    const { clock } = this.#options
+    const { tasks } = this.#parts
+    const startedAt = clock.now()
+    const used = ++this.#window.used
+    const end = (): void => {
+      this.#window.record(used, clock.now() - startedAt)
+      this.#window.used--
+      this.#admission.completed(1)
+      tasks.wake()
+    }
+    void tasks.spawn(result.then(end, end))
+    return tasks.race(result, context, (cancellation) =>
+      refusalError('The query has not completed', cancellation),
+    )
+  }
+
+  #add(kind: Read['kind'], target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
+    if (this.#counts[kind] >= this.#options.limits.maxPendingReads)
+      return this.#admission.refuse((this.#limitError ??= overloadedError('Too many reads are pending')))
     if (typeof target === 'string') ticker.recordRequest(target)
     tasks.wake()
     return new Promise((resolve, reject) => {
@@ -185,33 +250,38 @@ export class Reads {
       const isIndex = typeof position === 'number'
       const read: Read = {
         context,
-        group: isIndex ? this.#groupAt(position) : this.#queued[position],
+        group: isIndex ? this.#groupFor(kind, position) : this.#queued[position],
         index: isIndex ? position : null,
         revision,
-        execute: () => {
-          this.#delete(read)
-          resolve(promiseTry(() => query(read.index as LogIndex)))
-        },
-        cancel: (cancellation) => {
-          this.#delete(read)
-          const { index } = read
-          const awaited = revision > 0 ? `Revision ${revision}` : `Index ${index}`
-          const what = index === null ? 'No leader has confirmed the read' : `${awaited} is not applied yet`
-          reject(refusalError(what, cancellation))
-        },
+        kind,
+        query,
+        resolve,
+        reject,
+        cancel: (cancellation) => this.#cancel(read, cancellation),
       }
+      this.#counts[kind]++
       read.group.add(read)
       tasks.requests.add(read)
     })
   }
 
+  #cancel(read: Read, cancellation: Cancellation): void {
+    const { index, revision, group } = read
+    this.#delete(read)
+    let what = `${revision > 0 ? `Revision ${revision}` : `Index ${index}`} is not applied yet`
+    if (index === null) what = 'No leader has confirmed the read'
+    else if (group === this.#runnable) what = 'The query was waiting for the state machine'
+    read.reject(refusalError(what, cancellation))
+  }
+
   #cancelAll(cancellation: Cancellation): void {
     this.requeue()
-    for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values()])
+    for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values(), this.#runnable])
       for (const read of reads) read.cancel(cancellation)
   }
 
-  #groupAt(index: LogIndex): Set<Read> {
+  #groupFor(kind: Read['kind'], index: LogIndex): Set<Read> {
+    if (kind === 'query' && index <= this.#applied) return this.#runnable
     let group = this.#confirmed.get(index)
     if (group === undefined) this.#confirmed.set(index, (group = new Set()))
     return group
@@ -219,8 +289,14 @@ export class Reads {
 
   #delete(read: Read): void {
     this.#parts.tasks.requests.delete(read)
-    read.group.delete(read)
-    if (read.index !== null && read.group.size === 0) this.#confirmed.delete(read.index)
+    this.#counts[read.kind]--
+    this.#leaveGroup(read)
+  }
+
+  #leaveGroup(read: Read): void {
+    const { group, index } = read
+    group.delete(read)
+    if (index !== null && group.size === 0 && group !== this.#runnable) this.#confirmed.delete(index)
   }
 }
 

@@ -102,7 +102,7 @@ export class Succession {
       )
   }
 
-  /** A leader that applies nothing still replicates, but refuses all proposals once `maxPendingEntries` are waiting. */
+  /** A leader that applies nothing still replicates, but soon appends no further proposals. */
   onTimer(): void {
     const { id, diskStallTimeoutMs } = this.#options
     const { tasks, core, writes, applier } = this.#parts

@@ -79,6 +79,8 @@ export interface AppliedBatch {
   readonly entries: Entry[]
   bytes: number
   readonly startedAt: number
+  /** The revision before the batch. */
+  readonly previousRevision: Revision
   readonly completions: Completion[]
   /** A configuration change ends a batch. Every node skips an invalid one. */
   confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
@@ -190,6 +192,11 @@ export class Applier {
   /** The time for which committed entries have been waiting without any being applied, in milliseconds. */
   get stalledMs(): number {
     return this.hasBacklog ? this.#clock.now() - this.#progressAt : 0
+  }
+
+  /** The number of commands that the batch in progress has started. */
+  get commandsInProgress(): number {
+    return this.#state.revision - this.#published.revision
   }
 
   /** Whether a batch is in progress or the state is being captured or restored, so that none of these may start. */
@@ -437,6 +444,7 @@ export class Applier {
       entries: [],
       bytes: 0,
       startedAt: this.#clock.now(),
+      previousRevision: state.revision,
       completions: [],
       confChange: null,
       needsChecksum: false,

@@ -318,7 +318,6 @@ export function randomConfig(
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
-      maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
       maxPendingBytes: sizes.pick([1_000, 10_000, 2 ** 26, 2 ** 26]),
       maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),

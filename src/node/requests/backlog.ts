@@ -1,0 +1,104 @@
+/** Estimates the time that this node needs to apply its log, and slows down the peers that would add to it. */
+
+import type { MsgApp } from '../../core/messages.ts'
+import type { LogIndex } from '../../core/types.ts'
+import { overloadedError } from '../api/errors.ts'
+import type { Config } from '../runtime/config.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+
+type Options = Config<'clock' | 'maxPendingBytes' | 'limits'>
+
+interface Parts {
+  readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
+  readonly applier: Pick<Applier, 'index' | 'hasBacklog' | 'stalledMs' | 'commandsInProgress'>
+}
+
+/** A follower with a backlog applies this many entries for each one that it accepts, so that the backlog shrinks. */
+const drainRatio = 1.1
+
+export class Backlog {
+  readonly #options: Options
+  readonly #parts: Parts
+  #commitIndex: LogIndex = 0
+  #msPerCommand: number | null = null
+  /** A follower with a backlog accepts further entries once it has applied this index, or at this time. */
+  #resumeIndex: LogIndex = 0
+  #resumeAt = 0
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Whether this node has applied a batch of commands. */
+  get isMeasured(): boolean {
+    return this.#msPerCommand !== null
+  }
+
+  /** The time that a command has recently taken to apply. */
+  get msPerCommand(): number {
+    const { stalledMs, commandsInProgress } = this.#parts.applier
+    // A fast leader commits thousands of entries during one asynchronous batch, so that batch counts before it ends.
+    return Math.max(this.#msPerCommand ?? 0, commandsInProgress === 0 ? 0 : stalledMs / commandsInProgress)
+  }
+
+  committed(index: LogIndex): void {
+    this.#commitIndex = index
+  }
+
+  applied(commands: number, durationMs: number): void {
+    if (commands > 0) this.#msPerCommand = durationMs / commands
+  }
+
+  /**
+   * Returns whether a follower takes these entries. The leader resends them otherwise.
+   *
+   * If a majority applied more slowly than the leader commits, its backlog would grow for as long as the load lasts, and
+   * so would the delay of its reads and of the next failover. A follower with a backlog therefore accepts uncommitted
+   * entries only as fast as it applies. A slow minority does not delay the cluster, because the others commit without it.
+   */
+  accepts({ entries, prevLogIndex, commit }: MsgApp): boolean {
+    const { clock, maxPendingBytes, limits } = this.#options
+    const { writes, applier } = this.#parts
+    const unapplied = this.#unapplied
+    const { backlog } = writes
+    if (
+      writes.isFull ||
+      unapplied + backlog.entries >= limits.maxBacklogEntries ||
+      backlog.bytes >= maxPendingBytes
+    )
+      return false
+    if (entries.length === 0 || unapplied === 0) return true
+    const now = clock.now()
+    const isWaiting = applier.index < this.#resumeIndex && now < this.#resumeAt
+    if (isWaiting && commit <= prevLogIndex && this.#durationMs() > limits.maxBacklogMs / 2) return false
+    this.#resumeIndex = applier.index + drainRatio * entries.length
+    // The cluster stays writable if it depends on a follower whose state machine hangs.
+    this.#resumeAt = now + 4 * limits.maxBacklogMs
+    return true
+  }
+
+  /**
+   * A follower measures the delay until it applies its own proposals, which does not include the leader's backlog.
+   * @throws RefusedError if this leader is too far behind to append a follower's proposals
+   */
+  assertCanAppend(commands: number): void {
+    const { maxBacklogMs, maxBacklogEntries } = this.#options.limits
+    const unapplied = this.#unapplied
+    // The leader's own proposals alone keep the backlog near `maxBacklogMs`.
+    const fits =
+      unapplied < maxBacklogEntries && (unapplied + commands) * this.msPerCommand <= 2 * maxBacklogMs
+    if (unapplied === 0 || fits) return
+    throw overloadedError(`The leader has ${unapplied} committed entries to apply`, this.#durationMs() / 4)
+  }
+
+  get #unapplied(): number {
+    const { applier } = this.#parts
+    return applier.hasBacklog ? this.#commitIndex - applier.index : 0
+  }
+
+  #durationMs(): number {
+    return this.#unapplied * this.msPerCommand
+  }
+}

@@ -1,0 +1,57 @@
+/** The order in which a node submits its proposals. */
+
+/**
+ * - `internal`: an operation of the node itself, which precedes all others.
+ * - `patient`: the timeout is longer than the node's default. These take turns with the `normal` ones, which would otherwise
+ *   be refused for as long as a large import is waiting.
+ */
+export type Lane = 'internal' | 'normal' | 'patient'
+
+export interface Queued {
+  readonly lane: Lane
+  readonly work: number
+}
+
+export class ProposalQueue<Item extends Queued> {
+  readonly #items: Partial<Record<Lane, Set<Item>>> = {}
+  readonly #work: Record<Lane, number> = { internal: 0, normal: 0, patient: 0 }
+  #size = 0
+  #lastLane: Lane = 'internal'
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** Returns the queued work that precedes a new item, if `extra` work joins its lane first. */
+  workAhead(lane: Lane, extra: number): number {
+    const own = this.#work[lane] + extra
+    return own + Math.min(own, this.#work[lane === 'normal' ? 'patient' : 'normal'])
+  }
+
+  add(item: Item): void {
+    ;(this.#items[item.lane] ??= new Set()).add(item)
+    this.#work[item.lane] += item.work
+    this.#size++
+  }
+
+  delete(item: Item): void {
+    if (this.#items[item.lane]?.delete(item) !== true) return
+    this.#work[item.lane] -= item.work
+    this.#size--
+    this.#lastLane = item.lane
+  }
+
+  /** Visits the items in order until `visitor` returns false. It may delete them. */
+  visit(visitor: (item: Item) => boolean): void {
+    const { internal = [], normal = [], patient = [] } = this.#items
+    for (const item of internal) if (!visitor(item)) return
+    const [first, second] = this.#lastLane === 'normal' ? [patient, normal] : [normal, patient]
+    const others = second.values()
+    for (const item of first) {
+      if (!visitor(item)) return
+      const other = others.next()
+      if (other.done !== true && !visitor(other.value)) return
+    }
+    for (const item of others) if (!visitor(item)) return
+  }
+}

@@ -1,0 +1,55 @@
+/** Limits the work in progress to the amount that completes within a target delay, like a delay-based congestion window. */
+
+import type { Config } from '../runtime/config.ts'
+
+/** The work in progress is at most this multiple of an amount that has recently completed in time. */
+const maxGrowth = 4
+/** `maxWindow` applies per this much of the lowest latency, so that a long round trip does not limit the throughput. */
+const latencyPerMaxWindowMs = 20
+
+export class Window {
+  /** The work in progress. */
+  used = 0
+  readonly #options: Config<'clock' | 'limits'>
+  readonly #targetMs: number
+  #size = 0
+  #measuredAt = 0
+  #minLatencyMs = Infinity
+
+  constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
+    this.#options = options
+    this.#targetMs = targetMs
+  }
+
+  /** The work that may be in progress. It is 0 without a recent measurement, so the caller must add a minimum. */
+  size(): number {
+    if (this.used === 0 && this.#options.clock.now() - this.#measuredAt > this.#targetMs) this.reset()
+    return this.#size
+  }
+
+  /**
+   * Records that some work took `latencyMs`, and that `used` was in progress when it started.
+   *
+   * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next ones were a
+   * thousand times slower, the log would hold many minutes of work that cannot be withdrawn. The window therefore grows
+   * only as far as it is used, and has a maximum.
+   */
+  record(used: number, latencyMs: number): void {
+    const { clock, limits } = this.#options
+    this.#measuredAt = clock.now()
+    this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
+    const ratio = this.#targetMs / latencyMs
+    this.#size = Math.min(
+      // The latency may show the effect of a larger window only one round later, so growing by the full ratio oscillates.
+      used * Math.min(ratio, Math.sqrt(ratio)),
+      maxGrowth * Math.max(used, this.used),
+      limits.maxWindow * Math.max(1, this.#minLatencyMs / latencyPerMaxWindowMs),
+    )
+  }
+
+  /** Forgets all measurements. */
+  reset(): void {
+    this.#size = 0
+    this.#minLatencyMs = Infinity
+  }
+}

@@ -1,0 +1,159 @@
+import type { NodeId, ProposeOptions } from 'quorate'
+import { expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
+import { clusterTest, type NodeOptions, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { fill, outcomeOf, range, rejectionOf, stallDisk } from './helpers.ts'
+
+/** A fifth of the default times, so that fewer requests overload the cluster. */
+const timeoutMs = 2000
+const options: NodeOptions = {
+  timeoutMs,
+  electionTimeoutMs: 200,
+  raft: { invariants: undefined },
+  ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }),
+}
+
+/** Makes each call of a method take `ms`, one after another. */
+function slow(
+  cluster: TestCluster,
+  ids: NodeId[],
+  method: 'apply' | 'query',
+  isAsync: boolean,
+  ms = 20,
+): void {
+  for (const id of ids) {
+    const { machine, clock } = cluster.host(id)
+    let last = Promise.resolve()
+    machine[method] = () => (isAsync ? (last = last.then(() => cluster.sleep(ms))) : clock.advance(ms))
+  }
+}
+
+interface Scenario {
+  /** Limits the cluster to 50 requests per second. The default is an asynchronous `apply`. */
+  readonly slowDown?: (cluster: TestCluster) => unknown
+  readonly senders?: NodeId[]
+  readonly client?: (node: TestNode) => Promise<() => Promise<unknown>> | (() => Promise<unknown>)
+}
+
+const proposer = (call: ProposeOptions) => (node: TestNode) => () => node.propose(0, call)
+const reader = (node: TestNode) => () => node.read(null)
+const all = [1, 2, 3]
+
+const scenarios: Record<string, Scenario> = {
+  'an asynchronous apply': {},
+  'a synchronous apply': { slowDown: (cluster) => slow(cluster, all, 'apply', false) },
+  'proposals on a follower': { senders: [2] },
+  'proposals on all members': { senders: all },
+  'slow followers': { slowDown: (cluster) => slow(cluster, [2, 3], 'apply', true) },
+  'a slow leader of a fast proposer': {
+    senders: [2],
+    slowDown: (cluster) => slow(cluster, [1], 'apply', true),
+  },
+  'a cost that rises after a burst': {
+    slowDown: (cluster) =>
+      fill(cluster.node(1), 300)
+        .then(() => cluster.converged())
+        .then(() => slow(cluster, all, 'apply', true)),
+  },
+  'large commands on slow disks': {
+    slowDown(cluster) {
+      for (const { storage } of all.map((id) => cluster.host(id))) {
+        const write = storage.write.bind(storage)
+        let last = Promise.resolve()
+        storage.write = (batch) =>
+          (last = last.then(() => cluster.sleep(20 * batch.entries.length)).then(() => write(batch)))
+      }
+    },
+    client: (node) => () => node.propose('x'.repeat(5000)),
+  },
+  'short timeouts': { client: proposer({ timeoutMs: 150 }) },
+  'a session': {
+    client: (node) => node.openSession().then((session) => () => session.propose(0, { timeoutMs })),
+  },
+  'synchronous queries': { slowDown: (cluster) => slow(cluster, [1], 'query', false), client: reader },
+  'asynchronous queries': { slowDown: (cluster) => slow(cluster, [1], 'query', true), client: reader },
+}
+
+for (const [title, { slowDown, senders = [1], client = proposer({}) }] of Object.entries(scenarios))
+  clusterTest(`stays available at ten times its capacity with ${title}`, async (cluster) => {
+    const leader = await cluster.bootstrap(3, options)
+    await cluster.sleep(400)
+    const clients = await Promise.all(senders.map(async (id) => client(cluster.node(id))))
+    await (slowDown === undefined ? slow(cluster, all, 'apply', true) : slowDown(cluster))
+    const changes: unknown[] = []
+    for (const id of all) cluster.node(id).on('healthChanged', (event) => changes.push(event))
+    const { term } = leader.status()
+    const counts: Record<string, number> = {}
+    for (const step of range(200)) {
+      // The first two seconds measure the capacity and fill the queue.
+      if (step === 100) for (const outcome in counts) counts[outcome] = 0
+      for (const i of range(10))
+        void outcomeOf(clients[(step + i) % clients.length]!()).then(
+          (end) => (counts[end] = (counts[end] ?? 0) + 1),
+        )
+      await cluster.sleep(20)
+    }
+    const { ok = 0, overloaded = 0 } = counts
+    expect(ok).toBeGreaterThanOrEqual(0.8 * 100)
+    expect(overloaded).toBeGreaterThanOrEqual(0.8 * 900)
+    const loadEnd = cluster.time.now
+    await Promise.all(all.map((id) => cluster.node(id).barrier({ timeoutMs: timeoutMs / 2 })))
+    await leader.changeMembership({ update: 3, address: 'elsewhere' }, { timeoutMs: timeoutMs / 2 })
+    await cluster.sleep(Math.max(0, loadEnd + timeoutMs - cluster.time.now))
+    await Promise.all(
+      all.flatMap((id) => [
+        cluster.node(id).propose(0, { timeoutMs: 500 }),
+        cluster.node(id).read(null, { timeoutMs: 500 }),
+      ]),
+    )
+    expect([changes, leader.status().term]).toEqual([[], term])
+  })
+
+clusterTest('the end of a burst is refused early, with a hint, and is never applied', async (cluster) => {
+  const node = await cluster.bootstrap(1, options)
+  const applied: unknown[] = []
+  cluster.host(1).machine.apply = (command) => cluster.sleep(20).then(() => applied.push(command))
+  const start = cluster.time.now
+  const proposals = range(500).map((i) => node.propose(i))
+  const outcomes = Promise.all(proposals.map(outcomeOf))
+  const error = await rejectionOf(proposals[499]!)
+  expect(error).toMatchObject({ reason: 'overloaded', applied: 'no', retryAfterMs: expect.any(Number) })
+  expect(cluster.time.now - start).toBeLessThan(timeoutMs / 2)
+  const ends = await outcomes
+  await node.barrier()
+  expect(applied).toEqual(range(500).filter((i) => ends[i] !== 'overloaded'))
+  expect(applied.length).toBeGreaterThan(80)
+})
+
+clusterTest('a burst that can finish succeeds after light load on a slow network', async (cluster) => {
+  const node = await cluster.bootstrap(3, options)
+  cluster.latencyMs = 30
+  for (const i of range(10)) await node.propose(i)
+  await fill(node, 2000)
+})
+
+clusterTest('proposals without a timeout all succeed, and take turns with the others', async (cluster) => {
+  const node = await cluster.bootstrap(1, options)
+  slow(cluster, [1], 'apply', true)
+  const patient = Promise.all(range(400).map((i) => node.propose(i, { timeoutMs: Infinity })))
+  await cluster.sleep(2000)
+  await Promise.all([fill(node, 20), patient])
+})
+
+clusterTest('a caller that retries at once lets the node work', async (cluster) => {
+  const node = await cluster.bootstrap(1, { maxPendingBytes: 4000 })
+  const resume = stallDisk(cluster.host(1))
+  const accepted = fill(node, 3, 1000)
+  void cluster.sleep(100).then(resume)
+  let refusals = 0
+  while (refusals < 100 && (await outcomeOf(node.propose('x'.repeat(1000)))) === 'overloaded') refusals++
+  expect([refusals > 0, refusals < 100, await accepted]).toMatchObject([true, true, { length: 3 }])
+})
+
+clusterTest('one slow follower does not delay the cluster', async (cluster) => {
+  const leader = await cluster.bootstrap(3, options)
+  slow(cluster, [3], 'apply', true)
+  const start = cluster.time.now
+  for (const _ of range(30)) await fill(leader, 10)
+  expect(cluster.time.now - start).toBeLessThan(200)
+})
