@@ -39,7 +39,7 @@ export default defineConfig([
       // MemStorage out of the chunk that imports eventemitter3. A bundler can then drop it when RaftNode is not used.
       'raft-node': 'src/node/raft-node.ts',
       'raw-node': 'src/core/raw-node.ts',
-      'quorate-wal': 'src/storage/wal/cli.ts',
+      quorate: 'src/cli/main.ts',
     },
     // Both formats share the CommonJS declarations, so that their classes are the same types.
     onSuccess: async () => {

@@ -35,6 +35,7 @@ const rules = [
   })),
   layer('host/', core, interfaces, 'codec/', 'node/', 'storage/mem-storage'),
   layer('server/', interfaces, 'node/', 'host/', 'storage/', 'transport/tcp/'),
+  layer('cli/', 'server/', 'node/', 'host/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),
   layer('sim/', 'core/', 'codec/', 'node/', 'host/', 'storage/', 'server/(repair|member-record)', interfaces),
   {
@@ -52,7 +53,7 @@ const rules = [
     name: 'node-builtins-only-for-io',
     from: {
       path: '^src/',
-      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|sim/full-stack/)',
+      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|cli/|sim/full-stack/)',
     },
     to: { dependencyTypes: ['core'] },
   },

@@ -91,6 +91,7 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
     scheduler: host.scheduler,
     // The catalog's identity stands for all replicas on the host.
     countWrites: () => config.countWrites() + host.countWrites(),
+    diskLatencyMs: () => Math.max(config.diskLatencyMs(), host.diskLatencyMs()),
     limits: host.limits,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),
     phrases: {

@@ -397,10 +397,10 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const target = readTarget(options)
     if (options.consistency !== 'local') await reads.barrier(target, this.#begin(options, readOptions))
     else if (!lifecycle.isRunning || !lifecycle.isActive) lifecycle.assertServing()
-    yield* snapshots.export(context, ({ index, term }, data, version) => {
+    yield* snapshots.export(context, (contents, data) => {
       const { clusterId } = identity
       return encodeBackup(
-        { clusterId, index, term, version, createdAt: config.clock.wallTime() },
+        { clusterId, ...contents, createdAt: config.clock.wallTime() },
         data,
         config.limits.backupFrameBytes,
       )

@@ -54,6 +54,12 @@ export interface NetworkOptions {
    * @defaultValue false
    */
   readonly insecure?: boolean | undefined
+  /**
+   * Whether the `quorate` command may operate the cluster through this member's port, with the same `secret` or a certificate
+   * from the same CA. With `'read-only'`, it can only show the cluster and take backups.
+   * @defaultValue true
+   */
+  readonly admin?: boolean | 'read-only' | undefined
   /** Advanced options of the TCP transport. */
   readonly tcp?:
     | Omit<
@@ -66,13 +72,13 @@ export interface NetworkOptions {
    *
    * A replacement needs `advertisedAddress`, `request`, `discover` and `setPeer`, and defines the form of the addresses in
    * `members` and `join`. It must authenticate peers and reject other clusters itself, so `listen`, `advertise`,
-   * `secret`, `tls`, `insecure` and `tcp` must be omitted. Its `stop` may be called before `start`, and more than once.
+   * `secret`, `tls`, `insecure`, `admin` and `tcp` must be omitted. Its `stop` may be called before `start`, and more than once.
    */
   readonly transport?: Transport | ((tcp: Transport) => Transport) | undefined
 }
 
 /** The options that only the TCP transport uses. */
-export const tcpOptionNames = ['listen', 'advertise', 'secret', 'tls', 'insecure', 'tcp'] as const
+export const tcpOptionNames = ['listen', 'advertise', 'secret', 'tls', 'insecure', 'admin', 'tcp'] as const
 
 /** An address, with the option that it came from. */
 interface Setting extends PeerAddress {

@@ -15,6 +15,7 @@ import type { AsyncStorage } from '../storage/storage.ts'
 import type { WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
 import type { Transport } from '../transport/transport.ts'
+import { type AdministeredMember, AdminService } from './admin-service.ts'
 import {
   type DirectoryOptions,
   directoryOptionNames,
@@ -66,7 +67,8 @@ export async function openMember<
   const { name, directory, cluster, wal, members, logger, clock = systemClock, onStopped } = options
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
-  const network = await createNetwork(options, walOptions.cluster, log)
+  const admin = new AdminService(name, options.admin ?? true, log)
+  const network = await createNetwork(options, walOptions.cluster, log, admin)
   const { transport } = network
   // Invalid options must not leave a directory behind.
   const shared = Object.entries(options).filter(([option]) => opener.optionNames.includes(option))
@@ -118,7 +120,9 @@ export async function openMember<
   }
   network.watchTls?.(closing.signal)
   try {
-    return await data.start({ ...kind, start })
+    const member = await data.start({ ...kind, start })
+    admin.member = member as AdministeredMember
+    return member
   } catch (error) {
     // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
     // member keeps its metadata, which its peers may have seen, and which records whether it may still bootstrap.
@@ -149,7 +153,7 @@ interface Network {
   readonly watchTls?: (signal: AbortSignal) => void
 }
 
-async function createNetwork(options: MemberOptions, cluster: string, log: Log): Promise<Network> {
+async function createNetwork(options: MemberOptions, cluster: string, log: Log, admin: AdminService): Promise<Network> {
   const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
   if (custom !== undefined && typeof custom !== 'function') {
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
@@ -179,6 +183,7 @@ async function createNetwork(options: MemberOptions, cluster: string, log: Log):
       onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
     }),
   })
+  transport.setAdminHandler(admin.handler)
   return {
     transport: custom === undefined ? transport : custom(transport),
     usesDefaultAddress: listen === undefined && addresses.advertise === undefined,

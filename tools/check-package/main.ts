@@ -16,6 +16,7 @@ import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { chromiumPath, launch } from '../../test/support/browser/chromium.ts'
 import { checkApiReports } from './api-report.ts'
+import { checkCommand } from './command.ts'
 import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
 
 const args = process.argv.slice(2)
@@ -57,10 +58,7 @@ const defaultSteps: Record<string, () => unknown> = {
     await tool('attw', project.tarball)
   },
   api: () => checkApiReports(project, args.includes('--update')),
-  async command() {
-    const log = join(repository, 'test/compatibility/fixtures/1.0.0-rc.1/node')
-    assert.match(await run('npx', ['--no', 'quorate-wal', 'inspect', log], project.folder), /\.wal/)
-  },
+  command: () => checkCommand(project.folder),
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>
       node(`node_modules/${compiler}/bin/tsc`, '--strict', '--noEmit', ...options.split(' '))

@@ -12,7 +12,7 @@ import type { Applier } from '../state/applier.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth'>
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth' | 'diskLatencyMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -50,6 +50,7 @@ export class HealthCheck {
     this.#parts = parts
     reports.provide('health', () => this.value)
     reports.provide('lag', () => this.#lag())
+    reports.provide('diskLatencyMs', () => Math.max(options.diskLatencyMs(), parts.writes.age ?? 0))
     reports.onReceived((peer, { applied }, sentAt) => this.#received(peer, applied, sentAt !== null))
     lifecycle.onShutOut(() => this.#report())
     lifecycle.onStopped(() => this.#report())

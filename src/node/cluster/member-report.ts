@@ -14,6 +14,7 @@ export interface MemberReport {
   readonly commit: LogIndex
   /** The number of entries that the member knows to be committed, and has not applied. */
   readonly lag: number
+  readonly diskLatencyMs: number
   /** The member's `role` option. */
   readonly role: 'voter' | 'learner'
   /** Whether the member has caught up, and is `starting` only until the leader has decided whether it votes. */
@@ -39,6 +40,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   applied: isUint,
   commit: isUint,
   lag: isUint,
+  diskLatencyMs: Number.isFinite,
   role: (value) => value === 'voter' || value === 'learner',
   isAwaitingVote: (value) => typeof value === 'boolean',
   version: isUint,

@@ -1,6 +1,6 @@
 /** Describes all members from the reports that this node has of them. It keeps no state. */
 
-import type { NodeId } from '../../core/types.ts'
+import type { NodeId, Term } from '../../core/types.ts'
 import type { Health } from '../api/health.ts'
 import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
@@ -16,6 +16,8 @@ export interface MemberStatus extends Member {
   readonly health: Health | null
   /** The number of committed entries that it has not applied, or `null` if that is unknown. */
   readonly lagEntries: number | null
+  /** The 99th percentile of its recent log writes in milliseconds, or `null` if it is not alive. */
+  readonly diskLatencyMs: number | null
   /** The latest version of the application that it supported when it last reported, or `null` if that is unknown. */
   readonly version: number | null
   /** How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority agrees. */
@@ -24,6 +26,10 @@ export interface MemberStatus extends Member {
 
 /** The result of {@link RaftNode.clusterStatus}. */
 export interface ClusterStatus {
+  /** The unique id of the cluster, or `null` if this member has not bootstrapped or joined one. */
+  readonly clusterId: string | null
+  /** The latest term that this member knows. */
+  readonly term: Term
   /** The name of the leader, or `null` if this member is not in contact with one. */
   readonly leader: string | null
   /** The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost. */
@@ -42,9 +48,9 @@ export interface ClusterStatus {
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
 const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing', 'no-quorum'])
 
-export function clusterStatusOf({ core, applier, peers, reports, versions }: Parts): ClusterStatus {
+export function clusterStatusOf({ core, applier, identity, peers, reports, versions }: Parts): ClusterStatus {
   const { membership } = applier
-  const { commit } = core.status()
+  const { commit, term } = core.status()
   const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
     const report = reports.latest(id)
     const silenceMs = Math.round(reports.silenceMs(id))
@@ -62,6 +68,7 @@ export function clusterStatusOf({ core, applier, peers, reports, versions }: Par
       silenceMs,
       health,
       lagEntries,
+      diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
       clockOffsetMs,
       version: report?.version ?? null,
     }
@@ -72,6 +79,8 @@ export function clusterStatusOf({ core, applier, peers, reports, versions }: Par
   const { voters, votersOutgoing } = membership.confState
   const leader = peers.activeLeader
   return {
+    clusterId: identity.clusterId,
+    term,
     leader: leader === null ? null : peers.nameOf(leader),
     failureTolerance: Math.min(
       tolerance(voters),

@@ -37,6 +37,8 @@ interface Environment {
   readonly replicatesInitialState: boolean
   /** Returns the number of synced writes so far, to all logs that share the fate of this node's storage. */
   readonly countWrites: () => number
+  /** Returns the 99th percentile of the recent writes to this node's disk. */
+  readonly diskLatencyMs: () => number
   /** Returns the address under which the transport reaches a member. */
   readonly addressOf: (member: Omit<Member, 'role'>) => string | null
   /** Throws RefusedError to refuse a leadership transfer to this node. */
@@ -92,6 +94,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     scheduler: new Scheduler(options.clock, options.tickMs),
     latencies,
     countWrites: () => latencies.fsync.count,
+    diskLatencyMs: () => latencies.fsync.summary().p99Ms,
     snapshotSlots: createSnapshotSlots(Infinity),
     unwritten: { bytes: 0 },
     proposalQuota: { reserve() {}, release() {} },

@@ -23,6 +23,8 @@ export interface BackupInfo {
   readonly term: Term
   /** The version of the application that was in effect. Only code that supports it can start from the backup. */
   readonly version: number
+  /** The size of the state in bytes. */
+  readonly bytes: number
   /** The time of the backup, in milliseconds since the epoch. */
   readonly createdAt: number
 }

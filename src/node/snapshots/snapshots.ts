@@ -27,6 +27,7 @@ import {
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { detached } from '../util/async-context.ts'
+import type { BackupInfo } from './backup-format.ts'
 import {
   type SendResult,
   SnapshotReceiver,
@@ -168,9 +169,8 @@ export class Snapshots {
   async *export(
     context: RequestContext,
     encode: (
-      snapshot: Snapshot,
+      contents: Pick<BackupInfo, 'index' | 'term' | 'version' | 'bytes'>,
       data: AsyncIterable<Uint8Array>,
-      version: number,
     ) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     const { lifecycle, tasks, core, applier, peers } = this.#parts
@@ -194,10 +194,11 @@ export class Snapshots {
     }
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
     const { version } = applier
-    const copy = this.#exclusively(() => this.#snapshotter.takeCopy())
+    const copy = this.#exclusively(async () => ({ ...(await this.#snapshotter.takeCopy()), bytes: this.#snapshotter.lastSize }))
     try {
       const snapshot = await tasks.race(copy, context, incomplete)
-      for await (const chunk of encode(snapshot, this.#snapshotter.store.read(snapshot.data), version)) {
+      const contents = { index: snapshot.index, term: snapshot.term, version, bytes: snapshot.bytes }
+      for await (const chunk of encode(contents, this.#snapshotter.store.read(snapshot.data))) {
         if (context.signal?.aborted === true) throw incomplete(abortCancellation(context.signal))
         yield chunk
       }

@@ -118,6 +118,11 @@ export class Snapshotter {
     return isMarker(snapshot) || snapshot.index === this.#unreadableIndex ? null : snapshot
   }
 
+  /** The size in bytes of the snapshot that was stored last. */
+  get lastSize(): number {
+    return this.#lastSize
+  }
+
   /** Stores a snapshot of the current state outside the log. The caller discards it, or passes it to `setCopy`. */
   async takeCopy(): Promise<Snapshot> {
     const { index, term, membership } = this.#applier

@@ -60,6 +60,14 @@ export function lockDirectory(
   return lock
 }
 
+/**
+ * Checks that no process uses a directory, without writing to it.
+ * @throws WalError `ERR_WAL_LOCKED` if a holder may be alive
+ */
+export function assertUnlocked(directory: string): void {
+  for (const number of listLocks(directory)) throwIfHeld(directory, number, readEnvironment(directory))
+}
+
 function lockPath(directory: string, number: number): string {
   return `${directory}/LOCK.${number}`
 }

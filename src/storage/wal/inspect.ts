@@ -1,6 +1,7 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
 import { describeCause } from '../../core/errors.ts'
+import type { EntryId } from '../../core/types.ts'
 import { listDirectory, readFile, type FileSteps, withFile } from '../fs/steps.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
 import { type LogState, type WalOperation, readOperations } from './operations.ts'
@@ -13,6 +14,12 @@ export interface Inspection {
   readonly lines: readonly string[]
   /** Whether the log can be opened. */
   readonly isIntact: boolean
+  /** `null` if the manifest is damaged. */
+  readonly identity: Manifest['identity'] | null
+  /** Whether the WAL holds the logs of a host. */
+  readonly isShared: boolean
+  /** The last entry of an intact log that is not shared. */
+  readonly lastEntry: EntryId | null
 }
 
 export interface InspectOptions {
@@ -26,28 +33,8 @@ export interface InspectOptions {
 
 const maxListedLogs = 50
 
-/** Inspects the WAL in `directory`, which may be in use. */
+/** Inspects the WAL in `directory`, which must not be in use. */
 export function* inspect(directory: string, options: InspectOptions = {}): FileSteps<Inspection> {
-  for (let triesLeft = 20; ; triesLeft--) {
-    const before = yield* fingerprint(directory)
-    const result = yield* inspectOnce(directory, options)
-    // A running node adds and deletes segments, which can look like damage. Retry if the files changed.
-    if (result.isIntact || triesLeft === 0) return result
-    if (before === (yield* fingerprint(directory))) return result
-  }
-}
-
-/** Returns a string that changes whenever the file list or the manifest does. */
-function* fingerprint(directory: string): FileSteps<string> {
-  const names = yield* listDirectory(directory)
-  try {
-    return `${names.toSorted().join()} ${Buffer.from(yield* readFile(`${directory}/${manifestFile}`)).toString('hex')}`
-  } catch {
-    return names.join() // `inspectManifest` reports the error.
-  }
-}
-
-function* inspectOnce(directory: string, options: InspectOptions): FileSteps<Inspection> {
   const lines: string[] = []
   const names = yield* listDirectory(directory)
   if (!names.includes(manifestFile) && !names.some((name) => name.endsWith('.wal')))
@@ -59,9 +46,14 @@ function* inspectOnce(directory: string, options: InspectOptions): FileSteps<Ins
     names.filter((name) => parseSequence(name) !== null).toSorted()
   const printer = options.records === true ? new RecordPrinter(options.log) : null
   for (const file of files) yield* inspectSegment(directory, file, printer, lines)
-  if (manifest === null) return { lines, isIntact: false }
-  const isIntact = yield* tryRecovery(directory, manifest, options, lines)
-  return { lines, isIntact }
+  const recovered = manifest && (yield* tryRecovery(directory, manifest, options, lines))
+  return {
+    isIntact: recovered !== null,
+    identity: manifest?.identity ?? null,
+    isShared: manifest?.kind === 'named',
+    lastEntry: recovered?.lastEntry ?? null,
+    lines,
+  }
 }
 
 function* inspectManifest(
@@ -92,7 +84,7 @@ const tailDescriptions = {
   torn: 'a torn write follows',
   ambiguous: 'DAMAGE follows',
   corrupt: 'DAMAGE follows',
-  growing: 'more are being written',
+  growing: 'DAMAGE follows',
 }
 
 function* inspectSegment(
@@ -224,35 +216,39 @@ function describeLogs(index: WalIndex, { log: filter, all }: InspectOptions, lin
     lines.push(`  and ${logs.length - listed.length} more, which are no larger; use --all or --log NAME`)
 }
 
-/** Runs recovery as `open` would, and returns whether it succeeds. */
+/** Runs recovery as `open` would, and returns `null` if it fails. */
 function* tryRecovery(
   directory: string,
   { identity, kind }: Manifest,
   options: InspectOptions,
   lines: string[],
-): FileSteps<boolean> {
+): FileSteps<Pick<Inspection, 'lastEntry'> | null> {
   try {
     const { index, torn } = yield* recover({
       directory,
       identity,
       kind,
       tornTail: 'strict',
-      isLocked: false,
       maxMergeBytes: 0,
     })
+    let lastEntry: EntryId | null = null
     if (kind === 'named') describeLogs(index, options, lines)
     else {
-      const [{ state } = index.createLog('')] = index.logs.values()
-      lines.push(describeState(state), describeMetadata(state.metadata))
+      const [{ state, extents } = index.createLog('')] = index.logs.values()
+      const { lastIndex, compacted } = state
+      lastEntry = { index: lastIndex, term: lastIndex > compacted.index ? extents.term(lastIndex) : compacted.term }
+      lines.push(describeState(state))
+      if (options.records === true) lines.push(describeMetadata(state.metadata))
+      lines.push(`last entry: term ${lastEntry.term}, index ${lastEntry.index}`)
     }
     if (torn !== null)
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
     lines.push('INTACT: the log can be opened')
-    return true
+    return { lastEntry }
   } catch (error) {
     lines.push(`DAMAGED: ${describeCause(error)}`)
-    return false
+    return null
   }
 }

@@ -35,8 +35,6 @@ export interface RecoveryOptions {
   readonly tornTail: 'strict' | 'lenient'
   /** Trailing segments with at most this many payload bytes in total are merged into one record. */
   readonly maxMergeBytes: ByteCount
-  /** Whether the caller holds the directory lock. Otherwise a running node may append records during recovery. */
-  readonly isLocked: boolean
 }
 
 /** The file and byte offset of an incomplete final record that was dropped at open. */
@@ -187,7 +185,7 @@ class Recovery {
   *#checkTail(scanner: SegmentScanner, file: string): FileSteps {
     const { offset } = scanner
     const kind = yield* scanner.classifyTail()
-    if (kind === 'clean' || (kind === 'growing' && !this.#options.isLocked)) return
+    if (kind === 'clean') return
     if (kind === 'growing') throw this.#corrupt('A record changed while it was being read', file, offset)
     if (kind === 'corrupt') throw this.#corrupt('A durable record is damaged', file, offset)
     if (kind === 'ambiguous' && this.#options.tornTail === 'strict')

@@ -59,7 +59,6 @@ export function* openWal(options: ResolvedWalOptions, kind: WalKind): FileSteps<
       kind,
       tornTail,
       maxMergeBytes,
-      isLocked: true,
     })
     const { index, torn } = recovered
     if (recovered.manifest.segments.length === 0) yield* syncAncestors(directory)

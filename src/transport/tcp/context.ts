@@ -1,6 +1,7 @@
 import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
+import type { AdminHandler } from './admin-call.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
 import type { ResolvedTcpOptions } from './options.ts'
 import { ConnectionRegistry } from './registry.ts'
@@ -23,6 +24,8 @@ export class TransportContext {
   self: NodeId = 0
   /** `null` unless the transport is running. */
   handler: TransportHandler | null = null
+  /** `null` if admin connections are refused. */
+  adminHandler: AdminHandler | null = null
   listenAddress: PeerAddress | null = null
   /** The errors reported in each peer's current interval. */
   readonly #reports = new Map<NodeId | null, { readonly since: number; readonly messages: Set<string> }>()

@@ -29,6 +29,8 @@ export const FrameType = {
   description: 6,
   /** The body of a request that gets no response. Sent by the dialer. */
   notification: 7,
+  /** A part of a download on an admin stream. Sent by the listener. */
+  data: 8,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]

@@ -23,7 +23,7 @@ import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
-import { certificateNames, sameCredentialsFix, validateCertificateName } from './tls.ts'
+import { administratorNames, certificateNames, operatorUri, sameCredentialsFix, validateCertificateName } from './tls.ts'
 
 interface VersionRange {
   readonly min: number
@@ -40,10 +40,11 @@ const headerSize = 8
 
 /**
  * Each stream type has its own connection, so that heartbeats never queue behind bulk data. A `discovery`
- * connection carries one frame from the listener, and its `from` and `to` are 0.
+ * connection carries one frame from the listener, and an `admin` connection one request of an operator. Their `from` and
+ * `to` are 0.
  */
-export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery'
-const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery']
+export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin'
+const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery', 'admin']
 
 export interface Hello extends VersionRange {
   readonly stream: StreamType
@@ -312,8 +313,8 @@ export function validateHello(
       `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${name} supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
     )
-  const isDiscovery = hello.stream === 'discovery'
-  if (!(isName(hello.name) || (isDiscovery && hello.name === '')) || !(isDiscovery || isNodeId(hello.from)))
+  const hasNoId = hello.stream === 'discovery' || hello.stream === 'admin'
+  if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
     return rejection(
       'malformed',
       'The peer sent an invalid name or node id',
@@ -322,12 +323,12 @@ export function validateHello(
   if (hello.cluster !== options.cluster)
     return rejection(
       'cluster',
-      `${hello.name === '' ? 'The peer' : `Node ${hello.name}`} is in cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
+      `${hello.name === '' ? 'The dialer expects' : `Node ${hello.name} is in`} cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
       'Correct the address or the `cluster` option',
     )
-  const misrouted = isDiscovery ? null : validateRoute(context, hello)
+  const misrouted = hasNoId ? null : validateRoute(context, hello)
   if (misrouted !== null) return misrouted
-  const error = validateIdentity(context, isDiscovery ? null : hello.from, hello.name, altNames)
+  const error = hello.stream === 'admin' ? validateOperator(context, altNames) : validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
   return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
 }
 
@@ -379,6 +380,19 @@ export function validateIdentity(
   return handshakeError(
     `Node ${name} claims id ${id}, which belongs to node ${expected}`,
     'Check the addresses, and that the transport of each node has the `name` of that node',
+  )
+}
+
+/** Returns an error unless the dialer's certificate, if certificates are in use, names an operator or a member that is not revoked. */
+function validateOperator({ options, registry }: TransportContext, altNames: string | null): TransportError | null {
+  if (altNames === null) return null
+  const names = administratorNames(altNames, options.cluster)
+  const revoked = names.find((name) => registry.isRevoked(name))
+  if (revoked !== undefined) return revokedError(revoked)
+  if (names.length > 0) return null
+  return handshakeError(
+    `Expected a certificate for ${operatorUri(options.cluster, '<name>')} or for a member`,
+    'Issue the operator a certificate with that URI as a subject alternative name',
   )
 }
 

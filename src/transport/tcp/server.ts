@@ -7,6 +7,7 @@ import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import type { PeerAddress } from './address.ts'
+import { maxAdminConnections, serveAdminStream } from './admin-stream.ts'
 import { Connection } from './connection.ts'
 import {
   encodeHeader,
@@ -30,6 +31,7 @@ import {
 import type { TransportContext } from './context.ts'
 import type { PeerStats } from './status.ts'
 import {
+  administratorNames,
   certificateOptions,
   type Credentials,
   listenerOptions,
@@ -61,6 +63,7 @@ export class Listener {
   readonly #sockets = new Set<Socket>()
   /** Keyed by remote address and port, because a TLS connection has two socket objects. */
   readonly #pendingHandshakes = new Map<string, PendingHandshake>()
+  #adminConnections = 0
 
   constructor(
     context: TransportContext,
@@ -234,6 +237,7 @@ export class Listener {
     const { self: from, name } = context
     const reply = encodeReply({ status: 'accepted', version, from, incarnation, cluster, name })
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
+    if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
     const denied = this.#inbound.checkAdmission(hello)
     if (denied !== null) return this.#reject(socket, denied)
     socket.write(reply)
@@ -268,6 +272,23 @@ export class Listener {
     socket.write(Buffer.concat([reply, encodeHeader(FrameType.description, description), description]))
     // A dialer that does not read must not keep the connection open.
     socket.setTimeout(options.connectTimeoutMs, () => socket.destroy()).destroySoon()
+  }
+
+  #administer(socket: Socket, head: Buffer, reply: Buffer, altNames: string | null): void {
+    const context = this.#context
+    const { adminHandler, name, options } = context
+    if (adminHandler === null)
+      return this.#reject(socket, rejection('unsupported', `Node ${name} does not accept admin connections`, 'See its `admin` option'))
+    if (this.#adminConnections >= maxAdminConnections)
+      return this.#reject(socket, {
+        status: 'busy',
+        error: connectionError(`Node ${name} already has ${maxAdminConnections} admin connections`, 'Retry later'),
+      })
+    this.#adminConnections++
+    socket.once('close', () => this.#adminConnections--).write(reply)
+    const names = administratorNames(altNames ?? '', options.cluster)
+    const caller = names.length === 0 ? hostOf(socket) : `${names.join(', ')} (${hostOf(socket)})`
+    serveAdminStream(context, { socket, head }, caller, names, adminHandler)
   }
 
   #reject(socket: Socket, { status, error }: Rejection): void {

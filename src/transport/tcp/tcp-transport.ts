@@ -14,6 +14,7 @@ import {
   parseAddress,
   type PeerAddress,
 } from './address.ts'
+import type { AdminHandler } from './admin-call.ts'
 import { discover } from './discover.ts'
 import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
@@ -258,6 +259,11 @@ export class TcpTransport implements Transport {
     checkTls(tls)
     this.#listener?.setTls(tls)
     this.#context.credentials = tls
+  }
+
+  /** @internal Sets the function that serves the `quorate` command. Without one, its connections are refused. */
+  setAdminHandler(handler: AdminHandler | null): void {
+    this.#context.adminHandler = handler
   }
 
   /** Returns the status of each peer, sorted by id. Omits released peers that have disconnected. */

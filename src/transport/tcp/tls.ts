@@ -216,7 +216,20 @@ export function validateCertificateName(
 
 /** Returns the member names of a cluster that `altNames` identifies. */
 export function certificateNames(altNames: string, cluster: string): string[] {
-  const prefix = certificateName(cluster, '')
+  return namesAfter(altNames, certificateName(cluster, ''))
+}
+
+/** Returns the URI in an operator's certificate. Its scheme differs from that of a member, so it cannot be used for Raft. */
+export function operatorUri(cluster: string, name: string): string {
+  return `quorate-admin://${cluster}/${name}`
+}
+
+/** Returns the names under which a certificate may administer a cluster. A member has that power anyway, through Raft. */
+export function administratorNames(altNames: string, cluster: string): string[] {
+  return [...namesAfter(altNames, operatorUri(cluster, '')), ...certificateNames(altNames, cluster)]
+}
+
+function namesAfter(altNames: string, prefix: string): string[] {
   return parseUris(altNames).flatMap((uri) => (uri.startsWith(prefix) ? uri.slice(prefix.length) : []))
 }
 

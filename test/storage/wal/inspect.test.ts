@@ -1,26 +1,13 @@
-import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { type FileSystem, SharedWal, WalStorage } from 'quorate/wal'
+import { SharedWal, WalStorage } from 'quorate/wal'
 import { expect, test } from 'vitest'
-import { runAsync } from '../../../src/storage/fs/steps.ts'
-import { inspect } from '../../../src/storage/wal/inspect.ts'
-import { bundleProgram } from '../../support/bundle.ts'
+import { quorate as run } from '../../support/command.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { batchOf, diskIdle, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
+import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
-
-const main = bundleProgram(new URL('../../../src/storage/wal/cli.ts', import.meta.url))
-
-function run(...args: string[]): Promise<{ code: number; out: string; error: string }> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [main, ...args], { maxBuffer: Infinity }, (failure, out, error) => {
-      resolve({ code: Number(failure?.code ?? 0), out, error })
-    })
-  })
-}
 
 async function createLog(): Promise<string> {
   const directory = temporaryDirectory()
@@ -68,54 +55,6 @@ test('prints a segment of 150,000 records without overflowing the stack', async 
   expect(code).toBe(0)
 })
 
-/** Runs `action` before call number `position` of an inspection. Returns the report, or `null` if there were fewer calls. */
-async function inspectWithInterruption(
-  disk: SimulatedFileSystem,
-  position: number,
-  action: () => Promise<void>,
-): Promise<readonly string[] | null> {
-  let calls = 0
-  const fileSystem: FileSystem = {
-    call: (call, done) =>
-      void Promise.resolve(calls++ === position ? action() : null).then(() => disk.call(call, done)),
-    callSync: (call) => disk.callSync(call),
-    lock: (directory) => disk.lock(directory),
-  }
-  const { lines } = await runAsync(fileSystem, inspect('/wal'))
-  return calls > position ? lines : null
-}
-
-test('reports no damage when a running node replaces files at any point of the inspection', async () => {
-  for (let position = 0; ; position++) {
-    const disk = new SimulatedFileSystem()
-    const storage = await openOn(disk)
-    const rotateAndCompact = async (): Promise<void> => {
-      const index = storage.lastIndex() + 1
-      await storage.write(batchOf({ entries: [entryOf(index, 1, 5000)] }))
-      await storage.writeSnapshot(index, confState(), new Uint8Array(20_000))
-      storage.compact(index)
-      await storage.write(batchOf({ entries: [entryOf(index + 1, 1, 5000)] }))
-      await diskIdle()
-    }
-    await rotateAndCompact()
-    const lines = await inspectWithInterruption(disk, position, rotateAndCompact)
-    if (lines === null) break
-    expect(lines.at(-1)).toBe('INTACT: the log can be opened')
-  }
-})
-
-test('reports no damage when a running node appends records at any point of the inspection', async () => {
-  for (let position = 0; ; position++) {
-    const disk = new SimulatedFileSystem()
-    const storage = await openOn(disk)
-    const lines = await inspectWithInterruption(disk, position, async () => {
-      for (const index of [1, 2]) await storage.write(batchOf({ entries: [entryOf(index, 1)] }))
-    })
-    if (lines === null) break
-    expect(lines.join()).not.toContain('DAMAGE')
-  }
-})
-
 test('reports the location of damage and exits with 1', async () => {
   const directory = await createLog()
   const name = readdirSync(directory).find((file) => file.endsWith('.wal')) as string
@@ -150,7 +89,7 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   writeFileSync(join(directory, 'MANIFEST'), bytes)
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
-  expect(error).toMatch(/^Expected format version 1, got 2 .*Run the version of quorate that wrote it/)
+  expect(error).toMatch(/^quorate: Expected format version 1, got 2 .*Run the version of quorate that wrote it/)
 })
 
 test('summarizes the largest logs of a host, and selects one by its name or group', async () => {

@@ -107,7 +107,7 @@ describe('bit flips', () => {
     expect(error).toBeInstanceOf(WalError)
     expect([error.code, error.file, error.offset]).toEqual(['ERR_WAL_CORRUPT', `/wal/${name}`, start])
     expect(error.indexes).toMatchObject({ from: 1 })
-    expect(error.message).toContain('npx -p quorate quorate-wal inspect')
+    expect(error.message).toContain('npx quorate inspect')
   })
 
   test('rejects a damaged last record unless tornTail is lenient', async () => {

@@ -1,0 +1,76 @@
+/** Saves and reads backup files. */
+
+import { createReadStream, existsSync, statSync } from 'node:fs'
+import { open, rename, rm } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { getSystemErrorMap } from 'node:util'
+import { type BackupInfo, decodeBackup } from '../node/snapshots/backup-format.ts'
+import { nodeFileSystem } from '../storage/fs/node-fs.ts'
+import { runAsync, syncDirectory } from '../storage/fs/steps.ts'
+import type { Invocation, Outcome } from './command.ts'
+import { CommandError, usageError } from './errors.ts'
+import { formatBytes, type Terminal, wrap } from './terminal.ts'
+
+export function describeBackup({ clusterId, index, version, bytes, createdAt }: BackupInfo): string {
+  return `${formatBytes(bytes)} from cluster ${clusterId} at index ${index}, application version ${version}, taken at ${new Date(createdAt).toISOString()}`
+}
+
+/** Stores a download under its final name only once it is complete, verified and durable. */
+export async function saveBackup(
+  file: string,
+  download: AsyncIterable<Uint8Array>,
+  { values, terminal }: Invocation,
+): Promise<Outcome> {
+  if (existsSync(file)) {
+    if (!statSync(file).isFile()) throw usageError(`Cannot save the backup to ${file}: it is not a regular file`)
+    await terminal.confirm(`${file} exists, and will be replaced.`, values.yes === true)
+  }
+  const partial = `${file}.partial-${process.pid}`
+  try {
+    const handle = await open(partial, 'wx', 0o600)
+    async function* copy(): AsyncGenerator<Uint8Array> {
+      for await (const chunk of download) {
+        await handle.writeFile(chunk)
+        yield chunk
+      }
+      await handle.sync()
+    }
+    const info = await terminal
+      .showProgress('Saving', async (progress) => {
+        const backup = await decodeBackup(copy())
+        progress.total = backup.info.bytes
+        for await (const { length } of backup.data) progress.done += length
+        return backup.info
+      })
+      .finally(() => handle.close())
+    await rename(partial, file)
+    await runAsync(nodeFileSystem, syncDirectory(dirname(file)))
+    return { json: { file, ...info }, lines: wrap(`Saved and verified ${file}: ${describeBackup(info)}.`) }
+  } catch (error) {
+    const { code, errno = 0 } = error as NodeJS.ErrnoException
+    // The message of a system error has the temporary name.
+    const reason = getSystemErrorMap().get(errno)?.[1]
+    throw reason === undefined ? error : new CommandError(String(code), `Cannot save the backup to ${file}: ${reason}`)
+  } finally {
+    await rm(partial, { force: true }).catch(() => {})
+  }
+}
+
+/** Passes the contents of a file to `read`, and shows the progress. */
+export function readBackup(
+  file: string,
+  label: string,
+  terminal: Terminal,
+  read: (backup: AsyncIterable<Uint8Array>) => Promise<BackupInfo>,
+): Promise<BackupInfo> {
+  return terminal.showProgress(label, (progress) => {
+    progress.total = statSync(file).size
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      for await (const chunk of createReadStream(file, { signal: terminal.signal }) as AsyncIterable<Buffer>) {
+        progress.done += chunk.length
+        yield chunk
+      }
+    }
+    return read(chunks())
+  })
+}

@@ -1,0 +1,162 @@
+/** Connects to the members of a running cluster. */
+
+import { readFileSync } from 'node:fs'
+import type { AdminRequest, AdminRequests, AdminResponse, AdminType, MemberView } from '../server/admin-protocol.ts'
+import { isAddress, parseAddress } from '../transport/tcp/address.ts'
+import { requestAdmin } from '../transport/tcp/admin-stream.ts'
+import { TransportContext } from '../transport/tcp/context.ts'
+import { resolveTcpOptions } from '../transport/tcp/options.ts'
+import { CommandError, exitCodes, fromFailure, toCommandError, usageError } from './errors.ts'
+import type { Terminal } from './terminal.ts'
+
+export interface ConnectionOptions {
+  readonly endpoints?: string | undefined
+  readonly cluster?: string | undefined
+  readonly 'secret-file'?: string | undefined
+  readonly ca?: string | undefined
+  readonly cert?: string | undefined
+  readonly key?: string | undefined
+  readonly timeout?: string | undefined
+}
+
+/** A member's view, with the address at which the command has reached it. */
+export type Reached = MemberView & { readonly endpoint: string }
+
+export interface Survey {
+  /** One view per member, the most reliable first. */
+  readonly views: readonly [Reached, ...Reached[]]
+  /** The given endpoints that did not respond. */
+  readonly failures: readonly { readonly endpoint: string; readonly error: CommandError }[]
+}
+
+/** A member sends a keepalive each second, unless its event loop is blocked. */
+const silenceMs = 30_000
+const statusTimeoutMs = 3000
+
+export class Client {
+  /** The addresses that the operator has given. */
+  readonly endpoints: readonly string[]
+  readonly #context: TransportContext
+  readonly #signal: AbortSignal
+  readonly #timeoutMs: number | undefined
+  /** The members' addresses as of the previous survey, so that `status --watch` outlives its endpoints. */
+  #known: readonly string[] = []
+
+  /** @throws CommandError or OptionsError if an option is invalid, or a file cannot be read */
+  constructor(options: ConnectionOptions, { io: { env }, signal }: Terminal) {
+    const setting = (name: keyof ConnectionOptions): string | undefined =>
+      options[name] ?? (env[`QUORATE_${name.toUpperCase().replace('-', '_')}`] || undefined)
+    const read = (name: keyof ConnectionOptions): string | undefined => {
+      const path = setting(name)
+      try {
+        return path === undefined ? path : readFileSync(path, 'utf8')
+      } catch (error) {
+        // The value is omitted because it may be the secret itself.
+        throw usageError(`Cannot read the file of --${name}: ${(error as NodeJS.ErrnoException).code}`)
+      }
+    }
+    this.endpoints = (setting('endpoints') ?? '127.0.0.1:7100').split(',').map((endpoint) => endpoint.trim())
+    const invalid = this.endpoints.find((endpoint) => !isAddress(parseAddress(endpoint), false))
+    if (invalid !== undefined) throw usageError(`Expected host:port in --endpoints, got "${invalid}"`)
+    const timeout = setting('timeout')
+    this.#timeoutMs = timeout === undefined ? undefined : Math.ceil(1000 * Number(timeout))
+    if (!((this.#timeoutMs ?? 1) > 0 && (this.#timeoutMs ?? 1) < 2 ** 31))
+      throw usageError(`Expected a number of seconds in --timeout, got "${timeout}"`)
+
+    const [ca, cert, key] = [read('ca'), read('cert'), read('key')]
+    const tls = ca === undefined || cert === undefined || key === undefined ? undefined : { ca, cert, key }
+    if (tls === undefined && (ca ?? cert ?? key) !== undefined) throw usageError('Pass all of --ca, --cert and --key')
+    const secret = read('secret-file')?.replace(/\r?\n$/, '') ?? (env['QUORATE_SECRET'] || undefined)
+    this.#context = new TransportContext(
+      resolveTcpOptions({
+        cluster: setting('cluster') ?? 'quorate',
+        listen: { port: 0 },
+        connectTimeoutMs: this.#timeoutMs ?? statusTimeoutMs,
+        // Without credentials there is nothing to disclose, and a member that requires them says so.
+        ...(tls === undefined ? { secret, insecure: true } : { tls }),
+      }),
+    )
+    this.#signal = signal
+  }
+
+  /**
+   * Sends a request. Yields the parts of a download, and returns the result.
+   * @throws CommandError if the member responds with an error
+   * @throws TransportError if it does not respond
+   */
+  async *stream<Type extends AdminType>(
+    endpoint: string,
+    request: AdminRequest<Type>,
+  ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result']> {
+    const timeoutMs = this.#timeoutMs
+    const bytes = yield* requestAdmin(
+      this.#context,
+      parseAddress(endpoint),
+      Buffer.from(JSON.stringify({ timeoutMs, ...request })),
+      request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : silenceMs,
+      this.#signal,
+    )
+    const response = JSON.parse(new TextDecoder().decode(bytes)) as AdminResponse<Type>
+    if ('error' in response) throw fromFailure(response.error)
+    return response.result
+  }
+
+  /** Sends a request that has no download. */
+  async call<Type extends AdminType>(endpoint: string, request: AdminRequest<Type>): Promise<AdminRequests[Type]['result']> {
+    return (await this.stream(endpoint, request).next()).value as AdminRequests[Type]['result']
+  }
+
+  /** Returns the view of the member at an address, or the reason why there is none. */
+  async ask(endpoint: string): Promise<Reached | CommandError> {
+    try {
+      return { endpoint, ...(await this.call(endpoint, { type: 'status' })) }
+    } catch (error) {
+      this.#signal.throwIfAborted()
+      return toCommandError(error)
+    }
+  }
+
+  /**
+   * Asks the endpoints, and then the other members that they name. No quorum is needed.
+   * @throws CommandError if no member responds
+   */
+  async survey(): Promise<Survey> {
+    const views = new Map<string, Reached>()
+    const failures: Survey['failures'][number][] = []
+    const asked = new Set<string>()
+    const visit = async (endpoints: readonly string[]): Promise<void> => {
+      const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
+      await Promise.all(
+        unasked.map(async (endpoint) => {
+          const view = await this.ask(endpoint)
+          if (view instanceof CommandError) {
+            if (this.endpoints.includes(endpoint)) failures.push({ endpoint, error: view })
+            return
+          }
+          // A member may respond at several addresses.
+          const key = `${view.clusterId} ${view.name}`
+          if (!views.has(key)) views.set(key, view)
+          await visit(view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))))
+        }),
+      )
+    }
+    await visit([...this.endpoints, ...this.#known])
+    const [best, ...others] = [...views.values()].sort(byReliability)
+    if (best === undefined) {
+      // A member that has rejected the credentials says more than one that is down.
+      const { error } = failures.find(({ error: { code } }) => code !== 'ERR_TRANSPORT_CONNECTION') ?? (failures[0] as Survey['failures'][number])
+      throw new CommandError(error.code, error.message, exitCodes.cannotRun)
+    }
+    this.#known = best.members.flatMap(({ address }) => address ?? [])
+    return { views: [best, ...others], failures }
+  }
+}
+
+/** A leader knows the most. A member that has been removed, or has no cluster yet, knows the least. */
+function byReliability(a: Reached, b: Reached): number {
+  const rank = ({ name, health, leader, members }: Reached): number => {
+    if (health === 'removed' || members.length === 0) return 3
+    return leader === null ? 2 : Number(leader !== name)
+  }
+  return rank(a) - rank(b) || b.term - a.term || a.name.localeCompare(b.name)
+}

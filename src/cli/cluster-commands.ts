@@ -1,0 +1,197 @@
+/** The commands for a running cluster of nodes or hosts. */
+
+import { setTimeout } from 'node:timers/promises'
+import { saveBackup } from './backup-file.ts'
+import { Client, type Reached } from './client.ts'
+import { type Commands, connectionOptions, type Outcome } from './command.ts'
+import { connect, findMember, firstEndpoint, reachReplica } from './connect.ts'
+import { diagnose } from './diagnosis.ts'
+import { CommandError, toCommandError } from './errors.ts'
+import { formatStatus } from './status.ts'
+import { plural, style, table, wrap } from './terminal.ts'
+
+export const clusterCommands: Commands = {
+  status: {
+    args: [],
+    options: ['watch', ...connectionOptions],
+    summary: 'Show whether the cluster is healthy, and what to do if not',
+    details:
+      'Asks every member, so it also works without a quorum. LAG is the number of committed entries that a member has not applied, and DISK is the 99th percentile of its recent writes. Exits with 1 unless the cluster is healthy.',
+    example: 'status --endpoints app-0:7100 --watch',
+    async run({ values, terminal }) {
+      const client = new Client(values, terminal)
+      if (values.watch !== true) return status(client)
+      while (!terminal.signal.aborted) {
+        const { json, lines } = await status(client).catch((error: unknown): Outcome => {
+          const { code, message } = toCommandError(error)
+          return { json: { error: { code, message } }, lines: wrap(message) }
+        })
+        if (terminal.signal.aborted as boolean) break
+        if (values.json === true) terminal.print([JSON.stringify(json)])
+        else terminal.redraw([style('dim', `${new Date().toLocaleTimeString('en-GB')}  Press Ctrl-C to quit`), ...lines])
+        await setTimeout(1000, null, { signal: terminal.signal }).catch(() => {})
+      }
+      return null
+    },
+  },
+
+  health: {
+    args: [],
+    options: connectionOptions,
+    summary: 'Check that the endpoints can serve requests',
+    details: 'Asks only the given endpoints, and exits with 0 if all of them are ready. Use it as a readiness probe.',
+    example: 'health --endpoints 127.0.0.1:7100',
+    async run({ values, terminal }) {
+      const client = new Client(values, terminal)
+      const results = await Promise.all(
+        client.endpoints.map(async (endpoint) => {
+          const view = await client.ask(endpoint)
+          if (!(view instanceof CommandError)) return { endpoint, name: view.name, health: view.health }
+          // Wrong credentials say nothing about the member.
+          if (view.code === 'ERR_TRANSPORT_HANDSHAKE') throw view
+          return { endpoint, health: view.code === 'ERR_REFUSED' ? 'starting' : 'unreachable', error: view.message }
+        }),
+      )
+      return {
+        json: results,
+        lines: results.map(({ endpoint, name, health, error }) => `${name ?? endpoint} is ${health}${error === undefined ? '' : `: ${error}`}`),
+        isFailure: results.some(({ health }) => health !== 'ready'),
+      }
+    },
+  },
+
+  'member list': {
+    args: [],
+    options: connectionOptions,
+    summary: 'List the members with their addresses',
+    details: 'It also works without a quorum.',
+    example: 'member list --json',
+    async run(invocation) {
+      const { members, leader } = (await connect(invocation)).views[0]
+      const rows = members.map(({ name, role, address, id }) => [name, name === leader ? 'leader' : role, address ?? '-', String(id)])
+      return {
+        json: members.map(({ id, name, role, address }) => ({ id, name, role, address, isLeader: name === leader })),
+        lines: table([['NAME', 'ROLE', 'ADDRESS', 'ID'], ...rows]),
+      }
+    },
+  },
+
+  'member remove': {
+    args: ['NAME'],
+    options: ['yes', ...connectionOptions],
+    summary: 'Remove a live or dead member for good',
+    details:
+      'Afterwards its machine may be switched off. The cluster refuses a removal that would cost it its quorum, and that of a host with replicas. To add a member, start it with `join`.',
+    example: 'member remove app-2',
+    async run(invocation) {
+      const [name] = invocation.args
+      const { client, views } = await connect(invocation)
+      const { role } = findMember(views[0], name)
+      const voters = views[0].members.filter((member) => member.role === 'voter').length - 1
+      const effect = role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
+      await invocation.terminal.confirm(
+        `${name} will be removed, and can return only with an empty directory.${effect}`,
+        invocation.values.yes === true,
+      )
+      await client.call(await handOver(client, views, name), { type: 'removeMember', name })
+      return { json: { removed: name }, lines: [`Removed ${name}. Its machine may be switched off.`] }
+    },
+  },
+
+  'member revoke': {
+    args: ['NAME'],
+    options: ['yes', ...connectionOptions],
+    summary: 'Refuse the certificate of a member or an operator for good',
+    details:
+      'A member with that name is also removed. This excludes the holder only if each has its own certificate. With a `secret` or a shared certificate, replace those instead.',
+    example: 'member revoke app-2',
+    async run(invocation) {
+      const [name] = invocation.args
+      const { client, views } = await connect(invocation)
+      const isMember = views[0].members.some((member) => member.name === name)
+      await invocation.terminal.confirm(
+        `${isMember ? `${name} will be removed.` : `No member is named ${name}.`} The cluster will refuse every member and operator with that name. This cannot be undone.`,
+        invocation.values.yes === true,
+      )
+      await client.call(await handOver(client, views, name), { type: 'revoke', name })
+      return { json: { revoked: name }, lines: [`Revoked ${name}.`] }
+    },
+  },
+
+  'transfer-leader': {
+    args: ['[NAME]'],
+    options: ['group', ...connectionOptions],
+    summary: 'Make another voter the leader',
+    details: 'Without a name, the first voter that is ready takes over. For hosts, pass --group, or see `drain` and `balance`.',
+    example: 'transfer-leader app-1',
+    async run(invocation) {
+      const name = invocation.args.at(0)
+      const { group } = invocation.values
+      const { client, views } = await connect(invocation)
+      if (name !== undefined) findMember(views[0], name)
+      const endpoint = group === undefined ? views[0].endpoint : await reachReplica(client, views, group)
+      const leader = await client.call(endpoint, { type: 'transferLeadership', name, group })
+      return { json: { leader }, lines: [`${leader} is the leader.`] }
+    },
+  },
+
+  backup: {
+    args: ['FILE'],
+    options: ['local', 'yes', ...connectionOptions],
+    summary: 'Save a consistent backup, and verify it',
+    details:
+      'The backup includes every write that completed before the command. FILE appears only once it is complete. The member needs disk space for one more copy of its state. For hosts, see `group backup`.',
+    example: 'backup app.backup',
+    async run(invocation) {
+      const isLocal = invocation.values.local === true
+      const { client, views } = await connect(invocation)
+      const endpoint = isLocal ? firstEndpoint(client) : views[0].endpoint
+      if (!isLocal && views[0].leader === null && views[0].health === 'no-quorum')
+        throw new CommandError('ERR_REFUSED', 'Cannot take a consistent backup without a quorum. Pass --local to save what one member has')
+      return saveBackup(invocation.args[0], client.stream(endpoint, { type: 'backup', isLocal }), invocation)
+    },
+  },
+
+  activate: {
+    args: [],
+    options: ['yes', ...connectionOptions],
+    summary: 'Activate the application version that all members run',
+    details: 'This is needed only if the members have the option `holdVersion`.',
+    example: 'activate',
+    async run(invocation) {
+      const { client, views } = await connect(invocation)
+      const [{ endpoint, version: current, members }] = views
+      const newest = Math.max(current, ...members.map((member) => member.version ?? 1))
+      if (newest > current)
+        await invocation.terminal.confirm(
+          `Version ${newest} will take effect, and code of version ${current} will no longer start.`,
+          invocation.values.yes === true,
+        )
+      const version = newest > current ? await client.call(endpoint, { type: 'activateVersion' }) : current
+      return { json: { version }, lines: [`Version ${version} is in effect.`] }
+    },
+  },
+}
+
+async function status(client: Client): Promise<Outcome> {
+  const survey = await client.survey()
+  const diagnosis = diagnose(survey)
+  const [{ clusterId, leader, failureTolerance, version }] = survey.views
+  const unreachable = survey.failures.map(({ endpoint, error }) => ({ endpoint, error: error.message }))
+  return {
+    json: { clusterId, leader, failureTolerance, version, ...diagnosis, views: survey.views, unreachable },
+    lines: formatStatus(survey, diagnosis),
+    isFailure: diagnosis.verdict !== 'healthy',
+  }
+}
+
+/**
+ * Returns the endpoint of another member than the one that is about to be removed. If that one leads, it is first asked to
+ * hand over, because its removal would leave the cluster without a leader for an election timeout (thesis §4.2.2).
+ */
+async function handOver(client: Client, views: readonly [Reached, ...Reached[]], name: string): Promise<string> {
+  const { endpoint } = views.find((view) => view.name !== name && view.leader !== null) ?? views[0]
+  if (views[0].leader === name && views[0].groups === null)
+    await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})
+  return endpoint
+}

@@ -1,0 +1,80 @@
+/** The options of the `quorate` command, and the shape of a subcommand. */
+
+import type { Terminal } from './terminal.ts'
+
+interface Option {
+  /** The name of its value in the help. An option without one is a flag. */
+  readonly value?: string
+  readonly help: string
+}
+
+export type OptionName =
+  | ConnectionOptionName
+  | 'json'
+  | 'yes'
+  | 'watch'
+  | 'local'
+  | 'group'
+  | 'from'
+  | 'to'
+  | 'name'
+  | 'records'
+  | 'log'
+  | 'all'
+
+type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
+type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all'
+
+export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
+
+export const connectionOptions: readonly OptionName[] = ['endpoints', 'cluster', 'secret-file', 'ca', 'cert', 'key', 'timeout']
+
+export const options: Readonly<Record<OptionName, Option>> = {
+  endpoints: { value: 'HOST:PORT,...', help: 'Raft addresses of any members (127.0.0.1:7100)' },
+  cluster: { value: 'NAME', help: "The members' `cluster` option (quorate)" },
+  'secret-file': { value: 'FILE', help: "A file with the members' `secret`" },
+  ca: { value: 'FILE', help: 'The CA certificate, if the members use `tls`' },
+  cert: { value: 'FILE', help: "An operator's or a member's certificate" },
+  key: { value: 'FILE', help: 'The private key of that certificate' },
+  timeout: { value: 'SECONDS', help: 'How long to wait for a member or a change' },
+  json: { help: 'Print JSON' },
+  yes: { help: 'Do not ask for confirmation' },
+  watch: { help: 'Redraw the status every second' },
+  local: { help: "Save the first endpoint's state, without a quorum" },
+  group: { value: 'GROUP', help: 'The group, in a cluster of hosts' },
+  from: { value: 'HOST', help: 'The host that gives up its replica. It may be down' },
+  to: { value: 'HOST', help: 'The host that gets a replica' },
+  name: { value: 'NAME', help: 'The `name` with which the member will start' },
+  records: { help: 'Also print each record of the log' },
+  log: { value: 'GROUP', help: 'Show only the log of this group, on a host' },
+  all: { help: 'List all logs of a host, not only the 50 largest' },
+}
+
+export interface Invocation {
+  /** The positional arguments. The required ones are present. */
+  readonly args: readonly [string, string]
+  readonly values: Values
+  readonly terminal: Terminal
+}
+
+export interface Outcome {
+  /** The output for `--json`. */
+  readonly json: unknown
+  readonly lines: readonly string[]
+  /** Whether the command exits with 1, as for a cluster that is not healthy. */
+  readonly isFailure?: boolean
+}
+
+export interface Command {
+  /** The positional arguments as the help shows them. Optional ones are in brackets. */
+  readonly args: readonly string[]
+  readonly options: readonly OptionName[]
+  readonly requiredOptions?: readonly OptionName[]
+  readonly summary: string
+  readonly details: string
+  readonly example: string
+  /** Returns `null` if it has printed its own output. */
+  run(invocation: Invocation): Promise<Outcome | null>
+}
+
+export type Commands = Readonly<Record<string, Command>>

@@ -1,0 +1,55 @@
+/** Turns any error into one line and an exit code. */
+
+import { isRaftError } from '../core/errors.ts'
+import { withoutFix } from '../node/api/errors.ts'
+import type { AdminFailure } from '../server/admin-protocol.ts'
+
+export const exitCodes = { success: 0, failure: 1, cannotRun: 2, interrupted: 130 } as const
+
+export class CommandError extends Error {
+  readonly code: string
+  readonly exitCode: number
+
+  constructor(code: string, message: string, exitCode: number = exitCodes.failure) {
+    super(message)
+    this.code = code
+    this.exitCode = exitCode
+  }
+}
+
+export function usageError(message: string): CommandError {
+  return new CommandError('ERR_INVALID_ARGUMENT', message, exitCodes.cannotRun)
+}
+
+const checkStatus = 'Run `quorate status`'
+
+/** The advice for an operator, by `reason` or else by `code`. The library's own advice names methods and options. */
+const advice: Readonly<Record<string, string>> = {
+  'no-leader': checkStatus,
+  timeout: checkStatus,
+  'quorum-at-risk': 'Nothing has changed. Restore the unreachable voters first',
+  'version-blocked': 'Upgrade, start or remove those members',
+  'host-in-use': 'See `quorate group list` and `quorate group move`',
+  'unknown-host': 'See `quorate member list`',
+  unknown: 'See `quorate group list`',
+  ERR_OUTCOME_UNKNOWN: `The change may still take effect. ${checkStatus}; the command is safe to repeat`,
+  ERR_CHANGE_INCOMPLETE: `${checkStatus}, and repeat the command`,
+  ERR_TRANSPORT_HANDSHAKE: 'Check --endpoints, --cluster and the credentials (see `quorate --help`)',
+  ERR_TRANSPORT_CONNECTION: 'Check that a member is running, and that --endpoints has its Raft port',
+  ERR_TRANSPORT_REQUEST_FAILED: `The command may have taken effect. ${checkStatus}`,
+  ERR_WAL_LOCKED: 'Stop the member first',
+}
+
+export function fromFailure({ code, reason = '', message }: AdminFailure, exitCode?: number): CommandError {
+  const next = advice[reason] ?? advice[code]
+  return new CommandError(code, next === undefined ? message : `${message}. ${next}`, exitCode)
+}
+
+export function toCommandError(error: unknown): CommandError {
+  if (error instanceof CommandError) return error
+  const { code = 'ERR_INVARIANT', message } = error as NodeJS.ErrnoException
+  const isFailure = ['ERR_BACKUP', 'ERR_WAL_CORRUPT', 'ERR_WAL_FULL', 'ERR_TRANSPORT_REQUEST_FAILED'].includes(code)
+  const exitCode = isFailure ? exitCodes.failure : exitCodes.cannotRun
+  const keepsAdvice = !isRaftError(error) || code === 'ERR_WAL_VERSION'
+  return fromFailure({ code, message: keepsAdvice ? message : withoutFix(error) }, exitCode)
+}

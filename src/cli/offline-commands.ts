@@ -1,0 +1,105 @@
+/** The commands for backups, and for the directory of a stopped member. */
+
+import { existsSync, statSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
+import { memberIds } from '../core/conf-state.ts'
+import { verifyBackup } from '../node/operations/restore.ts'
+import { inspectLog, recoverCluster, restoreBackup } from '../server/offline.ts'
+import { assertUnlocked } from '../storage/fs/lock.ts'
+import { nodeFileSystem } from '../storage/fs/node-fs.ts'
+import { runSync } from '../storage/fs/steps.ts'
+import { inspect, type Inspection, type InspectOptions } from '../storage/wal/inspect.ts'
+import { describeBackup, readBackup } from './backup-file.ts'
+import type { Commands } from './command.ts'
+import { CommandError, usageError } from './errors.ts'
+import { plural, wrap } from './terminal.ts'
+
+export const offlineCommands: Commands = {
+  inspect: {
+    args: ['PATH'],
+    options: ['records', 'log', 'all'],
+    summary: "Check a backup or a stopped member's directory",
+    details: 'It changes nothing, and exits with 1 if the data is damaged.',
+    example: 'inspect data/app-0',
+    async run({ args: [path], values, terminal }) {
+      if (!existsSync(path)) throw usageError(`${path} does not exist`)
+      if (statSync(path).isDirectory()) {
+        const inspection = inspectDirectory(path, values)
+        return { json: inspection, lines: inspection.lines, isFailure: !inspection.isIntact }
+      }
+      const info = await readBackup(path, 'Verifying', terminal, verifyBackup)
+      return { json: { isIntact: true, ...info }, lines: wrap(`INTACT: a backup of ${describeBackup(info)}.`) }
+    },
+  },
+
+  restore: {
+    args: ['FILE', 'DIRECTORY'],
+    options: ['name', 'cluster', 'yes'],
+    requiredOptions: ['name'],
+    summary: 'Create the first member of a new cluster from a backup',
+    details: "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it.",
+    example: 'restore app.backup data/app-0 --name app-0',
+    async run({ args: [file, directory], values, terminal }) {
+      const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values
+      const log = join(directory, 'raft')
+      if (existsSync(log)) {
+        assertUnlocked(log)
+        throw usageError(`${directory} already has a log. Move ${log} away, or choose another directory`)
+      }
+      if (!existsSync(file)) throw usageError(`${file} does not exist`)
+      const info = await readBackup(file, 'Verifying', terminal, verifyBackup)
+      await terminal.confirm(
+        `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running.`,
+        values.yes === true,
+      )
+      try {
+        await readBackup(file, 'Restoring', terminal, (backup) => restoreBackup({ name, cluster, directory, backup }))
+      } catch (error) {
+        // The log did not exist before, and is incomplete, unless another process has created it in the meantime.
+        if (['ERR_BACKUP', 'ERR_WAL_FULL', 'ABORT_ERR'].includes(String((error as NodeJS.ErrnoException).code)))
+          await rm(log, { recursive: true, force: true })
+        throw error
+      }
+      return { json: { name, cluster, ...info }, lines: [...wrap(`Restored ${describeBackup(info)}.`), ...nextSteps(name)] }
+    },
+  },
+
+  recover: {
+    args: ['DIRECTORY'],
+    options: ['yes'],
+    summary: 'Continue from one survivor after the quorum is lost for good',
+    details:
+      'If the other voters are only down, start them instead. Otherwise stop all survivors, run `inspect` on each, and recover the one whose last entry has the highest term, then the highest index.',
+    example: 'recover data/app-0',
+    async run({ args: [path], values, terminal }) {
+      if (!existsSync(path)) throw usageError(`${path} does not exist`)
+      const { identity, isShared, isIntact } = inspectDirectory(path, {})
+      if (isShared)
+        throw usageError(`${path} belongs to a host. Start it, and save each group with \`quorate group backup --local\``)
+      if (identity === null || !isIntact)
+        throw new CommandError('ERR_WAL_CORRUPT', `The log in ${path} is damaged. See \`quorate inspect ${path}\``)
+      const name = String(identity.node)
+      const directory = basename(resolve(path)) === 'raft' && !existsSync(join(path, 'raft')) ? dirname(resolve(path)) : path
+      const member = { name, cluster: identity.cluster, directory }
+      const { lastIndex, lastTerm, confState } = await inspectLog(member)
+      await terminal.confirm(
+        `${name} will be the only member of a new cluster, without the ${plural(memberIds(confState).length - 1, 'other member')}. Its log ends at index ${lastIndex} of term ${lastTerm}. Writes that only the others have will be lost, even if they were acknowledged.`,
+        values.yes === true,
+      )
+      await recoverCluster({ ...member, acceptDataLoss: true })
+      return { json: { name, lastIndex, lastTerm }, lines: [`Recovered ${name}.`, ...nextSteps(name)] }
+    },
+  },
+}
+
+function inspectDirectory(path: string, options: InspectOptions): Inspection {
+  // `openNode` and `openHost` keep the log in a subdirectory.
+  const log = existsSync(join(path, 'raft')) ? join(path, 'raft') : path
+  assertUnlocked(log)
+  return runSync(nodeFileSystem, inspect(log, options))
+}
+
+function nextSteps(name: string): string[] {
+  return wrap(`Start ${name} with its usual options. Once it is running, start the other members with empty directories, and they join it.`, 'Next: ')
+}

@@ -1,0 +1,94 @@
+/** Parses the arguments of the `quorate` command, runs a subcommand, and prints its outcome. */
+
+import { createRequire } from 'node:module'
+import { parseArgs } from 'node:util'
+import { clusterCommands } from './cluster-commands.ts'
+import { type Commands, type Invocation, type OptionName, options, type Values } from './command.ts'
+import { CommandError, exitCodes, toCommandError, usageError } from './errors.ts'
+import { commandHelp, generalHelp, usageOf } from './help.ts'
+import { hostCommands } from './host-commands.ts'
+import { offlineCommands } from './offline-commands.ts'
+import { type Io, Terminal } from './terminal.ts'
+
+const sections = {
+  'For a running cluster': clusterCommands,
+  'For a running cluster of hosts': hostCommands,
+  'For a backup or a stopped member': offlineCommands,
+}
+
+export const commands: Commands = { ...clusterCommands, ...hostCommands, ...offlineCommands }
+
+/** Returns the exit code. Never rejects. */
+export async function run(argv: readonly string[], io: Io, signal: AbortSignal): Promise<number> {
+  const terminal = new Terminal(io, signal)
+  try {
+    return await dispatch(argv, terminal)
+  } catch (thrown) {
+    const { code, message, exitCode } = signal.aborted
+      ? new CommandError('ABORT_ERR', 'Interrupted', exitCodes.interrupted)
+      : toCommandError(thrown)
+    if (argv.includes('--json')) terminal.print([JSON.stringify({ error: { code, message } })])
+    io.stderr.write(`quorate: ${message.replaceAll(/\s*\n\s*/g, ' ')}\n`)
+    return exitCode
+  }
+}
+
+async function dispatch(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const { values, positionals } = parse(argv)
+  const { help = false, version = false, ...given } = values
+  const words = positionals[0] === 'help' ? positionals.slice(1) : positionals
+  const wantsHelp = help || words !== positionals
+  const name = [words.slice(0, 2).join(' '), words[0] ?? ''].find((key) => Object.hasOwn(commands, key))
+  const command = commands[name ?? '']
+  if (version) {
+    terminal.print([(createRequire(import.meta.url)('quorate/package.json') as { version: string }).version])
+    return exitCodes.success
+  }
+  if (name === undefined || command === undefined) {
+    const related = Object.keys(commands).filter((key) => key.startsWith(`${words[0]} `))
+    if (words.length > 0 && !(wantsHelp && related.length > 0))
+      throw usageError(`There is no command "${words.slice(0, 2).join(' ')}". ${related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`'}`)
+    terminal.print(generalHelp(sections))
+    return wantsHelp ? exitCodes.success : exitCodes.cannotRun
+  }
+  if (wantsHelp) {
+    terminal.print(commandHelp(name, command))
+    return exitCodes.success
+  }
+  const args = words.slice(name.split(' ').length)
+  // Scripts may pass --yes to every command.
+  const foreign = Object.keys(given).find((option) => !['json', 'yes', ...command.options].includes(option))
+  if (foreign !== undefined) throw usageError(`${name} has no option --${foreign}. See \`quorate ${name} --help\``)
+  const isComplete =
+    args.length >= command.args.filter((arg) => !arg.startsWith('[')).length &&
+    (command.requiredOptions ?? []).every((option) => given[option] !== undefined)
+  if (!isComplete || args.length > command.args.length) throw usageError(`Usage: ${usageOf(name, command)}`)
+
+  const outcome = await command.run({ args: args as unknown as Invocation['args'], values: given, terminal })
+  if (outcome !== null) terminal.print(given.json === true ? [JSON.stringify(outcome.json)] : outcome.lines)
+  return outcome?.isFailure === true ? exitCodes.failure : exitCodes.success
+}
+
+function parse(argv: readonly string[]): { values: Values & { help?: boolean; version?: boolean }; positionals: string[] } {
+  // Other users of the machine can read the arguments of a process.
+  if (argv.some((arg) => /^--secret(=|$)/.test(arg)))
+    throw usageError('The secret must not be an argument. Set QUORATE_SECRET, or pass --secret-file')
+  const types = Object.keys(options).map((name) => [
+    name,
+    { type: options[name as OptionName].value === undefined ? 'boolean' : 'string' },
+  ])
+  try {
+    return parseArgs({
+      args: [...argv],
+      allowPositionals: true,
+      options: {
+        ...(Object.fromEntries(types) as object),
+        yes: { type: 'boolean', short: 'y' },
+        help: { type: 'boolean', short: 'h' },
+        version: { type: 'boolean' },
+      },
+    })
+  } catch (error) {
+    throw usageError(`${(error as Error).message.split(/\.\s/)[0]}. See \`quorate --help\``)
+  }
+}

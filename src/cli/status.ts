@@ -1,0 +1,51 @@
+/** Formats the output of `quorate status`, in 80 columns. */
+
+import type { MemberStatus } from '../node/operations/cluster-status.ts'
+import type { Survey } from './client.ts'
+import type { Diagnosis } from './diagnosis.ts'
+import { formatDuration, plural, style, table, wrap } from './terminal.ts'
+
+const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red' } as const
+
+/** The other columns take the rest of the line. */
+const maxNameLength = 26
+
+export function formatStatus({ views, failures }: Survey, { verdict, members, findings }: Diagnosis): string[] {
+  const [{ clusterId, leader, failureTolerance, version, groups }] = views
+  const summary =
+    leader === null
+      ? 'The cluster has no leader, so it cannot serve requests.'
+      : `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`
+  const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
+  if (members.length > 0) {
+    const facts = [`Cluster ${clusterId}`, `application version ${version}`, ...(groups === null ? [] : [plural(groups.count, 'group')])]
+    const rows = members.map((member) => formatMember(member, leader))
+    lines.push(style('dim', facts.join(', ')), '', ...table([['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK'], ...rows]))
+  }
+  if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
+    lines.push('', style('bold', 'What each member that responded believes'))
+    for (const view of views) {
+      const heard = view.members.filter(({ name, isAlive }) => isAlive && name !== view.name).map(({ name }) => name)
+      const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
+      lines.push(...wrap(`${view.name}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`, '- '))
+    }
+  }
+  for (const { problem, nextStep } of findings) lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
+  for (const { endpoint, error } of failures)
+    if (!members.some(({ address, isAlive }) => address === endpoint && !isAlive))
+      lines.push('', ...wrap(error.message).map((line) => style('dim', line)))
+  return lines
+}
+
+function formatMember(member: MemberStatus, leader: string | null): string[] {
+  const { name, role, version, health, silenceMs, lagEntries, diskLatencyMs } = member
+  const half = (maxNameLength - 2) / 2
+  return [
+    name.length > maxNameLength ? `${name.slice(0, half)}..${name.slice(-half)}` : name,
+    name === leader ? 'leader' : role,
+    String(version ?? '-'),
+    health === null ? style('red', `down ${formatDuration(silenceMs)}`) : style(health === 'ready' ? 'green' : 'yellow', health),
+    lagEntries === null ? '-' : new Intl.NumberFormat('en', { notation: 'compact' }).format(lagEntries),
+    diskLatencyMs === null ? '-' : formatDuration(diskLatencyMs),
+  ]
+}

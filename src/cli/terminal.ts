@@ -1,0 +1,127 @@
+/** Output, prompts and progress. */
+
+import { createInterface } from 'node:readline/promises'
+import { stripVTControlCharacters, styleText } from 'node:util'
+import { CommandError, usageError } from './errors.ts'
+
+/** The parts of `process` that the command uses. */
+export interface Io {
+  readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean }
+  readonly stdout: NodeJS.WritableStream & { readonly isTTY?: boolean; readonly rows?: number }
+  readonly stderr: NodeJS.WritableStream & { readonly isTTY?: boolean }
+  readonly env: Readonly<Record<string, string | undefined>>
+}
+
+export type Style = 'bold' | 'dim' | 'green' | 'yellow' | 'red'
+
+export const columns = 80
+
+export class Terminal {
+  readonly io: Io
+  /** Aborted by Ctrl-C. */
+  readonly signal: AbortSignal
+
+  constructor(io: Io, signal: AbortSignal) {
+    this.io = io
+    this.signal = signal
+  }
+
+  print(lines: readonly string[]): void {
+    const { stdout, env } = this.io
+    const text = lines.map((line) => `${line}\n`).join('')
+    const hasColor = stdout.isTTY === true && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb'
+    stdout.write(hasColor ? text : stripVTControlCharacters(text))
+  }
+
+  /** Replaces the contents of a terminal. Any other output gets the lines appended. */
+  redraw(lines: readonly string[]): void {
+    const { stdout } = this.io
+    if (stdout.isTTY !== true) return this.print([...lines, ''])
+    stdout.write('\u001B[H\u001B[J')
+    this.print(lines.slice(0, Math.max(1, (stdout.rows ?? Infinity) - 1)))
+  }
+
+  /**
+   * Says what an action will do, and asks whether to continue unless `isConfirmed`.
+   * @throws CommandError if the operator declines, or cannot be asked
+   */
+  async confirm(consequences: string, isConfirmed: boolean): Promise<void> {
+    const { stdin, stderr } = this.io
+    if (!isConfirmed && stdin.isTTY !== true) throw usageError(`${consequences} Pass --yes to continue`)
+    stderr.write(`${wrap(consequences).join('\n')}\n`)
+    if (isConfirmed) return
+    // Without `terminal`, Ctrl-C remains a signal.
+    const prompt = createInterface({ input: stdin, output: stderr, terminal: false })
+    const ended = new Promise<string>((resolve) => prompt.once('close', () => resolve('')))
+    const answer = await Promise.race([prompt.question('Continue? [y/N] ', { signal: this.signal }), ended]).finally(
+      () => prompt.close(),
+    )
+    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError('ERR_REFUSED', 'Canceled; nothing has changed')
+  }
+
+  /** Runs `work`, and shows its progress on a terminal. Without a total, the bar only shows that the command is running. */
+  async showProgress<T>(label: string, work: (progress: { done: number; total: number | null }) => Promise<T>): Promise<T> {
+    const { stderr } = this.io
+    const progress = { done: 0, total: null as number | null }
+    if (stderr.isTTY !== true) return work(progress)
+    const width = 24
+    const start = performance.now()
+    let frame = 0
+    const timer = setInterval(() => {
+      const { done, total } = progress
+      const share = Math.min(1, done / Math.max(1, total ?? 1))
+      const bar = total === null ? `${' '.repeat(frame++ % (width - 2))}===` : '='.repeat(Math.round(share * width))
+      const amount = total === null ? '' : `${Math.floor(100 * share)}% of ${formatBytes(total)}, `
+      const line = `${label} [${bar.padEnd(width)}] ${amount}${formatDuration(performance.now() - start)}`
+      stderr.write(`\r${line.slice(0, columns - 1)}\u001B[K`)
+    }, 200)
+    try {
+      return await work(progress)
+    } finally {
+      clearInterval(timer)
+      stderr.write('\r\u001B[K')
+    }
+  }
+}
+
+/** {@link Terminal.print} removes the style again if the output cannot show it. */
+export function style(format: Style, text: string): string {
+  return styleText(format, text, { validateStream: false })
+}
+
+/** Aligns the cells. The first row is the header. */
+export function table(rows: readonly (readonly string[])[]): string[] {
+  const length = (cell = ''): number => stripVTControlCharacters(cell).length
+  const widths = (rows[0] ?? []).map((_, i) => rows.reduce((max, row) => Math.max(max, length(row[i])), 0))
+  return rows.map((row, index) => {
+    const line = row.map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - length(cell))).join('  ')
+    return index === 0 ? style('bold', line.trimEnd()) : line.trimEnd()
+  })
+}
+
+/** Breaks text at spaces, but not within `code`. Lines after the first are indented as far as `prefix` is long. */
+export function wrap(text: string, prefix = ''): string[] {
+  const lines: string[] = []
+  for (const word of text.match(/(?:`[^`]*`|\S)+/g) ?? []) {
+    const last = lines.at(-1)
+    if (last === undefined) lines.push(prefix + word)
+    else if (stripVTControlCharacters(`${last} ${word}`).length <= columns) lines[lines.length - 1] = `${last} ${word}`
+    else lines.push(' '.repeat(prefix.length) + word)
+  }
+  return lines
+}
+
+export function formatBytes(bytes: number): string {
+  const exponent = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return exponent === 0 ? `${bytes} B` : `${(bytes / 1024 ** exponent).toFixed(1)} ${'KMGT'[exponent - 1]}iB`
+}
+
+export function formatDuration(ms: number): string {
+  if (ms < 1000) return `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`
+  if (ms < 120_000) return `${Math.round(ms / 1000)} s`
+  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${Math.round(ms / 3_600_000)} h`
+}
+
+export function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}

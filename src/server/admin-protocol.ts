@@ -1,0 +1,48 @@
+/** The requests of the `quorate` command, and their responses (docs/reference/wire-format.md). Both are JSON. */
+
+import type { GroupInfo } from '../host/group-admin.ts'
+import type { DegradedGroup } from '../host/host-health.ts'
+import type { Health } from '../node/api/health.ts'
+import type { ClusterStatus } from '../node/operations/cluster-status.ts'
+
+/** What one member believes. */
+export interface MemberView extends ClusterStatus {
+  readonly name: string
+  readonly health: Health
+  /** `null` unless the member is a host. */
+  readonly groups: { readonly count: number; readonly degraded: readonly DegradedGroup[] } | null
+}
+
+/** The arguments and the result of each type of request. */
+export interface AdminRequests {
+  status: { args: object; result: MemberView }
+  removeMember: { args: { name: string }; result: null }
+  revoke: { args: { name: string }; result: null }
+  transferLeadership: { args: { name?: string | undefined; group?: string | undefined }; result: string }
+  activateVersion: { args: object; result: number }
+  /** The backup precedes the result, in `data` frames. */
+  backup: { args: { isLocal: boolean; group?: string | undefined }; result: null }
+  listGroups: { args: object; result: readonly GroupInfo[] }
+  moveReplica: { args: { group: string; from: string; to: string }; result: GroupInfo }
+  drain: { args: object; result: readonly string[] }
+  balance: { args: object; result: Readonly<Record<string, number>> }
+}
+
+export type AdminType = keyof AdminRequests
+
+export type AdminRequest<Type extends AdminType> = AdminRequests[Type]['args'] & {
+  readonly type: Type
+  /** The default is that of the method that the request calls. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** An error of the public API, without its advice, which is meant for code. */
+export interface AdminFailure {
+  readonly code: string
+  readonly reason?: string | undefined
+  readonly message: string
+}
+
+export type AdminResponse<Type extends AdminType> =
+  | { readonly result: AdminRequests[Type]['result'] }
+  | { readonly error: AdminFailure }

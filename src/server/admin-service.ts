@@ -1,0 +1,147 @@
+/** Serves the `quorate` command. Each request is one call of the public API, which also validates the arguments. */
+
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { RaftHost } from '../host/raft-host.ts'
+import { RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { Log } from '../node/api/logger.ts'
+import type { CallOptions } from '../node/api/options.ts'
+import type { RaftNode } from '../node/raft-node.ts'
+import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
+import type { AdminFailure, AdminRequest, AdminRequests, AdminResponse, AdminType } from './admin-protocol.ts'
+
+type Node = RaftNode<never, unknown, never, unknown>
+type Host = RaftHost<never, unknown, never, unknown>
+export type AdministeredMember = Node | Host
+
+type Handlers = {
+  readonly [Type in AdminType]: {
+    /** A `query` is not logged. A read-only member refuses a `change`. */
+    readonly kind: 'query' | 'download' | 'change'
+    run(
+      member: AdministeredMember,
+      args: AdminRequests[Type]['args'],
+      options: CallOptions,
+      send: AdminCall['send'],
+    ): AdminRequests[Type]['result'] | Promise<AdminRequests[Type]['result']>
+  }
+}
+
+const handlers: Handlers = {
+  status: {
+    kind: 'query',
+    run: (member) => ({
+      name: member.name,
+      health: member.health(),
+      ...member.clusterStatus(),
+      groups:
+        member instanceof RaftHost ? { count: member.groups().length, degraded: member.degradedGroups() } : null,
+    }),
+  },
+  removeMember: {
+    kind: 'change',
+    async run(member, { name }, options) {
+      if (member instanceof RaftHost) await member.removeHost(name, options)
+      else await member.changeMembership({ remove: name }, options)
+      return null
+    },
+  },
+  revoke: {
+    kind: 'change',
+    run: (member, { name }, options) => member.revoke(name, options).then(() => null),
+  },
+  transferLeadership: {
+    kind: 'change',
+    async run(member, { name, group }, options) {
+      const node = await nodeOf(member, group, options)
+      const leader = await node.transferLeadership(name, options)
+      return node.members().find(({ id }) => id === leader)?.name ?? String(leader)
+    },
+  },
+  activateVersion: { kind: 'change', run: (member, _, options) => member.activateVersion(options) },
+  backup: {
+    kind: 'download',
+    async run(member, { isLocal, group }, options, send) {
+      const node = await nodeOf(member, group, options)
+      for await (const chunk of node.backup({ ...options, consistency: isLocal ? 'local' : 'linearizable' }))
+        await send(chunk)
+      return null
+    },
+  },
+  listGroups: { kind: 'query', run: (member) => hostOf(member).groups() },
+  moveReplica: {
+    kind: 'change',
+    run: (member, { group, from, to }, options) => hostOf(member).moveReplica(group, { from, to, ...options }),
+  },
+  drain: { kind: 'change', run: (member, _, options) => hostOf(member).drain(options) },
+  balance: { kind: 'change', run: (member, _, options) => hostOf(member).balanceLeaders(options) },
+}
+
+function hostOf(member: AdministeredMember): Host {
+  if (member instanceof RaftHost) return member
+  throw argumentError(`${member.name} is a single node, and this command is for hosts of groups`, '', undefined)
+}
+
+async function nodeOf(member: AdministeredMember, group: string | undefined, options: CallOptions): Promise<Node> {
+  if (group !== undefined) return hostOf(member).group(group, options)
+  if (!(member instanceof RaftHost)) return member
+  throw argumentError(`${member.name} is a host, so this command needs a group`, '', undefined)
+}
+
+export class AdminService {
+  /** `null` until the member has started. */
+  member: AdministeredMember | null = null
+  readonly #name: string
+  readonly #access: boolean | 'read-only'
+  readonly #log: Log
+
+  /** @throws OptionsError if `access` is not a value of the `admin` option */
+  constructor(name: string, access: unknown, log: Log) {
+    if (typeof access !== 'boolean' && access !== 'read-only')
+      throw new OptionsError('admin', 'true, false or "read-only"', access)
+    this.#name = name
+    this.#access = access
+    this.#log = log
+  }
+
+  /** `null` if the transport must refuse admin connections. */
+  get handler(): AdminHandler | null {
+    return this.#access === false ? null : async (call) => Buffer.from(JSON.stringify(await this.#serve(call)))
+  }
+
+  async #serve({ request, caller, signal, send }: AdminCall): Promise<AdminResponse<AdminType>> {
+    let action: string | null = null
+    try {
+      const { type, timeoutMs, ...args } = parse(request)
+      const handler: Handlers[AdminType] = handlers[type]
+      // The time makes each message distinct. The log would otherwise omit a repeated action.
+      if (handler.kind !== 'query')
+        action = `${type} ${JSON.stringify(args)} from ${caller} at ${new Date().toISOString()}`
+      if (handler.kind === 'change' && this.#access === 'read-only')
+        throw argumentError(`${this.#name} accepts no changes, because its \`admin\` option is "read-only"`, '', type)
+      if (this.member === null)
+        throw new RefusedError('no-leader', `${this.#name} is still loading its data or joining its cluster`)
+      // The default logger omits `info`.
+      if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })
+      const result = await handler.run(this.member, args as never, { timeoutMs, signal }, send)
+      if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
+      return { result }
+    } catch (err) {
+      const message = withoutFix(err)
+      if (action !== null) this.#log('warn', `admin request failed: ${action}: ${message}`, { caller, err })
+      const { code = 'ERR_STATE_MACHINE', reason } = (err ?? {}) as Partial<AdminFailure>
+      return { error: { code: String(code), reason: typeof reason === 'string' ? reason : undefined, message } }
+    }
+  }
+}
+
+function parse(bytes: Uint8Array): AdminRequest<AdminType> {
+  let request: { readonly type?: unknown } | null = null
+  try {
+    request = JSON.parse(new TextDecoder().decode(bytes)) as typeof request
+  } catch {
+    // Reported below.
+  }
+  const { type } = request ?? ({} as Record<string, unknown>)
+  if (typeof type === 'string' && Object.hasOwn(handlers, type)) return request as unknown as AdminRequest<AdminType>
+  throw argumentError(`This release of quorate has no admin request of type ${describeValue(type)}`, '', type)
+}

@@ -1,0 +1,16 @@
+/** The interface between the transport and the code that serves the `quorate` command. */
+
+/** One request of an operator. */
+export interface AdminCall {
+  readonly request: Uint8Array
+  /** Names the caller in the log: the names in its certificate, if it has one, and its address. */
+  readonly caller: string
+  /** Aborted when the connection closes. */
+  readonly signal: AbortSignal
+  /** Sends a part of a download, and waits until the dialer has made room for more. */
+  send(data: Uint8Array): Promise<void>
+}
+
+/** Returns the response to a request. It must not reject. */
+export type AdminHandler = (call: AdminCall) => Promise<Uint8Array>
+

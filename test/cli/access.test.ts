@@ -1,0 +1,112 @@
+/** Who may use the `quorate` command, and what a member does with hostile requests. */
+
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { connect, type Socket } from 'node:net'
+import { join } from 'node:path'
+import type { TlsFiles } from 'quorate/node'
+import { TcpTransport } from 'quorate/tcp'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { parseAddress } from '../../src/transport/tcp/address.ts'
+import { maxAdminConnections } from '../../src/transport/tcp/admin-stream.ts'
+import { encodeHeader, FrameType } from '../../src/transport/tcp/framing.ts'
+import { encodeHello, versions } from '../../src/transport/tcp/handshake.ts'
+import { Member, secret } from '../server/nodes.ts'
+import { TestCa } from '../support/certificates.ts'
+import { quorate, runCommand } from '../support/command.ts'
+import { Recorder } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+test('needs the secret and the name of the cluster', async () => {
+  const member = await Member.create('a', { secret, cluster: 'orders' })
+  await member.open()
+  const file = join(temporaryDirectory(), 'secret')
+  writeFileSync(file, `${secret}\n`)
+  for (const [env, expected] of [
+    [{}, 'requires a `secret`'],
+    [{ QUORATE_SECRET: `${secret}!` }, 'a different `secret`'],
+    [{ QUORATE_SECRET: secret }, 'expects cluster "quorate", but node a is in "orders"'],
+    [{ QUORATE_SECRET_FILE: file, QUORATE_CLUSTER: 'orders' }, null],
+  ] as const) {
+    const { code, error } = await runCommand(['member', 'list', '--endpoints', member.address], { env })
+    expect([code, error]).toEqual(expected === null ? [0, ''] : [2, expect.stringContaining(expected)])
+  }
+})
+
+test("an operator's certificate administers until it is revoked, and never speaks Raft", async () => {
+  const authority = new TestCa()
+  onTestFinished(() => authority.remove())
+  const write = (uri: string): TlsFiles => {
+    const [directory, pem] = [temporaryDirectory(), authority.issue(`URI:${uri}`)]
+    for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(join(directory, name), String(pem[name]))
+    return { ca: `${directory}/ca`, cert: `${directory}/cert`, key: `${directory}/key` }
+  }
+  const [own, alice] = [write('quorate://quorate/a'), write('quorate-admin://quorate/alice')]
+  const member = await Member.create('a', { tls: own })
+  const node = await member.open()
+  const run = ({ ca, cert, key }: TlsFiles, line: string) =>
+    quorate(...line.split(' '), '--endpoints', member.address, '--ca', ca, '--cert', cert, '--key', key)
+  expect(await run(alice, 'member revoke bob --yes')).toMatchObject({ code: 0 })
+  expect(member.logs.warn.join()).toContain('revoke {"name":"bob"} from alice (127.0.0.1)')
+  expect((await run(write('quorate-admin://other/alice'), 'health')).error).toContain('quorate-admin://quorate/<name>')
+
+  for (const name of ['alice', undefined]) {
+    const tls = authority.issue('URI:quorate-admin://quorate/alice')
+    const transport = new TcpTransport({ cluster: 'quorate', name, listen: { port: 0 }, tls })
+    onTestFinished(() => transport.stop())
+    await expect(transport.discover(member.address)).rejects.toThrow('Expected a certificate for quorate://')
+    await transport.start(9, new Recorder())
+    transport.setPeer(node.id, member.address)
+    await expect(transport.request(node.id, Uint8Array.of(1))).rejects.toThrow('Expected a certificate for quorate://')
+  }
+
+  expect(await run(own, 'member revoke alice --yes')).toMatchObject({ code: 0 })
+  expect(await run(alice, 'health')).toMatchObject({ code: 2, error: expect.stringContaining('alice has been revoked') as string })
+})
+
+test('a service can make the command read-only, or turn it off', async () => {
+  const member = await Member.create('a')
+  const run = (...args: string[]) => quorate(...args, '--endpoints', member.address)
+  const node = await member.open({ admin: 'read-only' })
+  expect(await run('backup', join(temporaryDirectory(), 'backup'))).toMatchObject({ code: 0 })
+  expect(await run('member', 'revoke', 'b', '--yes')).toMatchObject({ code: 1, error: expect.stringContaining('"read-only"') as string })
+  await node.stop()
+  await member.open({ admin: false })
+  expect(await run('status')).toMatchObject({ code: 2, error: expect.stringContaining('does not accept admin') as string })
+})
+
+test('malformed, oversized and excess requests leave the member unaffected', async () => {
+  const member = await Member.create('a', { tcp: { connectTimeoutMs: 60_000 } })
+  const node = await member.open()
+  const open = async (): Promise<Socket> => {
+    const socket = connect(parseAddress(member.address)).on('error', () => {})
+    onTestFinished(() => void socket.destroy())
+    const names = { cluster: 'quorate', host: '', name: '', toName: '' }
+    socket.write(encodeHello({ ...versions, ...names, stream: 'admin', from: 0, to: 0, incarnation: 0, port: 0 }))
+    await once(socket, 'data')
+    return socket
+  }
+  for (const [request, expected] of [
+    ['{', 'no admin request of type undefined'],
+    ['{"type":"constructor"}', 'no admin request of type'],
+    ['{"type":"revoke","name":{}}', 'not a name'],
+    ['{"type":"removeMember"}', 'a membership change'],
+    ['{"type":"transferLeadership","timeoutMs":"x"}', 'timeoutMs'],
+    ['{"type":"drain"}', 'is a single node'],
+    [' '.repeat(2 ** 20), ''],
+  ] as const) {
+    const socket = await open()
+    let response = ''
+    socket.on('data', (chunk: Buffer) => (response += chunk.toString()))
+    socket.write(Buffer.concat([encodeHeader(FrameType.request, Buffer.from(request)), Buffer.from(request)]))
+    await new Promise((resolve) => socket.once('close', resolve))
+    expect(response).toContain(expected)
+  }
+  expect(member.logs.warn.join()).toContain('the limit is 4096')
+
+  const idle = await Promise.all(Array.from({ length: maxAdminConnections }, open))
+  expect((await quorate('status', '--endpoints', member.address)).error).toContain('16 admin connections')
+  expect((await node.propose(1)).result).toBe(1)
+  for (const socket of idle) socket.destroy()
+  await vi.waitFor(async () => expect(await quorate('health', '--endpoints', member.address)).toMatchObject({ code: 0 }), 30_000)
+})

@@ -1,0 +1,187 @@
+/** The `quorate` command against nodes on real sockets. */
+
+import { readdirSync, statSync, truncateSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { commands } from '../../src/cli/run.ts'
+import { bootstrapCluster, counter, freeAddress, Member, type Node, untilMembers } from '../server/nodes.ts'
+import { type CommandOptions, quorate, runCommand } from '../support/command.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const at =
+  (...members: Member[]) =>
+  (line: string, options: CommandOptions = {}) =>
+    runCommand(line.split(' '), {
+      ...options,
+      env: { QUORATE_ENDPOINTS: members.map(({ address }) => address).join(), QUORATE_TIMEOUT: '30', ...options.env },
+    })
+
+const flat = (text: string): string => text.replaceAll(/\s+/g, ' ')
+const widest = (text: string): number => Math.max(...text.split('\n').map(({ length }) => length))
+
+async function untilStatus(run: ReturnType<typeof at>, expected: string) {
+  return vi.waitFor(async () => {
+    const result = await run('status')
+    expect(flat(result.out)).toContain(expected)
+    expect(widest(result.out)).toBeLessThanOrEqual(80)
+    return result
+  }, 30_000)
+}
+
+test('status names the next step as members fail, and works without a quorum', async () => {
+  const { members, nodes } = await bootstrapCluster()
+  const run = at(members[0])
+  const healthy = await untilStatus(run, 'HEALTHY: The cluster tolerates the failure of 1 voter.')
+  expect(healthy.code).toBe(0)
+  expect(healthy.out).toMatch(/^c +(voter|leader) +1 +ready +0 +[\d.]+ ms$/m)
+  expect(await run('health')).toMatchObject({ code: 0, out: 'a is ready\n' })
+
+  await nodes[2].stop()
+  const degraded = await untilStatus(run, 'start a new member, and then run `quorate member remove c`')
+  expect(degraded).toMatchObject({ code: 1, out: expect.stringMatching(/^DEGRADED: .* no failure/) as string })
+  expect(await run('member remove b --yes')).toMatchObject({ code: 1, error: expect.stringContaining('Nothing has changed') as string })
+  expect(await at(members[0], members[2])('health')).toMatchObject({ code: 1 })
+
+  await nodes[1].stop({ transfer: false })
+  const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters do not respond (b, c)')
+  expect(flat(out)).toMatch(/^UNAVAILABLE.* a: no leader in term \d+; hears from nobody .*quorate recover/)
+  expect(JSON.parse((await run('status --json')).out)).toMatchObject({ verdict: 'unavailable', failureTolerance: -1 })
+  expect((await run('member list')).out).toContain(members[2].address)
+})
+
+test('moves the leadership, removes the leader after a confirmation, and logs both', async () => {
+  const { members, nodes } = await bootstrapCluster()
+  const run = at(members[0])
+  await untilStatus(run, 'HEALTHY')
+  for (const name of ['b', 'a']) expect((await run(`transfer-leader ${name}`)).out).toBe(`${name} is the leader.\n`)
+  expect(await run('member remove x --yes')).toMatchObject({
+    code: 1,
+    error: 'quorate: No member is named x. The members are a, b, c\n',
+  })
+  expect(await run('member remove a')).toMatchObject({ code: 2, error: expect.stringContaining('--yes') as string })
+  expect(await run('member remove a', { typed: 'n\n' })).toMatchObject({ code: 1 })
+  expect(nodes[1].members()).toHaveLength(3)
+  expect(await run('member remove a', { typed: 'y\n' })).toMatchObject({ code: 0 })
+  await untilMembers(nodes[1], 'b:voter c:voter')
+  const logged = members.flatMap(({ logs }) => logs.warn).join('\n')
+  expect(logged).toContain('admin request: removeMember {"name":"a"} from 127.0.0.1')
+  expect(logged).not.toContain('status')
+  await untilStatus(run, 'a has been removed, but is still running')
+})
+
+test('activates a version that is held back', async () => {
+  const member = await Member.create('a')
+  await (await member.open()).stop()
+  const node = await member.open({ stateMachine: { ...counter(), version: 2 }, holdVersion: 1 })
+  await untilStatus(at(member), 'quorate activate')
+  expect(await at(member)('activate --yes')).toMatchObject({ code: 0, out: 'Version 2 is in effect.\n' })
+  expect(node.status().version).toBe(2)
+})
+
+async function withLargeState(): Promise<{ member: Member; node: Node; folder: string }> {
+  const member = await Member.create('a')
+  let total = 0
+  const stateMachine = {
+    apply: (amount: number) => (total += amount),
+    snapshot: () => Buffer.from(String(total).padEnd(2 ** 24)),
+    restore: (bytes: Uint8Array) => void (total = Number(Buffer.from(bytes).toString())),
+  }
+  const node = await member.open({ stateMachine })
+  await node.propose(7)
+  return { member, node, folder: temporaryDirectory() }
+}
+
+test('saves, verifies and restores a backup, and recovers a directory only once it is not in use', async () => {
+  const { member, node, folder } = await withLargeState()
+  const run = at(member)
+  const file = join(folder, 'app.backup')
+  expect((await run(`backup ${file}`)).out).toContain('16.0 MiB')
+  expect(statSync(file).mode & 0o777).toBe(0o600)
+  expect(await run(`backup ${file}`)).toMatchObject({ code: 2, error: expect.stringContaining('will be replaced') as string })
+  expect(await run(`inspect ${file}`)).toMatchObject({ code: 0, out: expect.stringMatching(/^INTACT/) as string })
+  await node.propose(1)
+
+  const { directory } = member
+  for (const line of [`inspect ${directory}`, `recover ${directory} -y`, `restore ${file} ${directory} --name a -y`])
+    expect(await run(line)).toMatchObject({ code: 2, error: expect.stringMatching(/locked .* Stop the member/) as string })
+  await node.stop()
+  expect((await run(`restore ${file} ${directory} --name a -y`)).error).toContain('already has a log')
+  expect((await run(`recover ${directory}`)).error).toContain('will be lost')
+  expect(await run(`recover ${directory} -y`)).toMatchObject({ code: 0 })
+  expect(await (await member.open()).read(null)).toBe(8)
+
+  const restored = await Member.create('z')
+  expect((await run(`restore ${file} ${restored.directory} --name z`)).error).toMatch(/Every write after .* will be lost/)
+  expect(readdirSync(restored.directory)).toEqual([])
+  expect(await run(`restore ${file} ${restored.directory} --name z -y`)).toMatchObject({ code: 0 })
+  expect(await (await restored.open()).read(null)).toBe(7)
+
+  expect((await at(member, restored)('transfer-leader')).error).toContain('belong to different clusters')
+  truncateSync(file, 1000)
+  expect(await run(`inspect ${file}`)).toMatchObject({ code: 1, error: expect.stringContaining('truncated') as string })
+})
+
+test.each([
+  ['Ctrl-C', 130, (_: Node, controller: AbortController) => controller.abort()],
+  ['a member that stops', 1, (node: Node) => void node.stop({ timeoutMs: 0 })],
+])('leaves no file after %s during a backup', async (_, code, interrupt) => {
+  const { member, node, folder } = await withLargeState()
+  const controller = new AbortController()
+  const backup = node.backup.bind(node)
+  vi.spyOn(node, 'backup').mockImplementation(async function* (options) {
+    let count = 0
+    for await (const chunk of backup(options)) {
+      if (++count === 10) interrupt(node, controller)
+      yield chunk
+    }
+  })
+  const result = await at(member)(`backup ${folder}/app.backup`, { signal: controller.signal })
+  expect(result).toMatchObject({ code, out: '', error: expect.stringMatching(/^quorate: .*\n$/) as string })
+  expect(readdirSync(folder)).toEqual([])
+  if (code === 130) expect((await node.propose(1)).result).toBe(8)
+})
+
+test('uses colors only on a terminal, and not with NO_COLOR', async () => {
+  const member = await Member.create('a')
+  await member.open()
+  const isColored = async (options: CommandOptions): Promise<boolean> => {
+    const { out } = await at(member)('status', options)
+    return out !== stripVTControlCharacters(out)
+  }
+  expect(await isColored({ typed: '' })).toBe(true)
+  expect(await isColored({})).toBe(false)
+  expect(await isColored({ typed: '', env: { NO_COLOR: '1' } })).toBe(false)
+})
+
+test.each([
+  ['status --secret=hunter2', 'must not be an argument'],
+  ['status --secret-file hunter2', 'Cannot read the file of --secret-file: ENOENT'],
+  ['status --endpoints app-0', 'Expected host:port'],
+  ['status --timeout soon', 'number of seconds'],
+  ['status --local', 'status has no option --local'],
+  ['member', 'Use member list, member remove, member revoke'],
+  ['group move g --to a', 'Usage: quorate group move GROUP --from HOST --to HOST'],
+  ['status --endpoints CLOSED', 'ECONNREFUSED'],
+  ['status --endpoints HTTP', 'did not send a quorate handshake'],
+])('refuses `%s` in one line', async (line, expected) => {
+  const server = createServer((socket) => socket.resume().end('HTTP/1.1 400 Bad Request\r\n\r\n'))
+  const http = await freeAddress()
+  server.listen(Number(http.split(':')[1]), '127.0.0.1')
+  onTestFinished(() => void server.close())
+  const result = await quorate(...line.replace('CLOSED', await freeAddress()).replace('HTTP', http).split(' '))
+  expect(result).toMatchObject({ code: 2, out: '', error: expect.stringMatching(/^quorate: .*\n$/) as string })
+  expect(result.error).toContain(expected)
+  expect(result.error).not.toContain('hunter2')
+})
+
+test('has help with an example for each command, in 80 columns', async () => {
+  const general = await quorate('--help')
+  expect(widest(general.out)).toBeLessThanOrEqual(80)
+  for (const name of Object.keys(commands)) {
+    const { code, out } = await quorate(...name.split(' '), '--help')
+    expect([code, general.out.includes(name), out.includes(`Example\n  quorate ${name}`)]).toEqual([0, true, true])
+    expect(widest(out)).toBeLessThanOrEqual(80)
+  }
+})
