@@ -1,4 +1,4 @@
-/** The requests of the `quorate` command, and their responses (docs/reference/wire-format.md). Both are JSON. */
+/** The requests of the `quorate` command, and their responses (docs/reference/transport.md). Both are JSON. */
 
 import type { GroupInfo } from '../host/group-admin.ts'
 import type { DegradedGroup } from '../host/host-health.ts'

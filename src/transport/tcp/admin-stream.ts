@@ -1,5 +1,5 @@
 /**
- * Both ends of an `admin` connection, which carries one request of the `quorate` command (docs/reference/wire-format.md).
+ * Both ends of an `admin` connection, which carries one request of the `quorate` command (docs/reference/transport.md).
  *
  * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response` frame, and a `pong`
  * at each ping interval in between. The dialer cancels the request by closing the connection.
@@ -60,7 +60,10 @@ export function serveAdminStream(
     write(FrameType.response, response)
     socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()
   }
-  const reader = new FrameReader({ [FrameType.request]: maxRequestBytes }, (_, request) => void respond(request))
+  const reader = new FrameReader(
+    { [FrameType.request]: maxRequestBytes },
+    (_, request) => void respond(request),
+  )
   const read = (chunk: Buffer): void => {
     try {
       reader.push(chunk)
@@ -68,7 +71,10 @@ export function serveAdminStream(
       reader.close()
       socket.destroy()
       const { problem } = error as TransportError
-      context.report(connectionError(`Closed the admin connection of ${caller}: ${problem}`, 'Check what runs there'), null)
+      context.report(
+        connectionError(`Closed the admin connection of ${caller}: ${problem}`, 'Check what runs there'),
+        null,
+      )
     }
   }
   socket.once('close', () => {
@@ -136,7 +142,7 @@ async function* readResponse(
   }
   const reader = new FrameReader(limits, (type, payload) => void frames.push({ type, payload }))
   const chunks = socket[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>
-  for (let chunk: Buffer | undefined = head; chunk !== undefined; ) {
+  for (let chunk: Buffer | undefined = head; chunk !== undefined;) {
     reader.push(chunk)
     for (const { type, payload } of frames.splice(0)) {
       if (type === FrameType.response) return payload
