@@ -170,10 +170,11 @@ const hostSpecs = {
   stopGroup: frequent,
   moveReplica: { unit: 'interval', rates: [4_000, 2_000, 1_000, 400] },
   addHost: occasional,
-  wipeHost: { unit: 'interval', rates: [8_000, 4_000] },
+  wipeHost: { unit: 'interval', rates: [8_000, 4_000, 1_000] },
   deadHost: occasional,
   removeHost: frequent,
   leaveHost: frequent,
+  revocation: { unit: 'interval', rates: [8_000, 4_000] },
   failedRestore: { unit: 'ppm', rates: [100_000, 400_000] },
   balanceLeaders: frequent,
   drain: occasional,
@@ -210,6 +211,15 @@ const disruptiveKinds: readonly FaultKind[] = [
   'newAddress',
   'lateInitialMember',
   'wrongBootstrap',
+]
+
+/** Kinds that reach a rare situation only together, and only in a cluster that works. */
+const combinations: readonly (readonly FaultKind[])[] = [
+  ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost'],
+  ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
+  ['upgrade', 'rollback', 'backup', 'failedMachine', 'stalledApply'],
+  ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
+  ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk', 'burst'],
 ]
 
 /** All fault kinds. */
@@ -271,45 +281,55 @@ export function randomConfig(
   const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
   // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
   const sizes = rng.fork('sizes')
-  const isBusy = sizes.below(12) === 0 && isBuiltIn
-  if (isBusy || sizes.below(2) === 0)
-    for (const kind of disruptiveKinds) if (sizes.fork(kind).below(3) > 0) faults[kind] = 0
+  // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
+  const isBusy = sizes.below(40) === 0 && isBuiltIn
+  const combination = combinations[sizes.fork('combination').below(3 * combinations.length)]
+  const isCalm = isBusy || combination !== undefined
+  for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
+    if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
+  if (isBusy) faults.readProbe = 0
+  // Hosts are lost only in runs without small groups, which should not be most runs.
+  if (groups > 0 && faults.wipeHost === 0) faults.revocation = 0
+  for (const kind of combination ?? []) faults[kind] = specs[kind]?.rates.at(-1) ?? 0
   for (const kind of kinds === null ? [] : groups === 0 ? nodeFaultKinds : hostFaultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = rng.below(2) === 0 && faults.skew === 0
   const heartbeatIntervalMs = rng.pick([50, 100, 100])
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
-  const maxRetainedBytes = rng.pick([0, 2_000, 2 ** 28])
-  const fifo = rng.below(3) > 0
+  const fifo = rng.below(3) > 0 || isBusy
   const policy = rng.fork('autopilot')
   const isNamed = policy.below(3) > 0
   const autopilot = policy.below(4) > 0 && {
     voterTimeoutMs: electionTimeoutMs * policy.pick([1, 3, 10]),
     removalTimeoutMs: electionTimeoutMs * policy.pick([1, 4, 15, Infinity]),
   }
-  const maxSizePerMsg = sizes.pick([200, 2 ** 20])
+  const maxSizePerMsg = sizes.pick([isBusy ? 2_000 : 200, 2 ** 20])
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
   return {
     seed,
     voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
     groups,
-    clients: rng.pick(isBusy ? [8] : [2, 4, 8]),
+    clients: rng.pick(isBusy ? [32] : [2, 4, 8]),
     machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
     isNamed,
     faultPhaseMs: 10_000,
     faults,
-    thinkMs: rng.pick(isBusy ? [10] : [50, 150, 300, 500]),
+    thinkMs: rng.pick(isBusy ? [groups === 0 ? 30 : 100] : [50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
-    segmentSize: rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
+    segmentSize:
+      (isBusy ? 8 : 1) * rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
     cacheSize: rng.pick([0, 3_000, 2 ** 25]),
     minDelayMs: rng.pick([0, 1, 5]),
     meanDelayMs: rng.pick([1, 2, 5, 10]),
     fifo,
     linkCapacity: 1_000,
     maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
-    limits: randomLimits(rng.fork('limits'), isBuiltIn),
+    limits: {
+      ...randomLimits(rng.fork('limits'), isBuiltIn),
+      ...(isBusy && { maxWindow: 64, maxBacklogEntries: 64 }),
+    },
     node: {
       heartbeatIntervalMs,
       electionTimeoutMs,
@@ -318,22 +338,19 @@ export function randomConfig(
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
-      maxPendingBytes: sizes.pick([1_000, 10_000, 2 ** 26, 2 ** 26]),
+      maxPendingBytes: sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26]),
       maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
-      // Checksums add entries, and a follower cannot catch up while they outpace its snapshot and are not retained.
-      // They also keep a group from quiescing.
-      checksumIntervalMs: rng.pick(
-        maxRetainedBytes > 2_000 && groups === 0 ? [300, 1_000] : [3_000, 300_000],
-      ),
+      // Checksums keep a group active, so their interval must be well above `quiesceAfterMs`.
+      checksumIntervalMs: rng.pick([groups === 0 ? 300 : 300_000, 1_000, 3_000, 300_000]),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
-        everyEntries: rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
-        everyBytes: sizes.pick([3_000, 2 ** 26, 2 ** 26]),
+        everyEntries: (isBusy ? 10 : 1) * rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
+        everyBytes: sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
-        maxRetainedBytes,
+        maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
       },
       raft: {
         preVote: rng.below(5) > 0,

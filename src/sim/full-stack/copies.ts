@@ -2,7 +2,8 @@
  * Starts copies of a member's disk: a clone on another computer, or an old image in place of the member.
  *
  * The checkers do not follow a copy. They would report a vote or an acknowledgment of it that the cluster counts, because
- * the member's real disk lacks it.
+ * the member's real disk lacks it. To let a clone win, the two swap roles: the member continues at a new address as the clone,
+ * and the copy later returns at the old one as the superseded original.
  */
 
 import { InvariantError } from '../../core/errors.ts'
@@ -18,7 +19,7 @@ import type { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Computer } from './computer.ts'
 import { injectRepeatedly } from './nemesis.ts'
-import { formatAddress, SimulatedTransport, type Wire } from './transport.ts'
+import { computerOf, formatAddress, SimulatedTransport, type Wire } from './transport.ts'
 import { toRandom, type World } from './world.ts'
 
 export const copyCoverage: readonly string[] = [
@@ -26,6 +27,7 @@ export const copyCoverage: readonly string[] = [
   'shut out: a hot clone',
   'shut out: a current clone',
   'shut out: a rolled-back disk',
+  'shut out: a superseded original',
 ]
 
 interface Deployment {
@@ -35,7 +37,12 @@ interface Deployment {
 }
 
 type Member = RaftNode<unknown, unknown> | RaftHost<unknown, unknown>
-type Kind = 'a cold clone' | 'a hot clone' | 'a current clone' | 'a rolled-back disk'
+type Kind =
+  | 'a cold clone'
+  | 'a hot clone'
+  | 'a current clone'
+  | 'a rolled-back disk'
+  | 'a superseded original'
 
 /** No other computer has this number. */
 const cloneNumber = 99
@@ -62,7 +69,8 @@ export class Copies {
         .finally(() => (this.#pending = null))
     }
     injectRepeatedly(this.#world, {
-      clone: (rng) => inject(rng.pick(['a cold clone', 'a hot clone']), rng),
+      clone: (rng) =>
+        inject(rng.pick(['a cold clone', 'a hot clone', 'a hot clone', 'a superseded original']), rng),
       oldDisk: (rng) => inject('a rolled-back disk', rng),
     })
   }
@@ -88,9 +96,19 @@ export class Copies {
     const candidates = this.#deployment.all.filter((one) => this.#peersOf(one).length > 0)
     if (candidates.length === 0) return
     const computer = rng.pick(candidates)
+    // Initial members without a cluster must agree on each other's addresses.
+    if (
+      kind === 'a superseded original' &&
+      (computer.name === undefined || this.#peersOf(computer).includes(null))
+    )
+      return
+    const isInPlace = kind === 'a rolled-back disk'
+    const address =
+      isInPlace || kind === 'a superseded original' ? computer.address : formatAddress(cloneNumber)
     // The member must have been running for long enough to know that it is the original.
     if (kind === 'a current clone') await world.sleep(4 * electionTimeoutMs)
-    if (kind === 'a cold clone' || (kind === 'a rolled-back disk' && rng.below(2) === 0))
+    if (kind === 'a superseded original') computer.port++
+    if (kind === 'a cold clone' || kind === 'a superseded original' || (isInPlace && rng.below(2) === 0))
       computer.kill('crash')
     const files = computer.disk.files.durableCopy()
     const copied = metadataOf(computer.disk.wal)
@@ -98,18 +116,19 @@ export class Copies {
     world.note(`the disk of node ${computer.number} is copied`)
     // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a documented limit.
     const next = { ...copied.incarnation, generation: copied.incarnation.generation + 1, startedAt: Infinity }
-    const isKnownToBeOld = (): boolean => {
+    const isOutranked = (incarnation: Incarnation): boolean => {
       const seen = this.#peersOf(computer).map((peer) =>
         peer?.peerIncarnations?.find(([id]) => id === copied.node),
       )
-      return seen.length > 0 && seen.every((entry) => entry !== undefined && outranks(entry[1], next))
+      return seen.length > 0 && seen.every((entry) => entry !== undefined && outranks(entry[1], incarnation))
     }
-    const mayStart = (): boolean => kind === 'a current clone' || isKnownToBeOld()
+    const mayStart = (): boolean => kind === 'a current clone' || isOutranked(next)
     await world.waitFor(() => isOver() || mayStart(), 20 * electionTimeoutMs)
     if (isOver() || !mayStart() || metadataOf(computer.disk.wal)?.storageId !== copied.storageId) return
     world.note(`${kind} of node ${computer.number} starts`)
-    const isInPlace = kind === 'a rolled-back disk'
-    const start = this.#starter(computer, files, isInPlace, rng)
+    // Between equal data, the earlier start wins, and the checkers can follow only the member. Older data must lose anyway.
+    const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
+    const start = this.#starter(computer, files, address, isClockBehind, rng)
     if (isInPlace) {
       computer.isOff = true
       computer.kill('crash')
@@ -155,12 +174,17 @@ export class Copies {
   }
 
   /** Returns a function that starts a process on the copy. */
-  #starter(computer: Computer, files: SimulatedFileSystem, isInPlace: boolean, rng: Rng) {
+  #starter(
+    computer: Computer,
+    files: SimulatedFileSystem,
+    address: string,
+    isClockBehind: boolean,
+    rng: Rng,
+  ) {
     const world = this.#world
     const { wire, all } = this.#deployment
     const { name, disk } = computer
-    const number = isInPlace ? computer.number : cloneNumber
-    const address = isInPlace ? computer.address : formatAddress(cloneNumber)
+    const number = computerOf(address)
     const history = computer.process?.observer?.history ?? null
     const observer = history && { history, identified() {}, sent() {}, received() {}, mustIgnore() {} }
     const { node: id, incarnation } = metadataOf(disk.wal) as { node: number; incarnation: Incarnation }
@@ -168,8 +192,9 @@ export class Copies {
       world.log(() => `the copy of node ${computer.number}: ${message}`)
     return () => {
       const clock = world.time.createClock()
-      // Between equal data, the earlier start wins. The checkers can follow only the original.
-      clock.wallOffsetMs = Math.max(0, incarnation.startedAt + 1 - clock.wallTime())
+      clock.wallOffsetMs = isClockBehind
+        ? -3_600_000
+        : Math.max(0, incarnation.startedAt + 1 - clock.wallTime())
       const transport = new SimulatedTransport(world, wire, { number, address, name, clock, rng, observer })
       const options = {
         ...world.config.node,

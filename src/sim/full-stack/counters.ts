@@ -175,6 +175,6 @@ async function workload(
   else {
     // Large commands span several sectors, so their writes can be torn.
     const padding = 'x'.repeat(random.pick([0, 0, 0, 0, 0, 100, 100, 1_200]))
-    await client.propose({ key, amount: random.between(hasVersions ? -100 : 1, 1000), padding })
+    await client.propose({ key, amount: random.between(hasVersions ? -300 : 1, 1000), padding })
   }
 }

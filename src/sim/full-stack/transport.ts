@@ -28,7 +28,7 @@ export function formatAddress(computer: number, port: number = firstPort): strin
   return `host-${computer}:${port}`
 }
 
-function computerOf(address: string): number {
+export function computerOf(address: string): number {
   return Number.parseInt(address.slice('host-'.length), 10) || 0
 }
 

@@ -163,12 +163,16 @@ export class ObservedCatalog implements StateObserver<SystemState> {
       )
   }
 
-  /** Only a host that has come back under a new id may leave replicas behind. */
+  /** Only a host that is revoked, or has come back under a new id, may leave replicas behind. */
   #checkPlacement({ index, membership }: SystemState): void {
     const ids = new Set(Array.from(this.#owner.hostIds.values(), (all) => all.at(-1)))
     for (const { name, replicas } of this.#catalog.groups.values())
       for (const { host } of replicas)
-        if (!isMember(membership.confState, host.id) && ids.has(host.id))
+        if (
+          !isMember(membership.confState, host.id) &&
+          ids.has(host.id) &&
+          !membership.revoked.has(host.name)
+        )
           this.#owner.world.violated(
             'GroupLifecycle',
             `at index ${index}, ${name} has a replica on ${host.name}, which has been removed`,

@@ -1,10 +1,13 @@
-/** Hosts that die, leave or are removed during the fault phase. */
+/** Hosts that die, lose their disks, leave, or are removed or revoked during the fault phase. */
 
+import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { Rng } from '../../env/rng.ts'
+import { describe } from '../describe.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import type { World } from '../world.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import type { Operator } from './operator.ts'
+import { corruptHost } from './repair.ts'
 
 const timeoutMs = 5_000
 
@@ -12,8 +15,10 @@ export class Departures {
   readonly #deployment: HostDeployment
   readonly #world: World
   readonly #operator: Operator
-  /** The one host of a run that leaves or is removed. The catalog then still keeps its quorum when a disk is wiped. */
+  /** The one host of a run that leaves or is removed. It returns only after the faults. */
   #departing: HostComputer | null = null
+  /** The host whose name the operator has tried to revoke, until it has a new one. */
+  #revoked: HostComputer | null = null
 
   constructor(deployment: HostDeployment, operator: Operator) {
     this.#deployment = deployment
@@ -31,7 +36,48 @@ export class Departures {
       deadHost: (rng) => this.#turnOff(rng.pick(this.#deployment.all), rng.exponential(4_000)),
       removeHost: depart((process, rng) => this.#remove(process, rng)),
       leaveHost: depart((process, rng) => this.leave(process, rng)),
+      wipeHost: (rng) =>
+        this.#lose(rng, (computer) => {
+          world.note(`the operator wipes the disk of host ${computer.number}`)
+          wipe(computer)
+        }),
+      corruptLog: (rng) => {
+        world.spawn(rng.pick(this.#deployment.all).disk.checkCorruptedLog(rng.fork('copy')))
+        this.#lose(rng, (computer) => corruptHost(this.#deployment, computer, rng))
+      },
+      revocation: (rng) => {
+        if (this.#revoked === null)
+          this.#lose(rng, (computer) => world.spawn(this.#revoke((this.#revoked = computer), rng)))
+      },
     })
+  }
+
+  /** Completes a revocation, whose outcome may be unknown, and then lets the computer join under a new name. */
+  async replaceRevoked(rng: Rng): Promise<void> {
+    const { all, running, wire } = this.#deployment
+    const computer = this.#revoked
+    const isRefusedBy = (other: HostComputer): boolean =>
+      other.running?.transport.revoked.includes(computer?.name ?? '') === true
+    if (computer !== null && !all.some(isRefusedBy)) await this.#revoke(computer, rng)
+    else if (computer !== null && all.every((other) => other === computer || isRefusedBy(other))) {
+      this.#world.note(`host ${computer.number} gets an empty disk and a new name`)
+      this.#world.cover('revoked host replaced')
+      this.#revoked = null
+      computer.name = `new-${computer.name}`
+      wipe(computer)
+    }
+    if (this.#revoked !== null || this.#world.config.host.autopilot !== false) return
+    // Without the autopilot, the replicas of a revoked host wait for the operator.
+    for (const process of running.slice(0, 1))
+      for (const { name, target } of process.host.groups()) {
+        const hosts = target.map((one) => (wire.revoked.has(one) ? `new-${one}` : one))
+        if (hosts.join() !== target.join())
+          await this.#operator.attempt(
+            process.call('setReplicas()', timeoutMs, () =>
+              process.host.setReplicas(name, [...new Set(hosts)], { timeoutMs }),
+            ),
+          )
+      }
   }
 
   /** Lets a host that the others have removed join again with an empty disk. */
@@ -44,9 +90,7 @@ export class Departures {
     if (!all.every((other) => other === computer || isUnlisted(other))) return
     this.#world.note(`the operator wipes the disk of the removed host ${computer.number}`)
     this.#departing = null
-    computer.kill('crash')
-    computer.disk.wipe()
-    computer.wasWiped = true
+    wipe(computer)
   }
 
   /** Turns on all dead hosts. */
@@ -68,12 +112,88 @@ export class Departures {
   }
 
   #pickDeparting(rng: Rng): RunningHost | null {
-    const { voters, faults } = this.#world.config
     // A sole initial member that is wiped would bootstrap another cluster.
-    const candidates = this.#deployment.running.filter(({ number }) => voters > 1 || number > 1)
-    if (candidates.length === 0 || (faults.wipeHost > 0 && voters === 3)) return null
+    const candidates = this.#deployment.running.filter(
+      ({ number }) => this.#world.config.voters > 1 || number > 1,
+    )
+    if (candidates.length === 0 || (this.#departing === null && !this.#keepsQuorum(this.#missing.length, 1)))
+      return null
     this.#departing ??= rng.pick(candidates).computer
     return this.#departing.running
+  }
+
+  /** The computers that have lost their data or their name, and have not rejoined. */
+  get #missing(): readonly HostComputer[] {
+    const { all, lostIds } = this.#deployment
+    return all.filter((computer) => {
+      const metadata = metadataOf(computer)
+      return computer.wasWiped && (!metadata?.cluster || lostIds.has(metadata.node))
+    })
+  }
+
+  /** Returns whether the catalog has a quorum without `lost` hosts, also once `departing` voters have left it. */
+  #keepsQuorum(lost: number, departing: number): boolean {
+    const [history] = this.#deployment.catalogs
+    const latest = [...(history?.configurations.values() ?? [])].at(-1)
+    const sizes =
+      latest === undefined
+        ? [this.#world.config.voters]
+        : [latest.voters.length, latest.votersOutgoing.length]
+    // A wiped majority of the initial members would bootstrap another cluster.
+    return (
+      lost === 0 ||
+      (2 * lost < this.#world.config.voters &&
+        sizes.every((size) => size === 0 || 2 * lost < size - departing))
+    )
+  }
+
+  /** Calls `destroy` for a random host, provided that the catalog and each group keep a quorum without it. */
+  #lose(rng: Rng, destroy: (computer: HostComputer) => void): void {
+    const { all, catalogs, lostIds } = this.#deployment
+    const [history] = catalogs
+    const computer = rng.pick(all)
+    const missing = this.#missing
+    const id = metadataOf(computer)?.node
+    if (
+      this.#operator.minReplicas < 3 ||
+      history === undefined ||
+      id === undefined ||
+      missing.includes(computer)
+    )
+      return
+    const stored = all.filter((one) => !missing.includes(one)).map(metadataOf)
+    // An initial member's loss cannot be detected by a host that has never heard of its storage.
+    if (new Set(stored.map((one) => describe(one?.cluster?.initialMembers))).size > 1 || !stored[0]?.cluster)
+      return
+    // A host that has not stored the replacement of a lost host still needs that one for its quorum.
+    const confIndex = Math.max(0, ...history.configurations.keys())
+    const isBehind = stored.some(
+      (one) => (history.storages.get(one?.node ?? 0)?.hardState?.commit ?? 0) < confIndex,
+    )
+    if (
+      (lostIds.size > 0 && isBehind) ||
+      !this.#keepsQuorum(missing.length + 1, this.#departing === null ? 0 : 1)
+    )
+      return
+    // A creation whose outcome is unknown may have any hosts.
+    if (missing.length > 0 && [...this.#operator.names.values()].includes('unknown')) return
+    for (const { replicas } of history.groups.values())
+      if (replicas.filter(({ host }) => host.id === id || lostIds.has(host.id)).length > 1) return
+    if (lostIds.size > 0) this.#world.cover('several hosts lost')
+    lostIds.add(id)
+    computer.wasWiped = true
+    destroy(computer)
+  }
+
+  async #revoke({ name }: HostComputer, rng: Rng): Promise<void> {
+    const process = rng.pick(this.#deployment.running.filter((other) => other.name !== name)) as
+      | RunningHost
+      | undefined
+    if (process === undefined) return
+    this.#world.note(`the operator asks host ${process.number} to revoke ${name}`)
+    await this.#operator.attempt(
+      process.call('revoke()', timeoutMs, () => process.host.revoke(name, { timeoutMs })),
+    )
   }
 
   async #remove({ name }: RunningHost, rng: Rng): Promise<void> {
@@ -124,4 +244,14 @@ export class Departures {
       })
     await this.#operator.attempt(process.call('setReplicas()', timeoutMs, place))
   }
+}
+
+function metadataOf({ disk: { catalog } }: HostComputer): ReturnType<typeof readMetadata> {
+  return catalog === undefined ? null : readMetadata(catalog, {})
+}
+
+function wipe(computer: HostComputer): void {
+  computer.kill('crash')
+  computer.disk.wipe()
+  computer.wasWiped = true
 }

@@ -35,6 +35,9 @@ export type SimulatedHost = RaftHost<TaggedCommand, unknown, TaggedQuery, unknow
 /** A process whose host has started. */
 export type RunningHost = HostProcess & { readonly host: SimulatedHost }
 
+/** A computer gets another name once this one is revoked. */
+const initialName = (number: number): string => `host-${number}`
+
 export class HostDeployment {
   readonly world: World
   readonly app: Application
@@ -43,6 +46,8 @@ export class HostDeployment {
   readonly groups: Groups
   readonly catalogs: CatalogHistory[] = []
   readonly hostIds: Map<number, readonly NodeId[]> = new Map()
+  /** The ids of the hosts whose disk was wiped or corrupted, or whose name the operator has tried to revoke. */
+  readonly lostIds: Set<NodeId> = new Set()
   readonly all: HostComputer[] = []
 
   constructor(world: World, app: Application) {
@@ -80,7 +85,7 @@ export class HostComputer extends Computer<HostProcess> {
   readonly #deployment: HostDeployment
 
   constructor(deployment: HostDeployment, number: number) {
-    super(deployment.world, number, `host-${number}`)
+    super(deployment.world, number, initialName(number))
     this.disk = new HostDisk(deployment.world, number)
     this.disk.onSetAside = () => {
       const { catalog } = this.disk
@@ -147,7 +152,8 @@ export class HostProcess extends Process {
   async start(): Promise<void> {
     const { world, computer, clock, transport, logger } = this
     const { all, groups, rollout } = this.#deployment
-    const initialMembers = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
+    const isInitial = this.number <= world.config.voters && this.name === initialName(this.number)
+    const initialMembers = isInitial ? all.slice(0, world.config.voters) : []
     try {
       const { disk } = computer
       const wal = (): SharedWal => disk.wal as SharedWal
@@ -159,7 +165,9 @@ export class HostProcess extends Process {
         name: this.name,
         version: rollout.versionOf(this.release),
         ...(this.#deployment.wire.dns?.placement(this.number) ?? {
-          members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
+          members: Object.fromEntries(
+            initialMembers.map(({ number, address }) => [initialName(number), address]),
+          ),
           join: all.filter((other) => other !== computer).map(({ address }) => address),
         }),
         clock,
@@ -216,7 +224,7 @@ export class HostProcess extends Process {
     return error instanceof WipedNodeError
       ? this.computer.wasWiped
       : error instanceof JoinError
-        ? isJoinExcused(error, this.computer.wasWiped)
+        ? isJoinExcused(error, this.computer.wasWiped || this.#deployment.wire.revoked.has(this.name))
         : super.isExpected(error)
   }
 

@@ -84,6 +84,7 @@ export class Healing {
   async #settle(): Promise<void> {
     await this.#await(async () => {
       this.#departures.replaceRemoved()
+      await this.#departures.replaceRevoked(this.#rng)
       for (const process of this.#deployment.running)
         for (const { group, state } of process.host.replicas())
           if (state === 'stopped' || state === 'failed')
@@ -97,8 +98,9 @@ export class Healing {
 
   #hostProblem({ number, name, running, disk }: HostComputer): Problem {
     if (running?.host.health() !== 'ready') return `host ${number} does not become ready`
-    const { groups } = this.#deployment
-    const { host } = running
+    const { groups, wire } = this.#deployment
+    const { host, transport } = running
+    if (transport.revoked.length < wire.revoked.size) return `host ${number} does not refuse a revoked name`
     const catalog = host.groups()
     if (describe(catalog) !== describe(this.#members[0]?.running?.host.groups()))
       return `host ${number} has another catalog`

@@ -3,20 +3,16 @@
 import { describeCause } from '../../../core/errors.ts'
 import { GroupError } from '../../../host/errors.ts'
 import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
-import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { CallOptions } from '../../../node/api/options.ts'
 import type { Rng } from '../../env/rng.ts'
 import { isCallFailure } from '../clients.ts'
-import { describe } from '../describe.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import type { World } from '../world.ts'
-import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
-import { corruptHost, mustReplace } from './repair.ts'
+import type { HostDeployment, RunningHost } from './deployment.ts'
+import { mustReplace } from './repair.ts'
 
 const maxComputers = 6
 const timeoutMs = 3_000
-/** The smallest number of voters that keeps a quorum when one disk is wiped. */
-const minVotersForWipe = 3
 
 /** The state of a group name. It stays `unknown` after a call with an unknown outcome, which may take effect at any time. */
 type NameState = 'unused' | 'exists' | 'deleted' | 'unknown'
@@ -24,7 +20,8 @@ type NameState = 'unused' | 'exists' | 'deleted' | 'unknown'
 export class Operator {
   readonly #deployment: HostDeployment
   readonly #world: World
-  readonly #mayWipe: boolean
+  /** The smallest group that the operator asks for. Three replicas keep a quorum when a host is lost. */
+  readonly minReplicas: 1 | 3
   /** The state of each group name according to the responses so far. */
   readonly names: Map<string, NameState>
   /** Counts the changes of each name, to detect those that overlap. */
@@ -36,7 +33,7 @@ export class Operator {
     const { groups, voters, faults } = deployment.world.config
     this.#deployment = deployment
     this.#world = deployment.world
-    this.#mayWipe = faults.wipeHost > 0 && voters >= minVotersForWipe
+    this.minReplicas = voters >= 3 && faults.wipeHost + faults.revocation > 0 ? 3 : 1
     this.names = new Map(Array.from({ length: groups + 2 }, (_, i) => [`group-${i + 1}`, 'unused']))
   }
 
@@ -64,11 +61,6 @@ export class Operator {
       drain: onAnyHost((process) => this.#drainAndRestart(process)),
       failedMachine: (rng) => this.#failMachine(rng),
       addHost: () => this.#addHost(),
-      wipeHost: (rng) => this.#wipe(rng),
-      corruptLog: (rng) => {
-        world.spawn(rng.pick(this.#deployment.all).disk.checkCorruptedLog(rng.fork('copy')))
-        this.#wipe(rng, (computer) => corruptHost(this.#deployment, computer, rng))
-      },
     })
   }
 
@@ -170,9 +162,13 @@ export class Operator {
 
   /** Returns the hosts for a group, or `null` if too few are known. */
   #pickHosts({ host }: RunningHost, rng: Rng): string[] | null {
-    const names = host.hosts().map(({ name }) => name)
-    const count = rng.pick(this.#mayWipe ? [3, 3, 3, 4] : [1, 2, 3, 3, 3, 3, 3, 4])
-    if (names.length < (this.#mayWipe ? minVotersForWipe : 1)) return null
+    // A group on two lost hosts would have no quorum from the start.
+    const lost = host.hosts().filter(({ id }) => this.#deployment.lostIds.has(id))
+    const names = host
+      .hosts()
+      .flatMap(({ id, name }) => (lost.slice(1).some((one) => one.id === id) ? [] : name))
+    const count = rng.pick(this.minReplicas === 3 ? [3, 3, 3, 4] : [1, 2, 3, 3, 3, 3, 3, 4])
+    if (names.length < this.minReplicas) return null
     return Array.from(
       { length: Math.min(count, names.length) },
       () => names.splice(rng.below(names.length), 1)[0] as string,
@@ -198,7 +194,7 @@ export class Operator {
     } else if (hosts === null) return
     else move = setReplicas(hosts)
     world.spawn(this.attempt(move.then(() => world.cover('move completed'))))
-    const isCancelled = rng.below(2) === 0 && original.length >= (this.#mayWipe ? minVotersForWipe : 1)
+    const isCancelled = rng.below(2) === 0 && original.length >= this.minReplicas
     const next = isCancelled ? original : this.#pickHosts(process, rng)
     if (next === null || rng.below(3) === 0) return
     // The new target may arrive at any step of the move, each of which takes a few round trips.
@@ -264,26 +260,6 @@ export class Operator {
     const computer = this.#deployment.add()
     this.#world.note(`host ${computer.number} starts and joins`)
     computer.start()
-  }
-
-  /** Wipes one disk per run, which leaves the catalog and each group a quorum. */
-  #wipe(rng: Rng, corrupt?: (computer: HostComputer) => void): void {
-    const { all } = this.#deployment
-    const initialMembers = all.map(({ disk }) => {
-      const log = disk.catalog
-      return log && readMetadata(log, {})?.cluster?.initialMembers
-    })
-    // An initial member's loss cannot be detected by a host that has never heard of its storage.
-    const isAgreed =
-      initialMembers[0] !== undefined &&
-      initialMembers.every((one) => describe(one) === describe(initialMembers[0]))
-    if (!this.#mayWipe || !isAgreed || all.some(({ wasWiped }) => wasWiped)) return
-    const computer = rng.pick(all)
-    computer.wasWiped = true
-    if (corrupt !== undefined) return corrupt(computer)
-    this.#world.note(`the operator wipes the disk of host ${computer.number}`)
-    computer.kill('crash')
-    computer.disk.wipe()
   }
 }
 

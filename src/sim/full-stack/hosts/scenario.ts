@@ -55,6 +55,8 @@ export const requiredCoverage: readonly string[] = [
   'replica on a host that joined',
   'replica stopped',
   'restore of a group interrupted',
+  'revoked host replaced',
+  'several hosts lost',
   'snapshot installed',
   'state machine failed',
   'torn write dropped',

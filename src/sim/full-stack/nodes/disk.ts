@@ -15,23 +15,27 @@ export class NodeDisk extends Disk<WalStorage> {
   database: Database = new Database()
   /** Called when a repair has replaced the log with an empty one. */
   onReplaced: () => void = () => {}
-  /** The latest metadata that was parsed. */
-  #identity: { readonly bytes: Uint8Array | null; readonly cluster: Cluster | null } = {
+  /** The latest metadata that was parsed. The checkers ask for it after every event. */
+  #parsed: { readonly bytes: Uint8Array | null; readonly metadata: ReturnType<typeof readMetadata> } = {
     bytes: null,
-    cluster: null,
+    metadata: null,
   }
 
   /** The stored cluster identity. */
   get cluster(): Cluster | null {
-    const bytes = this.storage?.metadata() ?? null
-    if (bytes !== this.#identity.bytes)
-      this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, {})?.cluster ?? null }
-    return this.#identity.cluster
+    return this.#metadata?.cluster ?? null
   }
 
   /** The id of the node whose log this is. */
   get owner(): NodeId | null {
-    return (this.storage && readMetadata(this.storage, {})?.node) ?? null
+    return this.#metadata?.node ?? null
+  }
+
+  get #metadata(): ReturnType<typeof readMetadata> {
+    const bytes = this.storage?.metadata() ?? null
+    if (bytes !== this.#parsed.bytes)
+      this.#parsed = { bytes, metadata: readMetadata({ metadata: () => bytes }, {}) }
+    return this.#parsed.metadata
   }
 
   /** Whether the record from which a repair learns the cluster is stored, and is not from before a recovery. */
