@@ -1,10 +1,11 @@
 /** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
 
 import type { StartedNode } from '../node/operations/start.ts'
+import { Slots } from '../node/runtime/slots.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Multiplexer } from './multiplexer.ts'
-import { forEachConcurrently, type Replicas } from './replicas.ts'
+import type { Replicas } from './replicas.ts'
 import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
 
 /** A transfer may fail, or an election may intervene. */
@@ -16,11 +17,18 @@ export class Balancer {
   readonly #catalog: StartedNode
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
+  readonly #slots: Slots
 
   constructor(catalog: StartedNode, replicas: Replicas, multiplexer: Multiplexer) {
     this.#catalog = catalog
     this.#replicas = replicas
     this.#multiplexer = multiplexer
+    const { clock, electionTimeoutMs } = catalog.config
+    this.#slots = new Slots({
+      clock,
+      limit: replicas.limits.maxConcurrentTransfers,
+      stallMs: electionTimeoutMs,
+    })
   }
 
   /**
@@ -82,17 +90,18 @@ export class Balancer {
 
   async #execute(transfers: readonly Transfer[], context: RequestContext): Promise<LeaderReport> {
     const { name, clock } = this.#catalog.config
-    await forEachConcurrently(
-      transfers,
-      this.#replicas.limits.maxConcurrentTransfers,
-      async ({ group, to }) => {
-        const running = this.#replicas.all.get(group)?.running ?? null
-        if (running === null || clock.now() >= context.deadline || context.signal?.aborted === true) return
-        const target = findMember(running.applier.membership, to)
-        // The next round plans another transfer.
-        if (target !== undefined) await running.admin.transferAsLeader(target.id, context).catch(() => {})
-      },
-    )
+    const transfer = async ({ group, to }: Transfer): Promise<void> => {
+      const slot = this.#slots.request(to)
+      await slot.granted
+      const running = this.#replicas.all.get(group)?.running ?? null
+      const target = running === null ? undefined : findMember(running.applier.membership, to)
+      const isWanted = clock.now() < context.deadline && context.signal?.aborted !== true
+      // After a failure, the next round plans another transfer.
+      if (isWanted && target !== undefined)
+        await running?.admin.transferAsLeader(target.id, context).catch(() => {})
+      slot.release()
+    }
+    await Promise.all(transfers.map(transfer))
     const groups: LeaderReport['groups'][number][] = []
     for (const { group, id: self, running } of this.#replicas.all.values()) {
       if (running?.core.leader !== self) continue

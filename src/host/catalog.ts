@@ -33,8 +33,21 @@ export interface Group {
   readonly replicas: readonly Replica[]
   /** The names of the hosts that should have a replica. Each has one that is not leaving. */
   readonly target: readonly string[]
+  /** The size of the target when the group was created, or when it last reached a target. */
+  readonly size: number
+  /** `null` unless a move has failed since then. */
+  readonly failure: MoveFailure | null
   /** Increases with each change. */
   readonly version: number
+}
+
+interface MoveFailure {
+  /** The replica that caused the latest failure. */
+  readonly replica: NodeId
+  readonly reason: string
+  /** The hosts of all replicas that have caused one, the latest last. */
+  readonly hosts: readonly string[]
+  readonly count: number
 }
 
 export type CatalogCommand =
@@ -60,6 +73,15 @@ export type CatalogCommand =
     }
   /** Records that all joining replicas are voters, so that those outside the target may leave. */
   | { readonly type: 'joined'; readonly group: string; readonly id: NodeId; readonly version: number }
+  /** Records that a move cannot complete because of a replica, and restores the earlier target if that is possible. */
+  | {
+      readonly type: 'failed'
+      readonly group: string
+      readonly id: NodeId
+      readonly version: number
+      readonly replica: NodeId
+      readonly reason: string
+    }
   /** Records that leaving replicas are no longer members, so that their hosts may delete them. */
   | { readonly type: 'left'; readonly group: string; readonly replicas: readonly NodeId[] }
 
@@ -134,7 +156,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       case 'joined':
         if (command.id !== group.id || command.version !== group.version) return null
         return this.#update(
-          group,
+          { ...group, size: group.target.length, failure: null },
           group.replicas.map((replica) =>
             withState(
               replica,
@@ -142,6 +164,10 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
             ),
           ),
         )
+      case 'failed':
+        return command.id === group.id && command.version === group.version
+          ? this.#fail(group, command)
+          : null
       case 'left':
         return this.#update(
           group,
@@ -194,6 +220,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       initialMembers: isRestored ? [] : target,
       replicas: [],
       target,
+      size: target.length,
+      failure: null,
       version: 0,
     }
     return this.#update(
@@ -256,6 +284,22 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       ...replicas,
       ...added.map((host) => this.#newReplica(host, 'joining')),
     ])
+  }
+
+  #fail(group: Group, { replica, reason }: Extract<CatalogCommand, { type: 'failed' }>): Refusal | null {
+    const { name } = (group.replicas.find(({ id }) => id === replica) as Replica).host
+    const { hosts = [], count = 0 } = group.failure ?? {}
+    const failure = {
+      replica,
+      reason,
+      hosts: [...hosts.filter((host) => host !== name), name],
+      count: count + 1,
+    }
+    const active = group.replicas.filter(({ state }) => state === 'active').map(({ host }) => host)
+    // The new replica may replace one that is lost. Without it in the target, the group would stay smaller, and nothing
+    // would report that.
+    if (active.length < group.size) return this.#update({ ...group, failure }, group.replicas)
+    return this.#place({ ...group, failure }, active)
   }
 
   #reclaim({ host, kept, replaced }: Extract<CatalogCommand, { type: 'reclaim' }>): null {
@@ -332,6 +376,11 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 /** Returns the names of the hosts that serve a group, in order. */
 export function activeHosts({ replicas }: Group): readonly string[] {
   return replicas.flatMap(({ host, state }) => (state === 'active' ? [host.name] : [])).sort()
+}
+
+/** Returns the new replica that has failed, if it is still in the target because the group would otherwise lack one. */
+export function failedReplica({ replicas, failure }: Group): Replica | undefined {
+  return replicas.find(({ id, state }) => id === failure?.replica && state === 'joining')
 }
 
 export function refusalToError([reason, problem, fix]: Refusal): GroupError {

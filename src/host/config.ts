@@ -15,6 +15,7 @@ import { WakeQueue } from './wake-queue.ts'
 /** The configuration that all replicas of a host share. */
 export interface HostConfig extends NodeConfig {
   readonly quiesceAfterMs: number
+  readonly stalledMoveTimeoutMs: number
   readonly limits: HostLimits
   readonly pacer: Pacer
   /** Paces the heartbeats to followers that are behind. A slow host or link may have thousands of them for a long time. */
@@ -38,6 +39,7 @@ export function hostConfig(
   options: ResolvedNodeOptions & { readonly limits: HostLimits },
   limits: {
     readonly quiesceAfterMs: number
+    readonly stalledMoveTimeoutMs: number
     readonly maxSnapshots: number
     readonly maxPendingBytes: number
   },
@@ -48,6 +50,7 @@ export function hostConfig(
     ...config,
     kind: 'RaftHost',
     quiesceAfterMs: limits.quiesceAfterMs,
+    stalledMoveTimeoutMs: limits.stalledMoveTimeoutMs,
     limits: options.limits,
     pacer: new Pacer(config.scheduler, options.limits),
     probePacer: new Pacer(config.scheduler, {
@@ -63,7 +66,7 @@ export function hostConfig(
     holdVersion: 1,
     // Groups are created at any time, also while the hosts run different code.
     replicatesInitialState: true,
-    snapshotSlots: createSnapshotSlots(limits.maxSnapshots),
+    snapshotSlots: createSnapshotSlots(options.clock, limits.maxSnapshots, options.limits.snapshotStallMs),
     proposalQuota: {
       reserve(held, size) {
         if (!pendingBytes.reserve(held, size))

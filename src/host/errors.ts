@@ -13,6 +13,7 @@ export class GroupError extends RaftError {
    *   `startGroup`, and the `cause` of `stopped` otherwise.
    * - `unknown-host`: a host is not a member of the cluster.
    * - `moving`: the host is still removing an earlier replica of the group.
+   * - `move-failed`: a new replica has failed or made no progress, so the move was undone. The message gives the cause.
    * - `host-in-use`: the host has a replica that the request requires it not to have, or one that `leave` cannot move.
    */
   readonly reason:
@@ -24,6 +25,7 @@ export class GroupError extends RaftError {
     | 'no-state-machine'
     | 'unknown-host'
     | 'moving'
+    | 'move-failed'
     | 'host-in-use'
   /** For `not-hosted` and `stopped`, the other hosts that have a replica of the group. Otherwise empty. */
   readonly hosts: readonly string[]

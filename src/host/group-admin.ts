@@ -206,13 +206,20 @@ export class GroupAdmin {
     context: RequestContext,
   ): Promise<GroupInfo> {
     const { group: name } = command
+    const earlier = this.#client.findGroup(name).failure
+    const newFailure = (): string | null => {
+      const failure = this.#catalog.groups.get(name)?.failure ?? null
+      return failure === null || (failure.replica === earlier?.replica && failure.count === earlier.count)
+        ? null
+        : failure.reason
+    }
     await this.#client.propose(command, context)
     await this.#member.tasks.until(
       () => !this.#catalog.moving.has(name),
       context,
       ({ message, cause }) =>
         new OutcomeUnknownError(
-          `The move of group ${name} is not complete: ${message}`,
+          `The move of group ${name} is not complete: ${newFailure() ?? message}`,
           cause,
           null,
           'It continues in the background; repeat the call to wait for it',
@@ -225,6 +232,12 @@ export class GroupAdmin {
         ? hosts.includes(command.to.name) && !hosts.includes(command.from)
         : hosts.length === command.hosts.length && command.hosts.every((host) => hosts.includes(host.name))
     if (isReached) return info
+    if (newFailure() !== null)
+      throw new GroupError(
+        'move-failed',
+        `Cannot move group ${name}, which stays on hosts ${hosts.join(', ')}: ${newFailure()}`,
+        'Correct the cause and repeat the call, or choose another host',
+      )
     throw new OutcomeUnknownError(
       `Another request has moved group ${name} to hosts ${hosts.join(', ')}`,
       undefined,

@@ -25,8 +25,8 @@ export interface DegradedGroup {
   readonly missing: readonly string[]
 }
 
-/** The longest time for which a new host waits for its replicas before it is ready, in election timeouts. */
-const maxCopyTimeouts = 600
+/** The longest time for which a host waits for its replicas before it is ready, in election timeouts. */
+const maxStartTimeouts = 600
 
 export class HostHealth {
   readonly #member: StartedNode
@@ -57,7 +57,10 @@ export class HostHealth {
     // All replicas write to one disk, and an idle catalog would not notice that it has stalled.
     if (this.#slowest?.health.value === 'disk-stalled') return 'disk-stalled'
     if (this.#areMostStalled) return 'apply-stalled'
-    this.#hasSettled ||= this.#replicas.haveSettled() && !this.#awaitsReplicas()
+    // One replica whose start or deletion hangs must not keep the host out of service.
+    const isOverdue =
+      this.#replicas.isCatalogCurrent && clock.now() - this.#startedAt >= maxStartTimeouts * electionTimeoutMs
+    this.#hasSettled ||= isOverdue || (this.#replicas.haveSettled() && !this.#awaitsReplicas())
     return this.#hasSettled ? 'ready' : 'starting'
   }
 
@@ -93,8 +96,8 @@ export class HostHealth {
     const { config, identity, reports } = this.#member
     const { id: self, name, autopilot, electionTimeoutMs } = config
     const ageMs = config.clock.now() - this.#startedAt
-    const limitMs = maxCopyTimeouts * electionTimeoutMs
-    if (identity.incarnation?.generation !== 1 || ageMs >= limitMs) return false
+    const limitMs = maxStartTimeouts * electionTimeoutMs
+    if (identity.incarnation?.generation !== 1) return false
     const replacesOthers = autopilot !== null && autopilot.voterTimeoutMs < limitMs
     for (const { name: group, target, replicas } of this.#catalog.groups.values()) {
       const hosts = replicas.filter(({ state }) => state === 'active').map(({ host }) => host.id)

@@ -6,6 +6,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
+import { type Slot, Slots } from '../node/runtime/slots.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { Membership } from '../node/state/membership.ts'
 import type { CatalogClient } from './catalog-client.ts'
@@ -13,41 +14,72 @@ import type { Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas, RunningReplica } from './replicas.ts'
 
-/** A step that takes this many election timeouts gives its turn to another group. A snapshot transfer continues. */
+/** A step that takes this many election timeouts is repeated later. A snapshot transfer continues. */
 const stepTimeouts = 10
+
+interface Step {
+  /** The record that the step is based on, once it has read the catalog. */
+  group: Group | undefined
+  readonly controller: AbortController
+  readonly slot: Slot
+}
 
 export class Mover {
   readonly #client: CatalogClient
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
-  /** The steps in progress, with the record that each is based on. */
-  readonly #steps = new Map<string, { group: Group | undefined; readonly controller: AbortController }>()
+  readonly #slots: Slots
+  readonly #steps = new Map<string, Step>()
+  /** The moves whose latest step has failed, with the time of the next attempt. */
   readonly #retryAt = new Map<string, number>()
+  /** The time of the next tick that visits all moves. */
+  #dueAt = -Infinity
 
   constructor(client: CatalogClient, replicas: Replicas, multiplexer: Multiplexer) {
+    const { clock, electionTimeoutMs } = client.member.config
     this.#client = client
     this.#replicas = replicas
     this.#multiplexer = multiplexer
+    this.#slots = new Slots({
+      clock,
+      limit: replicas.limits.maxConcurrentMoveSteps,
+      stallMs: electionTimeoutMs,
+    })
   }
 
-  /** Cancels the steps that the catalog has made obsolete, and starts new ones. */
+  /** Cancels the steps that the catalog has made obsolete, and queues new ones. */
   tick(): void {
     const { catalog, member } = this.#client
-    const now = member.config.clock.now()
+    const { clock, heartbeatIntervalMs } = member.config
+    const now = clock.now()
+    // Thousands of steps may be waiting for a slot.
+    if (now < this.#dueAt && !this.#slots.isAvailable) return
+    this.#dueAt = now + heartbeatIntervalMs
     for (const [name, { group, controller }] of this.#steps)
       if (group !== undefined && group !== catalog.groups.get(name)) controller.abort()
-    for (const [name, time] of this.#retryAt) if (time <= now) this.#retryAt.delete(name)
+    for (const name of this.#retryAt.keys()) if (!catalog.moving.has(name)) this.#retryAt.delete(name)
     for (const name of catalog.moving) {
-      if (this.#steps.size >= this.#replicas.limits.maxConcurrentMoveSteps) return
+      if (this.#steps.has(name) || now < (this.#retryAt.get(name) ?? now)) continue
       const running = this.#replicas.all.get(name)?.running ?? null
       if (running === null || running.core.leader !== running.node.id) continue
-      if (
-        !this.#steps.has(name) &&
-        !this.#retryAt.has(name) &&
-        this.#canAdvance(catalog.groups.get(name) as Group, running)
-      )
-        void this.#run(name, running)
+      const group = catalog.groups.get(name) as Group
+      if (this.#canAdvance(group, running)) void this.#run(group, running)
     }
+  }
+
+  /** Returns whether the next step of a move is waiting for a slot. */
+  isQueued(name: string): boolean {
+    return this.#steps.get(name)?.slot.isGranted === false
+  }
+
+  /** Returns the replica that most likely keeps the target from taking over, or `undefined` if it has taken over. */
+  awaitedReplica(group: Group, { config, applier, peers }: RunningReplica): Replica | undefined {
+    const joining = inState(group, 'joining')
+    if (joining.length === 0 && inState(group, 'active').length === group.target.length) return undefined
+    const isSilent = ({ id }: Replica): boolean => id !== config.id && !peers.isActive(id)
+    const [pending] = pendingReplicas(group, applier.membership)
+    const target = targetReplicas(group)
+    return pending ?? joining.find(isSilent) ?? target.find(isSilent) ?? target.at(-1)
   }
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
@@ -75,20 +107,25 @@ export class Mover {
 
   readonly #isReachable = ({ host }: Replica): boolean => this.#multiplexer.isReachable(host.name)
 
-  async #run(name: string, replica: RunningReplica): Promise<void> {
+  async #run({ name, replicas }: Group, replica: RunningReplica): Promise<void> {
     const { catalog, member } = this.#client
     const { config, tasks, core, node } = replica
     const { clock, electionTimeoutMs, heartbeatIntervalMs } = config
-    const startedAt = clock.now()
+    // A host may be unable to take some groups only, so the retries of those do not delay its other moves.
+    const destination = replicas.find(({ state }) => state === 'joining')?.host.name
+    const slot = this.#slots.request(`${destination} ${this.#retryAt.delete(name)}`)
     const controller = new AbortController()
-    const step = { group: undefined as Group | undefined, controller }
-    const context = tasks.context(stepTimeouts * electionTimeoutMs, controller.signal)
+    const step: Step = { group: undefined, controller, slot }
     // A term change cancels the step. Another leader may have acted on a newer record in between, and if this replica is
     // elected again, the old step could add a replica that the catalog has already dropped.
     const abort = (): void => controller.abort()
     node.on('termChanged', abort)
     this.#steps.set(name, step)
+    await slot.granted
+    const startedAt = clock.now()
+    const context = tasks.context(stepTimeouts * electionTimeoutMs, controller.signal)
     try {
+      if (controller.signal.aborted || core.leader !== node.id) return
       await member.reads.barrier('linearizable', context)
       const group = catalog.groups.get(name)
       if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
@@ -98,15 +135,14 @@ export class Mover {
       else await this.#addJoining(group, replica, context)
     } catch (error) {
       if (controller.signal.aborted) return
-      // A group whose steps time out must leave turns for the others. If there are enough, a slow restore is not kept waiting.
-      const isContended = this.#steps.size >= this.#replicas.limits.maxConcurrentMoveSteps
-      const pauseMs = Math.min(clock.now() - startedAt, isContended ? Infinity : electionTimeoutMs)
+      const pauseMs = Math.min(clock.now() - startedAt, electionTimeoutMs)
       this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, pauseMs))
       if (core.leader === node.id)
         config.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
     } finally {
       node.off('termChanged', abort)
       this.#steps.delete(name)
+      slot.release()
     }
   }
 

@@ -74,8 +74,14 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
    */
   readonly quiesceAfterMs?: number | undefined
   /**
+   * The time without progress after which a move fails, in milliseconds. The transfer of a snapshot counts as progress, but
+   * taking and restoring it do not, so allow for the time that those need. `Infinity` lets a move wait forever.
+   * @defaultValue 300 times `electionTimeoutMs`
+   */
+  readonly stalledMoveTimeoutMs?: number | undefined
+  /**
    * Maximum number of snapshots that the host takes at once. The same number may be sent, and received. A snapshot that
-   * has taken more than a minute no longer counts.
+   * has made no progress for ten seconds no longer counts.
    * @defaultValue 4
    */
   readonly maxConcurrentSnapshots?: number | undefined
@@ -105,6 +111,7 @@ export function hostOptionNames(): readonly string[] {
       ...callbackNames,
       'version',
       'quiesceAfterMs',
+      'stalledMoveTimeoutMs',
       'maxConcurrentSnapshots',
       'maxHostPendingBytes',
     ]),
@@ -137,6 +144,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     onStopped: _onStopped,
     version = 1,
     quiesceAfterMs,
+    stalledMoveTimeoutMs,
     maxConcurrentSnapshots = 4,
     maxHostPendingBytes = 256 * 2 ** 20,
     snapshots = {},
@@ -155,6 +163,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     if (input[option] !== undefined && typeof input[option] !== 'function')
       throw new OptionsError(option, 'a function', input[option])
   if (quiesceAfterMs !== undefined) assertPositive('quiesceAfterMs', quiesceAfterMs)
+  if (stalledMoveTimeoutMs !== undefined) assertPositive('stalledMoveTimeoutMs', stalledMoveTimeoutMs)
   assertInteger('version', version, 1)
   assertInteger('maxConcurrentSnapshots', maxConcurrentSnapshots, 1)
   assertInteger('maxHostPendingBytes', maxHostPendingBytes, 1)
@@ -193,6 +202,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     },
     {
       quiesceAfterMs: quiesceAfterMs ?? 3 * replica.heartbeatIntervalMs,
+      stalledMoveTimeoutMs: stalledMoveTimeoutMs ?? 300 * replica.electionTimeoutMs,
       maxSnapshots: maxConcurrentSnapshots,
       maxPendingBytes: maxHostPendingBytes,
     },

@@ -14,6 +14,7 @@ import { GroupAdmin } from './group-admin.ts'
 import { GroupLookup } from './group-lookup.ts'
 import { HostHealth } from './host-health.ts'
 import { HostTicker } from './host-ticker.ts'
+import { MoveWatchdog } from './move-watchdog.ts'
 import { Mover } from './mover.ts'
 import { Multiplexer } from './multiplexer.ts'
 import { type AnyHostOptions, resolveHostOptions } from './options.ts'
@@ -82,7 +83,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   const replicas = new Replicas(input, config, catalog, multiplexer, member)
   member.versions.onActivated = () => replicas.followVersion()
   const balancer = new Balancer(member, replicas, multiplexer)
-  const rereplicator = new Rereplicator(client, replicas, balancer)
+  const mover = new Mover(client, replicas, multiplexer)
+  const rereplicator = new Rereplicator(client, replicas, balancer, config.stalledMoveTimeoutMs)
   host = {
     config,
     multiplexer,
@@ -97,7 +99,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
     lookup: new GroupLookup(client, replicas),
     periodic: [
       new Reclaimer(client, replicas, balancer),
-      new Mover(client, replicas, multiplexer),
+      mover,
+      new MoveWatchdog(client, replicas, mover, config.stalledMoveTimeoutMs),
       rereplicator,
     ],
   }

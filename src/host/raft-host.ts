@@ -181,7 +181,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * Moves a replica to another host. The new replica catches up and becomes a voter before the old one is removed and
    * deleted, so the group stays available. Repeating a move that is complete or in progress succeeds. See
    * {@link RaftHost.setReplicas} for timeouts.
-   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `not-hosted`, `host-in-use`, `moving`)
+   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `not-hosted`, `host-in-use`, `moving`, `move-failed`)
    */
   moveReplica(name: string, options: MoveOptions): Promise<GroupInfo> {
     return this.#parts.admin.moveReplica(name, options)
@@ -192,8 +192,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * move in progress, so passing the earlier hosts cancels that move.
    *
    * The timeout is 10 minutes by default. Once the catalog has recorded the target, the move continues after a timeout, an
-   * abort or a crash of any host.
-   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `moving`)
+   * abort or a crash of any host. It is undone if a new replica fails, or after `stalledMoveTimeoutMs` without progress.
+   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `moving`, `move-failed`)
    * @throws OutcomeUnknownError if the move is not complete in time, or another request has changed the target
    */
   setReplicas(name: string, hosts: readonly string[], options: CallOptions = {}): Promise<GroupInfo> {
@@ -276,7 +276,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Returns whether the host can serve requests, and if not, why. It stays `starting` until the host has created the replicas that the
    * catalog assigns to it, and each stored replica has found its leader or lacks a quorum. A new host also waits until
-   * the groups have replaced the replicas that they lost, for at most 600 election timeouts. After that, it covers the
+   * the groups have replaced the replicas that they lost. It waits for replicas for at most 600 election timeouts. After that, it covers the
    * catalog and the shared disk, and is `apply-stalled` if most replicas are. Other problems of groups do not affect it; see
    * {@link RaftHost.degradedGroups}.
    */

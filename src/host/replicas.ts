@@ -11,8 +11,9 @@ import { isEmpty, markCorrupt, markDeleted, readMetadata } from '../node/cluster
 import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
 import { type StartedNode, startNode } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
+import { Slots } from '../node/runtime/slots.ts'
 import { detached } from '../node/util/async-context.ts'
-import { promiseTry, settlesWithin } from '../node/util/async.ts'
+import { promiseTry } from '../node/util/async.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
 import { groupConfig, type HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
@@ -127,11 +128,14 @@ export class Replicas {
     // All hosts resume their replicas in this order, so that the members of a group are awake at the same time.
     const replicas = [...this.#replicas.values()].sort((a, b) => a.id - b.id)
     const { clock, electionTimeoutMs } = this.#options
-    await forEachConcurrently(replicas, this.limits.maxConcurrentStarts, async ({ group }) => {
+    const slots = new Slots({ clock, limit: this.limits.maxConcurrentStarts, stallMs: electionTimeoutMs })
+    const start = ({ group }: LocalReplica): Promise<void> => {
+      const { granted, vacated, release } = slots.request()
+      void granted.then(() => this.synchronize(group)).finally(() => clock.defer(release))
       // A replica that takes long to load does not delay the host.
-      await settlesWithin(clock, electionTimeoutMs, this.synchronize(group))
-      await new Promise<void>((resolve) => clock.defer(resolve))
-    })
+      return vacated
+    }
+    await Promise.all(replicas.map(start))
   }
 
   /**
@@ -587,19 +591,6 @@ function watchCatchUp({ lifecycle, tasks, core, applier }: StartedNode): void {
       lifecycle.markCaughtUp()
     return lifecycle.hasCaughtUp
   })
-}
-
-/** Runs `operation` on all items, at most `limit` at a time. */
-export async function forEachConcurrently<T>(
-  items: readonly T[],
-  limit: number,
-  operation: (item: T) => Promise<unknown>,
-): Promise<void> {
-  const iterator = items.values()
-  const work = async (): Promise<void> => {
-    for (const item of iterator) await operation(item)
-  }
-  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, work))
 }
 
 function logName({ group, id }: Pick<LocalReplica, 'group' | 'id'>): string {

@@ -1,5 +1,6 @@
 /**
- * Moves all replicas away from a host: from one that is dead, and from this one when it leaves the cluster.
+ * Moves all replicas away from a host: from one that is dead, and from this one when it leaves the cluster. It also finds
+ * another host for a new replica that has failed, if the group would otherwise lack one.
  *
  * It only records moves in the catalog. The leader of each group carries them out like any other, so a replica is given up
  * only after its replacement has the state. It keeps no record of its own, and the next leader of the catalog continues.
@@ -15,12 +16,14 @@ import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiter
 import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogClient } from './catalog-client.ts'
-import type { CatalogCommand, Group, HostRef } from './catalog.ts'
+import { type CatalogCommand, failedReplica, type Group, type HostRef } from './catalog.ts'
 import { GroupError } from './errors.ts'
 import type { Replicas } from './replicas.ts'
 
 /** After a round that could do nothing, the next one follows this many election timeouts later. */
 const idleTimeouts = 10
+/** A replica that has been joining for this many election timeouts may be stuck, and no longer counts toward the limit. */
+const joinTimeouts = 10
 const unfitHealth = /* @__PURE__ */ new Set<Health | undefined>(['disk-stalled', 'apply-stalled', 'stopped'])
 
 interface Plan {
@@ -28,7 +31,7 @@ interface Plan {
   /** The groups that cannot be moved, with the reason. */
   readonly blocked: {
     readonly group: string
-    readonly problem: 'has no leader' | 'has no other host to move to'
+    readonly problem: 'has no leader' | 'has no other host to move to' | `could not be moved: ${string}`
   }[]
   /** Whether a destination has reached its limit, so that further groups wait for a later round. */
   isPartial: boolean
@@ -40,15 +43,21 @@ export class Rereplicator {
   readonly #replicas: Replicas
   /** The time since which each host that has replicas has not been a member, as after an interrupted rejoin. */
   #absentSince = new Map<string, number>()
+  /** The time at which each joining replica was first seen. */
+  #joiningSince = new Map<NodeId, number>()
+  readonly #retryIntervalMs: number
+  /** The time of the next round that may choose a host on which the group has failed before. */
+  #retryAt = -Infinity
   #dueAt = -Infinity
 
-  constructor(client: CatalogClient, replicas: Replicas, balancer: Balancer) {
+  constructor(client: CatalogClient, replicas: Replicas, balancer: Balancer, retryIntervalMs: number) {
+    this.#retryIntervalMs = retryIntervalMs
     this.#client = client
     this.#balancer = balancer
     this.#replicas = replicas
   }
 
-  /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or dead. */
+  /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or dead, and the new ones that have failed. */
   tick(): void {
     const { catalog, member } = this.#client
     const { config, core, applier, reports } = member
@@ -74,7 +83,10 @@ export class Rereplicator {
         applier.membership.revoked.has(name)
       )
     })
-    if (dead.length > 0 && core.leader === config.id) void this.#replace(dead)
+    const hasFailed = (name: string): boolean =>
+      failedReplica(catalog.groups.get(name) as Group) !== undefined
+    if (core.leader === config.id && (dead.length > 0 || [...catalog.moving].some(hasFailed)))
+      void this.#replace(dead)
   }
 
   /** Moves this host's replicas away, and takes it out of the cluster. See `RaftHost.leave`. */
@@ -112,7 +124,11 @@ export class Rereplicator {
     const name = member.config.name as string
     const electedAt = clock.now() + noQuorumTimeouts * electionTimeoutMs
     for (let hasMoved = false; catalog.load.has(name);) {
-      const { moves, blocked } = await this.#plan([name], context)
+      const { moves, blocked } = await this.#plan(
+        ({ target }) => target.find((host) => host === name),
+        !hasMoved,
+        context,
+      )
       // A group without a leader may only be holding an election.
       const obstacle = blocked.find(({ problem }) => problem !== 'has no leader' || clock.now() >= electedAt)
       if (obstacle !== undefined && !hasMoved)
@@ -144,45 +160,60 @@ export class Rereplicator {
   async #replace(dead: readonly string[]): Promise<void> {
     const { config, tasks } = this.#client.member
     const { clock, log, electionTimeoutMs, timeoutMs } = config
-    const hosts = dead.join(', ')
+    const what =
+      dead.length > 0
+        ? `the replicas of the dead hosts ${dead.join(', ')}`
+        : 'the new replicas that have failed'
+    const sourceOf = (group: Group): string | undefined =>
+      failedReplica(group)?.host.name ?? group.target.find((host) => dead.includes(host))
+    const mayRetry = clock.now() >= this.#retryAt
+    if (mayRetry) this.#retryAt = clock.now() + this.#retryIntervalMs
     let timeouts = 1
     this.#dueAt = Infinity
     try {
       const context = tasks.backgroundContext(timeoutMs)
-      const { moves, blocked, isPartial } = await this.#plan(dead, context)
+      const { moves, blocked, isPartial } = await this.#plan(sourceOf, mayRetry, context, dead)
       if (blocked[0] !== undefined)
         log(
           'warn',
-          `cannot replace all replicas of the dead hosts ${hosts}: group ${blocked[0].group} ${blocked[0].problem}; see \`degradedGroups()\``,
+          `cannot replace all of ${what}: group ${blocked[0].group} ${blocked[0].problem}; see \`degradedGroups()\``,
           { groups: blocked.length },
         )
-      if (moves.length > 0) log('warn', `replacing the replicas of the dead hosts ${hosts}`)
+      if (moves.length > 0) log('warn', `replacing ${what}`)
       else if (!isPartial) timeouts = idleTimeouts
       await this.#record(moves, context)
     } catch (error) {
-      log('info', `could not replace the replicas of the dead hosts ${hosts}; retrying: ${withoutFix(error)}`)
+      log('info', `could not replace ${what}; retrying: ${withoutFix(error)}`)
     }
     this.#dueAt = clock.now() + timeouts * electionTimeoutMs
   }
 
-  /** Chooses a new host for one replica of each group whose target includes one of `sources`. */
-  async #plan(sources: readonly string[], context: RequestContext): Promise<Plan> {
+  /**
+   * Chooses a new host for one replica of each group for which `sourceOf` names a host.
+   * @param mayRetry - whether a group may move to a host on which it has failed before, if there is no other
+   */
+  async #plan(
+    sourceOf: (group: Group) => string | undefined,
+    mayRetry: boolean,
+    context: RequestContext,
+    dead: readonly string[] = [],
+  ): Promise<Plan> {
     const { catalog, member } = this.#client
     const responses = await this.#balancer.collect(context)
     const led = new Set(responses.flatMap(({ groups }) => groups.map(([group]) => group)))
     const spares = responses.flatMap(({ host: name, isDraining }) => {
       const id = findMember(member.applier.membership, name)?.id
-      if (id === undefined || isDraining || sources.includes(name)) return []
+      if (id === undefined || isDraining || dead.includes(name)) return []
       if (unfitHealth.has(member.reports.latest(id)?.health)) return []
       return [{ host: { name, id }, load: catalog.load.get(name) ?? 0, joining: 0 }]
     })
-    // The limit is per destination, so that a host on which restores hang does not block the others.
-    for (const name of catalog.moving)
-      for (const { host, state } of led.has(name) ? (catalog.groups.get(name) as Group).replicas : [])
-        for (const spare of spares) if (state === 'joining' && spare.host.id === host.id) spare.joining++
+    for (const { id } of this.#recentlyJoining())
+      for (const spare of spares) if (spare.host.id === id) spare.joining++
     const plan: Plan = { moves: [], blocked: [], isPartial: false }
-    for (const group of catalog.groups.values()) {
-      const from = group.target.find((host) => sources.includes(host))
+    // The groups that fail on every host must not take the turns of the others.
+    const failures = ({ failure }: Group): number => failure?.count ?? 0
+    for (const group of [...catalog.groups.values()].sort((a, b) => failures(a) - failures(b))) {
+      const from = sourceOf(group)
       if (from === undefined) continue
       const candidates = spares.filter(({ host }) => isSpare(group, host))
       // A group without a quorum could not carry out the move now. If its target were changed regardless, it would give up
@@ -193,12 +224,19 @@ export class Rereplicator {
         plan.blocked.push({ group: group.name, problem })
         continue
       }
+      const failedAt = ({ host }: (typeof spares)[number]): number =>
+        group.failure?.hosts.indexOf(host.name) ?? -1
+      const untried = candidates.filter((spare) => failedAt(spare) < 0)
+      if (untried.length === 0 && !mayRetry) {
+        plan.blocked.push({ group: group.name, problem: `could not be moved: ${group.failure?.reason}` })
+        continue
+      }
       // If the destination of a move has died, the source still has the state.
       const cost = ({ host, load }: (typeof spares)[number]): number =>
         group.replicas.some((replica) => replica.host.id === host.id) ? -1 : load
-      const [to] = candidates
+      const [to] = (untried.length > 0 ? untried : candidates)
         .filter(({ joining }) => joining < this.#replicas.limits.maxJoiningReplicas)
-        .sort((a, b) => cost(a) - cost(b))
+        .sort((a, b) => failedAt(a) - failedAt(b) || cost(a) - cost(b))
       if (to === undefined) plan.isPartial = true
       else {
         to.load++
@@ -207,6 +245,19 @@ export class Rereplicator {
       }
     }
     return plan
+  }
+
+  /** Returns the host of each joining replica that counts toward that host's limit. */
+  #recentlyJoining(): readonly HostRef[] {
+    const { catalog, member } = this.#client
+    const now = member.config.clock.now()
+    const joining = [...catalog.moving]
+      .flatMap((name) => (catalog.groups.get(name) as Group).replicas)
+      .filter(({ state }) => state === 'joining')
+    const since = new Map(joining.map(({ id }) => [id, this.#joiningSince.get(id) ?? now]))
+    this.#joiningSince = since
+    const limitMs = joinTimeouts * member.config.electionTimeoutMs
+    return joining.filter(({ id }) => now - (since.get(id) as number) < limitMs).map(({ host }) => host)
   }
 
   async #record(moves: readonly CatalogCommand[], context: RequestContext): Promise<void> {

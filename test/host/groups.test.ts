@@ -375,7 +375,7 @@ describe('isolation between groups', () => {
     await Promise.all([first.propose('x'), second.propose('x')])
     hanging.snapshot = () => new Promise(() => {})
     void first.snapshot()
-    await second.snapshot({ timeoutMs: 70_000 })
+    await second.snapshot({ timeoutMs: 12_000 })
   })
 
   hostTest('a full disk stops the host with the error of the storage', async (cluster) => {

@@ -1,5 +1,7 @@
-import { type GroupError, MemSharedStorage } from 'quorate'
-import { describe, expect } from 'vitest'
+import { Readable } from 'node:stream'
+import { type GroupError, MemSharedStorage, type SharedStorage } from 'quorate'
+import { describe, expect, vi } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
 import { track } from '../node/helpers.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { groupNames, type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
@@ -12,6 +14,23 @@ const names = (host: TestHost): string =>
     .sort()
     .join('')
 const stored = (cluster: HostCluster, name: string): number => cluster.machine(name).storage.logs().length - 1
+
+const hang = () => new Promise<never>(() => {})
+const fail = () => Promise.reject(new Error('no space left on device'))
+const restoring = (restore: () => Promise<void>) => ({
+  stateMachine: () => Object.assign(new ListMachine(), { restore }),
+})
+
+/** Returns a storage whose groups call `save` to store a snapshot. */
+function withSnapshotStore(save: () => Promise<never>): SharedStorage {
+  const inner = new MemSharedStorage()
+  const snapshotStore = { save, read: () => Readable.from([]), delete: async () => {}, prune: async () => {} }
+  return {
+    logs: () => inner.logs(),
+    deleteLog: (name) => inner.deleteLog(name),
+    log: (name) => (name === '.catalog' ? inner.log(name) : { ...inner.log(name), snapshotStore }),
+  }
+}
 
 async function add(cluster: HostCluster, ...added: string[]): Promise<TestHost[]> {
   const hosts = await Promise.all(added.map((name) => cluster.start(name)))
@@ -39,24 +58,68 @@ for (const replacements of ['def', 'abc'])
   )
 
 describe('moves', () => {
-  for (const ending of ['succeeds', 'fails'])
-    hostTest(`the old replica serves during a slow restore that ${ending}`, async (cluster) => {
+  hostTest('the old replica serves during a slow restore, which runs once', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(['g'])
+    const restore = vi.fn(() => cluster.sleep(12_000))
+    await cluster.start('d', restoring(restore))
+    const move = track(a.moveReplica('g', { from: 'b', to: 'd' }))
+    await cluster.sleep(11_000)
+    await (await b.group('g')).propose('x')
+    await cluster.until(() => move.outcome === 'ok' && stored(cluster, 'b') === 0)
+    expect(restore).toHaveBeenCalledOnce()
+  })
+
+  for (const [fault, options, reason] of [
+    ['fails to restore', restoring(fail), /host d has failed: .*no space left/],
+    ['hangs in its restore', restoring(hang), /host d has not restored the state/],
+    ['cannot store a snapshot', { storage: withSnapshotStore(fail) }, /host d has not restored the state/],
+    ['is on a dead host', {}, /host d has not responded/],
+  ] as const)
+    hostTest(`a move is undone if the new replica ${fault}`, async (cluster) => {
+      cluster.options = { stalledMoveTimeoutMs: 15_000 }
       const [a, b] = await cluster.bootstrap(['g'])
-      // A replica of a young group restores twice: the first snapshot, and then the initial state in the log.
-      let restores = 0
-      const restore = async (): Promise<void> => {
-        if (restores++ === 0) await cluster.sleep(12_000)
-        if (ending === 'fails') throw new Error('no space left on device')
-      }
-      await cluster.start('d', { stateMachine: () => Object.assign(new ListMachine(), { restore }) })
-      const move = track(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 15_000 }))
-      await cluster.sleep(11_000)
+      await cluster.start('d', options)
+      if (fault === 'is on a dead host') cluster.crash('d')
+      await expect(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 25_000 })).rejects.toMatchObject({
+        reason: 'move-failed',
+        message: expect.stringMatching(reason),
+      })
       await (await b.group('g')).propose('x')
-      await cluster.sleep(10_000)
-      expect([move.outcome === 'ok', stored(cluster, 'b')]).toEqual(
-        ending === 'fails' ? [false, 1] : [true, 0],
-      )
+      expect([placement(a), (await b.group('g')).members().length]).toEqual([['abc'], 3])
     })
+
+  hostTest('a transfer that takes longer than the stall timeout is not undone', async (cluster) => {
+    cluster.options = { stalledMoveTimeoutMs: 3000, maxSnapshotRate: 1000 }
+    const [a] = await cluster.bootstrap(['g'])
+    await (await a.group('g')).propose('x'.repeat(8000))
+    await add(cluster, 'd')
+    await a.moveReplica('g', { from: 'b', to: 'd' })
+  })
+
+  for (const to of ['d', 'e'])
+    hostTest(`moves that are stuck on host d do not delay one to host ${to}`, async (cluster) => {
+      cluster.options = {
+        members: undefined,
+        ...withInternals({ limits: { maxConcurrentMoveSteps: 2 } as object }),
+      }
+      const a = await cluster.start('a')
+      const stateMachine = (group: string) => (group === 'other' ? new ListMachine() : hang())
+      for (const name of 'de') await cluster.start(name, { join: ['a'], stateMachine })
+      for (const group of [...groupNames(8), 'other']) await a.createGroup(group, { hosts: ['a'] })
+      for (const group of groupNames(8)) track(a.setReplicas(group, ['a', 'd']))
+      await cluster.sleep(500)
+      await a.setReplicas('other', ['a', to], { timeoutMs: to === 'd' ? 6000 : 2500 })
+    })
+
+  hostTest('transfers to a host whose disk hangs do not block those to another host', async (cluster) => {
+    cluster.options = { maxConcurrentSnapshots: 1 }
+    const [a] = await cluster.bootstrap()
+    await cluster.start('d', { storage: withSnapshotStore(hang), maxConcurrentSnapshots: 8 })
+    for (const group of [...groupNames(4), 'other']) await a.createGroup(group, { hosts: ['a'] })
+    for (const group of groupNames(4)) track(a.setReplicas(group, ['a', 'd']))
+    await cluster.sleep(2000)
+    await a.setReplicas('other', ['a', 'b'], { timeoutMs: 12_000 })
+  })
 
   hostTest('the old replica stays if the new one stops right after its promotion', async (cluster) => {
     const [a] = await cluster.bootstrap(['g'])
@@ -151,6 +214,31 @@ describe('removing a host', () => {
 })
 
 describe('a dead host', () => {
+  for (const loss of ['c is dead', 'c has lost its data'])
+    hostTest(
+      `a replica moves to another host if ${loss} and the first replacement fails`,
+      async (cluster) => {
+        cluster.options = { autopilot: { removalTimeoutMs: 10_000 } }
+        const [a] = await cluster.bootstrap(['g'])
+        await add(cluster, 'e')
+        // The host with the fewest replicas is tried first.
+        await a.createGroup('load', { hosts: ['e'] })
+        cluster.crash('c')
+        cluster.machine('c').storage = new MemSharedStorage()
+        await cluster.start(loss === 'c is dead' ? 'd' : 'c', restoring(fail))
+        await cluster.until(() => a.groups()[0]?.hosts.join('') === 'abe', 45_000)
+      },
+    )
+
+  hostTest('groups whose restore hangs do not keep the others from the only spare host', async (cluster) => {
+    const limits = { maxJoiningReplicas: 1 } as object
+    cluster.options = { autopilot: { removalTimeoutMs: 5000 }, ...withInternals({ limits }) }
+    const [a] = await cluster.bootstrap(groupNames(2))
+    await cluster.start('d', { stateMachine: (group) => (group === 'g0' ? hang() : new ListMachine()) })
+    cluster.crash('c')
+    await cluster.until(() => a.groups()[1]?.hosts.includes('d') === true)
+  })
+
   hostTest('loses the replicas of groups with a quorum, and keeps the others', async (cluster) => {
     cluster.options = { autopilot: { removalTimeoutMs: 30_000 } }
     const [a, b] = await cluster.bootstrap(groupNames(40))

@@ -1675,6 +1675,14 @@ export const hostMutants: readonly Mutant[] = [
     replace: '',
   },
   {
+    id: 'H70',
+    description: 'a failed move shrinks a group whose new replica was to replace a lost one',
+    file: 'src/host/catalog.ts',
+    find: 'active.length < group.size',
+    replace: 'false',
+    suites: ['test/host/unattended.test.ts'],
+  },
+  {
     id: 'H90',
     description: 'a restored catalog derives the next replica id from the live replicas',
     file: 'src/host/catalog.ts',

@@ -34,8 +34,8 @@ export interface Limits {
   /** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
   readonly maxTimeoutsPerTurn: number
   readonly maxSnapshotChunkBytes: number
-  /** The time after which a snapshot no longer counts toward the limit, so that one that hangs does not block all others. */
-  readonly maxSnapshotSlotMs: number
+  /** The time without progress after which a snapshot no longer counts toward the limit of concurrent ones. */
+  readonly snapshotStallMs: number
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
@@ -65,7 +65,7 @@ export const defaultLimits: Limits = {
   maxReadsPerSlice: 1024,
   maxTimeoutsPerTurn: 250,
   maxSnapshotChunkBytes: MIB,
-  maxSnapshotSlotMs: 60_000,
+  snapshotStallMs: 10_000,
   backupFrameBytes: 256 * 1024,
   maxGreetedPeers: 1024,
   maxUnwrittenBytes: 64 * MIB,

@@ -6,6 +6,7 @@ import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts
 import { RefusedError } from '../api/errors.ts'
 import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
+import type { Slot } from '../runtime/slots.ts'
 import { type Deferred, deferred } from '../util/async.ts'
 import { randomId } from '../util/clock.ts'
 
@@ -193,7 +194,8 @@ export class SnapshotReceiver {
       next: deferred(),
     }
     this.#transfer = transfer
-    this.#saved = slots.run(() => discarded.then(() => this.#store.save(this.#chunks(transfer))))
+    const slot = slots.request()
+    this.#saved = discarded.then(() => this.#store.save(this.#chunks(transfer, slot))).finally(slot.release)
   }
 
   #abort(): void {
@@ -201,12 +203,13 @@ export class SnapshotReceiver {
     this.#transfer = null
   }
 
-  async *#chunks(transfer: IncomingTransfer): AsyncGenerator<Uint8Array> {
+  async *#chunks(transfer: IncomingTransfer, slot: Slot): AsyncGenerator<Uint8Array> {
     for (;;) {
       const part = await transfer.next.promise
       if (part === null || this.#transfer !== transfer)
         throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
       transfer.next = deferred()
+      slot.progress()
       yield* part.payloads
       if (part.isLast) return
       part.written.resolve(null)

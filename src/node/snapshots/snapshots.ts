@@ -64,6 +64,9 @@ export class Snapshots {
   #isTaking = false
   /** The latest message for each follower that is being sent a snapshot. */
   readonly #outgoing = new Map<NodeId, MsgSnap>()
+  #transfers = 0
+  /** A receiver without a free slot refuses a transfer. Until this time, the next attempt counts as waiting for one. */
+  #queuedUntil = -Infinity
   #installed = 0
 
   constructor(options: Options, parts: Parts) {
@@ -86,6 +89,11 @@ export class Snapshots {
 
   get isSending(): boolean {
     return this.#outgoing.size > 0
+  }
+
+  /** Whether the data of a snapshot is being sent, or waits for a slot on either side. */
+  get isTransferring(): boolean {
+    return this.#transfers > 0 || this.#options.clock.now() < this.#queuedUntil
   }
 
   /** Whether a transfer must be timed out, or a snapshot is waiting for its turn. */
@@ -227,14 +235,14 @@ export class Snapshots {
     const { tasks } = this.#parts
     this.#isTaking = true
     tasks.wake()
+    const slot = this.#options.snapshotSlots.taking.request()
+    this.#snapshotter.onProgress = slot.progress
     const result = detached(operation).finally(() => {
       this.#isTaking = false
+      this.#snapshotter.onProgress = null
+      slot.release()
       tasks.wake()
     })
-    const { maxSnapshotSlotMs } = this.#options.limits
-    const holdSlot = (): Promise<T> =>
-      tasks.race(result, tasks.backgroundContext(maxSnapshotSlotMs), incomplete)
-    this.#options.snapshotSlots.taking.run(holdSlot).catch(() => {})
     void tasks.spawn(Promise.allSettled([result]))
     return result
   }
@@ -270,9 +278,8 @@ export class Snapshots {
 
   async #send(message: MsgSnap): Promise<void> {
     const { to, term } = message
-    const { clock, electionTimeoutMs, snapshotSlots } = this.#options
+    const { clock, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, core, peers } = this.#parts
-    const slots = snapshotSlots.sending
     const isNeeded = (): boolean => {
       if (lifecycle.hasStopped() || this.#outgoing.get(to) !== message) return false
       const { term: currentTerm, progress } = core.status()
@@ -285,11 +292,9 @@ export class Snapshots {
     let result: SendResult = { type: 'cancelled' }
     try {
       const readable = await this.#readable(snapshot, isNeeded)
-      while (!slots.isAvailable && isNeeded()) await tasks.when(() => slots.isAvailable || !isNeeded())
       if (readable !== null) {
         snapshot = readable
-        const pause = (ms: number): Promise<boolean> => tasks.sleep(ms).then(isNeeded)
-        result = await slots.run(() => this.#sender.send({ ...message, snapshot }, pause))
+        result = await this.#transfer({ ...message, snapshot }, isNeeded)
       }
     } catch (error) {
       result = { type: 'failed', error }
@@ -307,6 +312,27 @@ export class Snapshots {
     if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
     // After a failure, the copy is kept for the next attempt.
     if (this.#outgoing.size === 0 && !('error' in result)) await this.#snapshotter.setCopy(null)
+  }
+
+  /** Waits for a slot, and sends the data. */
+  async #transfer(message: MsgSnap, isNeeded: () => boolean): Promise<SendResult> {
+    const { clock, electionTimeoutMs, snapshotSlots } = this.#options
+    const { tasks, peers } = this.#parts
+    const slot = snapshotSlots.sending.request(peers.nameOf(message.to))
+    this.#transfers++
+    try {
+      if (!slot.isGranted) await tasks.when(() => slot.isGranted || !isNeeded())
+      const result = await this.#sender.send(message, (ms) => {
+        slot.progress()
+        return tasks.sleep(ms).then(isNeeded)
+      })
+      if ('error' in result && result.error instanceof RefusedError && result.error.reason === 'overloaded')
+        this.#queuedUntil = clock.now() + 3 * electionTimeoutMs
+      return result
+    } finally {
+      this.#transfers--
+      slot.release()
+    }
   }
 
   async #sendFailed(
@@ -359,7 +385,7 @@ export class Snapshots {
     if (term < core.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
     if (offset === 0 && writes.snapshots.length > 0)
-      throw new RefusedError('overloaded', `Node ${peers.nameOf(id)} is restoring an earlier snapshot`)
+      throw new RefusedError('aborted', `Node ${peers.nameOf(id)} is restoring an earlier snapshot`)
     const data = await this.#receiver.receive(peer, request, payloads).catch((err: unknown) => {
       if (!(err instanceof RefusedError))
         log('warn', `could not store a snapshot from node ${peers.nameOf(peer)}: ${describeCause(err)}`, {

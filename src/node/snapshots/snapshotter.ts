@@ -17,7 +17,7 @@ import type { Applier } from '../state/applier.ts'
 import { concatChunks } from '../util/chunks.ts'
 
 export type SnapshotterOptions = Config<
-  'id' | 'clock' | 'log' | 'storage' | 'snapshots' | 'electionTimeoutMs'
+  'id' | 'clock' | 'log' | 'storage' | 'snapshots' | 'electionTimeoutMs' | 'replicatesInitialState'
 >
 
 /** Used if the storage has no snapshot store. The reference is the data itself. */
@@ -49,6 +49,8 @@ export type SnapshotResult = { readonly snapshot: Snapshot | null } | { readonly
 export class Snapshotter {
   /** Holds the data of this node's snapshots. */
   readonly store: SnapshotStore
+  /** Called for each chunk that is saved or restored. */
+  onProgress: (() => void) | null = null
   readonly #options: SnapshotterOptions
   readonly #storage: AsyncStorage
   readonly #applier: Applier
@@ -115,6 +117,8 @@ export class Snapshotter {
   /** Returns the snapshot to send in place of one from the log, or `null` if a copy must be made first. */
   readable(snapshot: Snapshot): Snapshot | null {
     if (this.#copy !== null && this.#copy.index >= snapshot.index) return this.#copy
+    // The follower would restore this node's initial state, and then again the one that the log replicates.
+    if (snapshot.index === 1 && this.#options.replicatesInitialState) return null
     return isMarker(snapshot) || snapshot.index === this.#unreadableIndex ? null : snapshot
   }
 
@@ -293,6 +297,7 @@ export class Snapshotter {
       if (this.#isStopped)
         throw new RefusedError('stopped', `Node ${this.#peers.nameOf(this.#options.id)} has stopped`)
       size += chunk.length
+      this.onProgress?.()
       yield chunk
     }
     this.#lastSize = size

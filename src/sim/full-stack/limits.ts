@@ -25,7 +25,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxReadsPerSlice: [1, 3],
   maxTimeoutsPerTurn: [1, 3],
   maxSnapshotChunkBytes: [200, 1_000],
-  maxSnapshotSlotMs: [5, 200],
+  snapshotStallMs: [5, 200],
   backupFrameBytes: [64, 500],
   maxGreetedPeers: [8],
   maxUnwrittenBytes: [2_000, 20_000],
