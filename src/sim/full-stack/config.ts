@@ -260,7 +260,7 @@ export interface Config extends NetworkConfig {
   readonly node: NodeSettings
   readonly host: Pick<
     RaftHostOptions<never, never>,
-    'autopilot' | 'quiesceAfterMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
+    'autopilot' | 'quiesceAfterMs' | 'stalledMoveTimeoutMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
   >
 }
 
@@ -370,6 +370,7 @@ export function randomConfig(
           { voterTimeoutMs: 5 * electionTimeoutMs, removalTimeoutMs: 10 * electionTimeoutMs },
         ]),
       quiesceAfterMs: heartbeatIntervalMs * rng.pick([1, 3, 3]),
+      stalledMoveTimeoutMs: electionTimeoutMs * rng.fork('stalled move').pick([5, 15, 300]),
       maxConcurrentSnapshots: rng.pick([1, 4]),
       maxHostPendingBytes: rng.pick([4_000, 2 ** 28, 2 ** 28]),
     },
