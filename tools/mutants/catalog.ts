@@ -1194,6 +1194,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/server/repair.test.ts'],
   },
   {
+    id: 'H70',
+    description: 'a failed move shrinks a group whose new replica was to replace a lost one',
+    file: 'src/host/catalog.ts',
+    find: 'active.length < group.size',
+    replace: 'false',
+    suites: ['test/host/unattended.test.ts'],
+  },
+  {
     id: 'N77',
     description: 'a host gives up a lost replica although its group has no quorum',
     file: 'src/host/reclaimer.ts',
@@ -1673,14 +1681,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/storage/wal/shared-wal.ts',
     find: 'if (committer.isOpen) await this.snapshots.destroy()',
     replace: '',
-  },
-  {
-    id: 'H70',
-    description: 'a failed move shrinks a group whose new replica was to replace a lost one',
-    file: 'src/host/catalog.ts',
-    find: 'active.length < group.size',
-    replace: 'false',
-    suites: ['test/host/unattended.test.ts'],
   },
   {
     id: 'H90',
