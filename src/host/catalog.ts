@@ -64,6 +64,8 @@ export type CatalogCommand =
   | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
   | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
+  /** Sets the hosts that take over from a failed one. See `failed-hosts.ts`. */
+  | { readonly type: 'spares'; readonly host: string; readonly spares: readonly string[] }
   /** Replaces replicas whose data a host has lost, and assigns those that it has `kept` to its current id. */
   | {
       readonly type: 'reclaim'
@@ -98,6 +100,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   #groups = new Map<string, Group>()
   #deleted = new Set<string>()
   #nextId = firstReplicaId
+  #spares = new Map<string, readonly string[]>()
   readonly #load = new Map<string, number>()
   readonly #membership: () => Membership
 
@@ -109,6 +112,11 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   /** The number of replicas on each host that has any, in any state, by name. */
   get load(): ReadonlyMap<string, number> {
     return this.#load
+  }
+
+  /** The hosts that take over from each failed one. */
+  get spares(): ReadonlyMap<string, readonly string[]> {
+    return this.#spares
   }
 
   get groups(): ReadonlyMap<string, Group> {
@@ -140,6 +148,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   apply(command: CatalogCommand): Refusal | null {
     if (command.type === 'create') return this.#create(command)
+    if (command.type === 'spares') return this.#setSpares(command.host, command.spares)
     if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command)
     const group = this.#groups.get(command.group)
     if (group === undefined) return this.missing(command.group)
@@ -177,16 +186,27 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   }
 
   snapshot(): Uint8Array {
-    const state = { nextId: this.#nextId, groups: [...this.#groups.values()], deleted: [...this.#deleted] }
+    const state = {
+      nextId: this.#nextId,
+      groups: [...this.#groups.values()],
+      deleted: [...this.#deleted],
+      spares: [...this.#spares],
+    }
     return encodeText(JSON.stringify(state))
   }
 
   restore(bytes: Uint8Array): void {
-    const state = JSON.parse(decodeText(bytes)) as { nextId: number; groups: Group[]; deleted: string[] }
+    const state = JSON.parse(decodeText(bytes)) as {
+      nextId: number
+      groups: Group[]
+      deleted: string[]
+      spares: [string, string[]][]
+    }
     const names = [...this.#groups.keys(), ...state.groups.map(({ name }) => name), ...state.deleted]
     this.#groups = new Map(state.groups.map((group) => [group.name, group]))
     this.#deleted = new Set(state.deleted)
     this.#nextId = state.nextId
+    this.#spares = new Map(state.spares)
     this.#load.clear()
     for (const { replicas } of state.groups) this.#count(replicas, 1)
     for (const name of names) this.#recordChange(name)
@@ -228,6 +248,12 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       group,
       ordered.map((host, i) => this.#newReplica(host, isRestored && i > 0 ? 'joining' : 'active')),
     )
+  }
+
+  #setSpares(host: string, spares: readonly string[]): null {
+    if (spares.length === 0) this.#spares.delete(host)
+    else this.#spares.set(host, spares)
+    return null
   }
 
   #remove({ name, replicas }: Group): null {

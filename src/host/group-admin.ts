@@ -10,6 +10,7 @@ import { membersOf } from '../node/state/membership.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { activeHosts, type Catalog, type CatalogCommand, type Group } from './catalog.ts'
 import { GroupError } from './errors.ts'
+import { isUnfit } from './failed-hosts.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import { checkGroupName } from './options.ts'
 import type { Replicas } from './replicas.ts'
@@ -257,11 +258,12 @@ export class GroupAdmin {
   }
 
   #defaultHosts(): readonly string[] {
-    const names = membersOf(this.#member.applier.membership)
-      .map(({ name }) => name)
-      .sort()
+    const members = membersOf(this.#member.applier.membership)
+    const names = members.map(({ name }) => name).sort()
     const index = names.indexOf(this.#name)
-    const isDown = (host: string): number => Number(!this.#multiplexer.isReachable(host))
+    const unfit = members.filter(({ id }) => isUnfit(this.#member.reports, id)).map(({ name }) => name)
+    const isDown = (host: string): number =>
+      Number(unfit.includes(host) || !this.#multiplexer.isReachable(host))
     return [...names.slice(index), ...names.slice(0, index)]
       .sort((a, b) => isDown(a) - isDown(b))
       .slice(0, defaultReplicas)

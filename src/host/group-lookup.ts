@@ -123,7 +123,7 @@ export class GroupLookup {
     const advice =
       hosts.length > 0
         ? fix
-        : `No host has its data; delete the group, and create it from a backup with \`reuseName\``
+        : `No host has usable data of it; delete the group, and create it from a backup with \`reuseName\``
     return new GroupError('not-hosted', `Host ${this.#name} does not serve group ${name}`, advice, { hosts })
   }
 }

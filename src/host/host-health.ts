@@ -5,6 +5,7 @@ import type { Health } from '../node/api/health.ts'
 import { clusterStatusOf } from '../node/operations/cluster-status.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
+import { type FailedHosts, isUnfit } from './failed-hosts.ts'
 import { findReplica, type Replicas, type RunningReplica } from './replicas.ts'
 
 /** An item of {@link RaftHost.degradedGroups}. At least one of `stale` and `underReplicated` is not `null`. */
@@ -15,9 +16,9 @@ export interface DegradedGroup {
   /**
    * `null` unless fewer replicas work than the group should have.
    * - `no-quorum`: a majority of them does not work. The group is left unchanged until enough of them return.
-   * - `copying`: a new replica is receiving the state.
+   * - `copying`: a new replica is receiving the state, or the one that it replaces still counts toward the quorum.
    * - `no-spare-host`: every live host has a replica already, so none can be replaced. Add a host.
-   * - `waiting`: the replicas may still return. Those of a dead host are replaced when a new host starts, or after
+   * - `waiting`: the replicas may still return. Those of a dead host are replaced once a spare host is running, or after
    *   `autopilot.removalTimeoutMs`. One that is stopped or has failed needs `startGroup`.
    */
   readonly underReplicated: 'no-quorum' | 'copying' | 'no-spare-host' | 'waiting' | null
@@ -32,6 +33,7 @@ export class HostHealth {
   readonly #member: StartedNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
+  readonly #failedHosts: FailedHosts
   readonly #startedAt: number
   #hasSettled = false
   #scanAt = -Infinity
@@ -39,7 +41,8 @@ export class HostHealth {
   #slowest: RunningReplica | null = null
   #areMostStalled = false
 
-  constructor(member: StartedNode, catalog: Catalog, replicas: Replicas) {
+  constructor(member: StartedNode, catalog: Catalog, replicas: Replicas, failedHosts: FailedHosts) {
+    this.#failedHosts = failedHosts
     this.#member = member
     this.#startedAt = member.config.clock.now()
     this.#catalog = catalog
@@ -66,7 +69,7 @@ export class HostHealth {
 
   degradedGroups(): readonly DegradedGroup[] {
     const { members } = clusterStatusOf(this.#member)
-    const live = members.filter(({ isAlive, health }) => isAlive && health !== 'disk-stalled')
+    const live = members.filter(({ id, isAlive }) => isAlive && !isUnfit(this.#member.reports, id))
     const liveIds = new Set(live.map(({ id }) => id))
     const degraded: DegradedGroup[] = []
     for (const group of this.#catalog.groups.values()) {
@@ -74,13 +77,20 @@ export class HostHealth {
       const stale = this.#staleness(group)
       const active = replicas.filter(({ state }) => state === 'active')
       const working = active.filter((replica) => this.#works(name, replica, liveIds))
+      // A leaving replica is a voter until the group has removed it.
+      const leaving = replicas.filter(({ state }) => state === 'leaving')
+      const lost = leaving.filter(({ host }) => !liveIds.has(host.id))
       let underReplicated: DegradedGroup['underReplicated'] = null
-      if (2 * working.length <= active.length) underReplicated = 'no-quorum'
+      if (
+        2 * working.length <= active.length ||
+        2 * (working.length + leaving.length - lost.length) <= active.length + leaving.length
+      )
+        underReplicated = 'no-quorum'
       else if (working.length < target.length) {
         const isCopying = replicas.some(({ host, state }) => state === 'joining' && liveIds.has(host.id))
         const hasSpare = live.some((host) => !working.some((replica) => replica.host.id === host.id))
         underReplicated = isCopying ? 'copying' : hasSpare ? 'waiting' : 'no-spare-host'
-      }
+      } else if (lost.length > 0) underReplicated = 'copying'
       if (stale === null && underReplicated === null) continue
       const missing = target.filter((host) => !working.some((replica) => replica.host.name === host)).sort()
       degraded.push({ name, stale, underReplicated, missing })
@@ -89,24 +99,37 @@ export class HostHealth {
   }
 
   /**
-   * Returns whether this host is new, and a group is about to replace a replica that it has lost. A rolling replacement stops
-   * the next machine once this one is ready, and the group would then have lost two.
+   * Returns whether a group has lost a replica that this host is about to replace. A rolling replacement stops the next
+   * machine once this one is ready, and the group would then have lost two. That danger ends only when the lost replica has
+   * been removed: with two of four voters dead, a group has no quorum, although one of the others is new.
    */
   #awaitsReplicas(): boolean {
-    const { config, identity, reports } = this.#member
+    const { config, reports } = this.#member
     const { id: self, name, autopilot, electionTimeoutMs } = config
     const ageMs = config.clock.now() - this.#startedAt
-    const limitMs = maxStartTimeouts * electionTimeoutMs
-    if (identity.incarnation?.generation !== 1) return false
-    const replacesOthers = autopilot !== null && autopilot.voterTimeoutMs < limitMs
+    const replacesOthers =
+      autopilot !== null && autopilot.voterTimeoutMs < maxStartTimeouts * electionTimeoutMs
+    const replaced = new Set(
+      [...this.#catalog.load.keys()].filter(
+        (host) => replacesOthers && this.#failedHosts.isSpare(name as string, host),
+      ),
+    )
+    // A host that died just before this one started still counts as alive.
+    const isLost = ({ host }: Replica): boolean =>
+      !reports.isAlive(host.id) || reports.silenceMs(host.id) > ageMs
     for (const { name: group, target, replicas } of this.#catalog.groups.values()) {
-      const hosts = replicas.filter(({ state }) => state === 'active').map(({ host }) => host.id)
-      const live = hosts.filter((id) => reports.isAlive(id))
-      // A host that died just before this one started still counts as alive.
-      if (live.filter((id) => reports.silenceMs(id) <= ageMs).length >= target.length) continue
-      const canRecover = 2 * live.length > hosts.length && this.#replicas.all.get(group)?.state !== 'failed'
-      if (canRecover && !hosts.includes(self) && (replacesOthers || target.includes(name as string)))
-        return true
+      const active = replicas.filter(({ state }) => state === 'active')
+      const lost = replicas.filter(isLost)
+      if (lost.length === 0 && active.length >= target.length) continue
+      const live = active.filter(({ host }) => reports.isAlive(host.id))
+      if (2 * live.length <= active.length || this.#replicas.all.get(group)?.state === 'failed') continue
+      const own = replicas.find(({ host }) => host.id === self)
+      const isAwaited =
+        own === undefined
+          ? target.includes(name as string) || lost.some(({ host }) => replaced.has(host.name))
+          : own.state === 'joining' ||
+            (own === replicas.at(-1) && lost.some(({ state }) => state === 'leaving'))
+      if (isAwaited) return true
     }
     return false
   }

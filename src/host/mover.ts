@@ -187,14 +187,16 @@ export class Mover {
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
       const successor = await succession.findTransferee(staying)
-      if (successor === null)
+      if (successor !== null) return void (await admin.transferAsLeader(successor, context))
+      // A draining host refuses a transfer until it is restarted, but still takes part in an election.
+      if (!staying.every((id) => peers.isActive(id)))
         throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
-      return void (await admin.transferAsLeader(successor, context))
     }
     // An earlier step may have timed out after appending a change that adds one of these replicas.
     await reads.barrier(core.status().lastIndex, context)
     // Removing an active voter before an inactive one may leave no quorum.
-    leaving.sort((a, b) => Number(peers.isActive(a)) - Number(peers.isActive(b)))
+    const rank = (id: NodeId): number => (id === self ? 2 : Number(peers.isActive(id)))
+    leaving.sort((a, b) => rank(a) - rank(b))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
     await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)
   }

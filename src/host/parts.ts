@@ -10,6 +10,7 @@ import { Balancer } from './balancer.ts'
 import { CatalogClient, catalogLogName } from './catalog-client.ts'
 import { Catalog, type HostRef } from './catalog.ts'
 import type { HostConfig } from './config.ts'
+import { FailedHosts } from './failed-hosts.ts'
 import { GroupAdmin } from './group-admin.ts'
 import { GroupLookup } from './group-lookup.ts'
 import { HostHealth } from './host-health.ts'
@@ -84,7 +85,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   member.versions.onActivated = () => replicas.followVersion()
   const balancer = new Balancer(member, replicas, multiplexer)
   const mover = new Mover(client, replicas, multiplexer)
-  const rereplicator = new Rereplicator(client, replicas, balancer, config.stalledMoveTimeoutMs)
+  const failedHosts = new FailedHosts(client)
+  const rereplicator = new Rereplicator(client, replicas, balancer, failedHosts, config.stalledMoveTimeoutMs)
   host = {
     config,
     multiplexer,
@@ -94,7 +96,7 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
     replicas,
     balancer,
     rereplicator,
-    health: new HostHealth(member, catalog, replicas),
+    health: new HostHealth(member, catalog, replicas, failedHosts),
     admin: new GroupAdmin(client, replicas, multiplexer),
     lookup: new GroupLookup(client, replicas),
     periodic: [

@@ -3,28 +3,26 @@
  * another host for a new replica that has failed, if the group would otherwise lack one.
  *
  * It only records moves in the catalog. The leader of each group carries them out like any other, so a replica is given up
- * only after its replacement has the state. It keeps no record of its own, and the next leader of the catalog continues.
+ * only after its replacement has the state. All progress is in the catalog, so the next leader of the catalog continues.
  */
 
 import type { NodeId } from '../core/types.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
-import type { Health } from '../node/api/health.ts'
 import { noQuorumTimeouts } from '../node/cluster/peers.ts'
-import type { Reports } from '../node/cluster/reports.ts'
 import { leaveCluster } from '../node/operations/leave.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
-import { findMember, membersOf } from '../node/state/membership.ts'
+import { findMember } from '../node/state/membership.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { type CatalogCommand, failedReplica, type Group, type HostRef } from './catalog.ts'
 import { GroupError } from './errors.ts'
+import { type FailedHosts, isUnfit } from './failed-hosts.ts'
 import type { Replicas } from './replicas.ts'
 
 /** After a round that could do nothing, the next one follows this many election timeouts later. */
 const idleTimeouts = 10
 /** A replica that has been joining for this many election timeouts may be stuck, and no longer counts toward the limit. */
 const joinTimeouts = 10
-const unfitHealth = /* @__PURE__ */ new Set<Health | undefined>(['disk-stalled', 'apply-stalled', 'stopped'])
 
 interface Plan {
   readonly moves: CatalogCommand[]
@@ -41,8 +39,7 @@ export class Rereplicator {
   readonly #client: CatalogClient
   readonly #balancer: Balancer
   readonly #replicas: Replicas
-  /** The time since which each host that has replicas has not been a member, as after an interrupted rejoin. */
-  #absentSince = new Map<string, number>()
+  readonly #failedHosts: FailedHosts
   /** The time at which each joining replica was first seen. */
   #joiningSince = new Map<NodeId, number>()
   readonly #retryIntervalMs: number
@@ -50,7 +47,14 @@ export class Rereplicator {
   #retryAt = -Infinity
   #dueAt = -Infinity
 
-  constructor(client: CatalogClient, replicas: Replicas, balancer: Balancer, retryIntervalMs: number) {
+  constructor(
+    client: CatalogClient,
+    replicas: Replicas,
+    balancer: Balancer,
+    failedHosts: FailedHosts,
+    retryIntervalMs: number,
+  ) {
+    this.#failedHosts = failedHosts
     this.#retryIntervalMs = retryIntervalMs
     this.#client = client
     this.#balancer = balancer
@@ -60,32 +64,17 @@ export class Rereplicator {
   /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or dead, and the new ones that have failed. */
   tick(): void {
     const { catalog, member } = this.#client
-    const { config, core, applier, reports } = member
+    const { config, core } = member
     const now = config.clock.now()
     if (config.autopilot === null || now < this.#dueAt) return
     this.#dueAt = now + config.electionTimeoutMs
-    const ids = new Map(membersOf(applier.membership).map(({ name, id }) => [name, id]))
-    const hosts = [...catalog.load.keys()]
-    this.#absentSince = new Map(
-      hosts.filter((name) => !ids.has(name)).map((name) => [name, this.#absentSince.get(name) ?? now]),
-    )
-    const { voterTimeoutMs, removalTimeoutMs } = config.autopilot
-    const newestAgeMs = Math.min(...Array.from(ids.values(), (id) => newHostAgeMs(reports, id)))
-    const dead = hosts.filter((name) => {
-      const id = ids.get(name)
-      const silenceMs = id === undefined ? now - (this.#absentSince.get(name) ?? now) : reports.silenceMs(id)
-      // A host that is only restarting should keep its replicas, so the timeout is long. A new host that started after this
-      // one fell silent is taken for its replacement. Otherwise a rolling replacement under new names would cost each group
-      // its quorum at the second machine.
-      return (
-        silenceMs >=
-          (newestAgeMs < silenceMs ? Math.min(voterTimeoutMs, removalTimeoutMs) : removalTimeoutMs) ||
-        applier.membership.revoked.has(name)
-      )
-    })
+    const dead = this.#failedHosts.update(config.autopilot)
     const hasFailed = (name: string): boolean =>
       failedReplica(catalog.groups.get(name) as Group) !== undefined
-    if (core.leader === config.id && (dead.length > 0 || [...catalog.moving].some(hasFailed)))
+    if (
+      core.leader === config.id &&
+      (dead.length > 0 || catalog.spares.size > 0 || [...catalog.moving].some(hasFailed))
+    )
       void this.#replace(dead)
   }
 
@@ -172,6 +161,8 @@ export class Rereplicator {
     this.#dueAt = Infinity
     try {
       const context = tasks.backgroundContext(timeoutMs)
+      for (const change of this.#failedHosts.changedSpares(dead))
+        await this.#client.propose({ type: 'spares', ...change }, context)
       const { moves, blocked, isPartial } = await this.#plan(sourceOf, mayRetry, context, dead)
       if (blocked[0] !== undefined)
         log(
@@ -204,7 +195,7 @@ export class Rereplicator {
     const spares = responses.flatMap(({ host: name, isDraining }) => {
       const id = findMember(member.applier.membership, name)?.id
       if (id === undefined || isDraining || dead.includes(name)) return []
-      if (unfitHealth.has(member.reports.latest(id)?.health)) return []
+      if (isUnfit(member.reports, id)) return []
       return [{ host: { name, id }, load: catalog.load.get(name) ?? 0, joining: 0 }]
     })
     for (const { id } of this.#recentlyJoining())
@@ -215,7 +206,7 @@ export class Rereplicator {
     for (const group of [...catalog.groups.values()].sort((a, b) => failures(a) - failures(b))) {
       const from = sourceOf(group)
       if (from === undefined) continue
-      const candidates = spares.filter(({ host }) => isSpare(group, host))
+      const candidates = spares.filter(({ host }) => canTake(group, host))
       // A group without a quorum could not carry out the move now. If its target were changed regardless, it would give up
       // replicas as soon as the hosts return.
       const hasQuorum = led.has(group.name)
@@ -270,16 +261,7 @@ export class Rereplicator {
   }
 }
 
-/** Returns how long a live host has been running if this is the first start of its storage, and otherwise `Infinity`. */
-function newHostAgeMs(reports: Reports, id: NodeId): number {
-  const report = reports.latest(id)
-  if (report?.incarnation.generation !== 1 || !reports.isAlive(id)) return Infinity
-  const ageMs = report.wallTime - report.incarnation.startedAt
-  // The host's clock has been set back.
-  return ageMs < 0 ? Infinity : ageMs + reports.silenceMs(id)
-}
-
-function isSpare({ target, replicas }: Group, { name }: HostRef): boolean {
+function canTake({ target, replicas }: Group, { name }: HostRef): boolean {
   return (
     !target.includes(name) && !replicas.some(({ host, state }) => host.name === name && state === 'leaving')
   )

@@ -163,7 +163,12 @@ export class MemberDirectory<Storage extends Closable> {
     if (isDamaged || storage === null) {
       await storage?.close()
       const path = await this.#run(this.#setAside(record))
-      log('warn', `moved the corrupt data to ${path}; it is no longer used, and can be deleted`, { path })
+      // The damaged record of a shared log may belong to any group, so none of them can be read from it.
+      const advice =
+        kind.nextMembershipLog === undefined
+          ? 'it is no longer used, and can be deleted'
+          : 'keep it until no group is under-replicated, because it may hold the only copy of one'
+      log('warn', `moved the corrupt data to ${path}; ${advice}`, { path })
       storage = await open()
       this.#storage = storage
     }

@@ -51,13 +51,46 @@ for (const replacements of ['def', 'abc'])
         const join = (replacements.slice(0, i) + 'abc'.slice(i + 1)).split('')
         const host = await cluster.start(name, { members: undefined, join })
         await cluster.until(() => host.health() === 'ready')
-        expect(host.groups().filter(({ hosts }) => hosts.includes(name))).toHaveLength(4)
+        expect(host.groups().filter(({ hosts, isMoving }) => hosts.includes(name) && !isMoving)).toHaveLength(
+          4,
+        )
         for (const group of groupNames(4)) expect(await (await host.group(group)).read(null)).toEqual(['x'])
       }
     },
   )
 
+for (const start of ['before the failure', 'twice'])
+  hostTest(
+    `a spare that starts ${start} takes over all replicas, although the catalog's leader changes`,
+    async (cluster) => {
+      cluster.options = withInternals({ limits: { maxJoiningReplicas: 1 } as object })
+      const [a] = await cluster.bootstrap(groupNames(6))
+      if (start === 'twice') cluster.crash('c')
+      let d = await cluster.start('d')
+      await cluster.sleep(3000)
+      if (start !== 'twice') cluster.crash('c')
+      await cluster.until(() => stored(cluster, 'd') === 4)
+      for (const name of start === 'twice' ? ['b', 'd'] : ['b']) {
+        cluster.crash(name)
+        const host = await cluster.start(name)
+        if (name === 'd') d = host
+      }
+      await cluster.until(
+        () => d.health() === 'ready' && (start === 'twice' || a.metrics().underReplicated === 0),
+        60_000,
+      )
+      expect(d.groups().filter(({ hosts, isMoving }) => hosts.includes('d') && !isMoving)).toHaveLength(6)
+    },
+  )
+
 describe('moves', () => {
+  hostTest('the leader leaves even if all remaining hosts are draining', async (cluster) => {
+    const [a, b, c] = await cluster.bootstrap(['g'])
+    await b.drain()
+    await c.drain()
+    await a.setReplicas('g', ['b', 'c'], { timeoutMs: 20_000 })
+  })
+
   hostTest('the old replica serves during a slow restore, which runs once', async (cluster) => {
     const [a, b] = await cluster.bootstrap(['g'])
     const restore = vi.fn(() => cluster.sleep(12_000))
@@ -214,6 +247,32 @@ describe('removing a host', () => {
 })
 
 describe('a dead host', () => {
+  hostTest('keeps its replicas if no host is a spare', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    await add(cluster, 'd')
+    await a.createGroup('h', { hosts: ['d'] })
+    cluster.crash('c')
+    await cluster.sleep(30_000)
+    expect(placement(a)).toEqual(['abc', 'd'])
+  })
+
+  hostTest(
+    "is replaced as the catalog's leader, as a voter and in its groups if only its disk hangs",
+    async (cluster) => {
+      const hosts = await cluster.bootstrap(['g'])
+      const [d] = (await add(cluster, 'd')) as [TestHost]
+      const failed = d.clusterStatus().leader as string
+      const { storage } = cluster.machine(failed)
+      for (const name of storage.logs()) storage.log(name).write = () => new Promise(() => {})
+      track((await (hosts.find(({ name }) => name !== failed) as TestHost).group('g')).propose('x'))
+      const roleOf = (host: string) => d.hosts().find(({ name }) => name === host)?.role
+      await cluster.until(
+        () => roleOf(failed) === 'learner' && d.groups()[0]?.hosts.includes(failed) === false,
+        60_000,
+      )
+    },
+  )
+
   for (const loss of ['c is dead', 'c has lost its data'])
     hostTest(
       `a replica moves to another host if ${loss} and the first replacement fails`,
@@ -240,7 +299,7 @@ describe('a dead host', () => {
   })
 
   hostTest('loses the replicas of groups with a quorum, and keeps the others', async (cluster) => {
-    cluster.options = { autopilot: { removalTimeoutMs: 30_000 } }
+    cluster.options = { autopilot: { voterTimeoutMs: Infinity, removalTimeoutMs: 30_000 } }
     const [a, b] = await cluster.bootstrap(groupNames(40))
     await add(cluster, 'd', 'e')
     await a.createGroup('sole', { hosts: ['c'] })

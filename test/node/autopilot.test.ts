@@ -214,6 +214,19 @@ describe('leave', () => {
       expect(await cluster.converged()).toEqual(['a'])
     })
 
+  clusterTest('repeats a request whose connection was lost', async (cluster) => {
+    await bootstrap(cluster, 3)
+    const { transport } = cluster.host(2)
+    const request = transport.request.bind(transport)
+    transport.request = (to, bytes, signal) => {
+      if (!Buffer.from(bytes).includes('changeMembership')) return request(to, bytes, signal)
+      transport.request = request
+      return Promise.reject(new Error('closed by the peer'))
+    }
+    await cluster.node(2).leave()
+    expect(cluster.node(1).members()).toHaveLength(2)
+  })
+
   clusterTest('if all members leave at once, the last one is refused', async (cluster) => {
     await bootstrap(cluster, 4)
     const outcomes = await Promise.all(cluster.ids.map((host) => outcomeOf(cluster.node(host).leave())))

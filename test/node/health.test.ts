@@ -106,6 +106,21 @@ clusterTest('any member describes all members, also without a quorum', async (cl
   expect(members.map(({ health }) => health)).toEqual([null, 'no-quorum', null, 'no-quorum', 'no-quorum'])
 })
 
+clusterTest(
+  'a voter that the leader cannot connect to does not count toward the failure tolerance',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3)
+    const { transport } = cluster.host(1)
+    const send = transport.send.bind(transport)
+    transport.send = (messages) => send(messages.filter(({ to }) => to !== 3))
+    await cluster.sleep(3000)
+    expect(leader.clusterStatus()).toMatchObject({
+      failureTolerance: 0,
+      members: [{}, {}, { health: 'no-quorum' }],
+    })
+  },
+)
+
 clusterTest('the silence of a dead member carries over a rolling restart', async (cluster) => {
   await cluster.bootstrap(5)
   cluster.latencyMs = 20

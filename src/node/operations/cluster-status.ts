@@ -46,7 +46,7 @@ export interface ClusterStatus {
 }
 
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
-const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing', 'no-quorum'])
+const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing'])
 
 export function clusterStatusOf({ core, applier, identity, peers, reports, versions }: Parts): ClusterStatus {
   const { membership } = applier
@@ -73,9 +73,20 @@ export function clusterStatusOf({ core, applier, identity, peers, reports, versi
       version: report?.version ?? null,
     }
   })
+  // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
+  // If nobody has a leader, those that are alive lack a quorum however many they are.
+  const isLeaderless =
+    peers.activeLeader === null &&
+    members.some(({ health }) => health === 'no-quorum') &&
+    !members.some(({ health }) => health === 'ready')
+  const works = ({ health }: MemberStatus): boolean =>
+    workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
   const tolerance = (voters: readonly NodeId[]): number =>
-    members.filter(({ id, health }) => voters.includes(id) && workingHealth.has(health)).length -
-    (Math.floor(voters.length / 2) + 1)
+    Math.min(
+      members.filter((member) => voters.includes(member.id) && works(member)).length -
+        (Math.floor(voters.length / 2) + 1),
+      isLeaderless ? -1 : Infinity,
+    )
   const { voters, votersOutgoing } = membership.confState
   const leader = peers.activeLeader
   return {

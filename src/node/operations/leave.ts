@@ -1,7 +1,7 @@
 /** How a member leaves its cluster, and how an evicted member returns (docs/internals/adr/0017-named-members.md). */
 
 import type { NodeId } from '../../core/types.ts'
-import { RefusedError, withoutFix } from '../api/errors.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
 import { isSameCluster } from '../cluster/cluster-record.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Discovery } from '../formation/discovery.ts'
@@ -20,6 +20,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
   const { config, lifecycle, tasks, core, applier, reads, admin } = parts
   const { id: self, name, clock, electionTimeoutMs } = config
   lifecycle.isLeaving = true
+  let doubt: OutcomeUnknownError | null = null
   try {
     for (;;) {
       // A leader that removes itself leaves the cluster without one for an election timeout (thesis §4.2.2).
@@ -38,12 +39,15 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
       try {
         return void (await admin.changeMembership(change, applier.membership.confIndex, context, true))
       } catch (error) {
-        if (!(error instanceof RefusedError && error.reason === 'membership-changed')) throw error
+        // The leader may itself have left before it responded. The barrier succeeds only if this node is still a member.
+        if (error instanceof OutcomeUnknownError && clock.now() < context.deadline) doubt = error
+        else if (!(error instanceof RefusedError && error.reason === 'membership-changed')) throw error
       }
     }
   } catch (error) {
     lifecycle.isLeaving = false
-    throw error
+    const isDecided = !(error instanceof RefusedError) || error.reason === 'invalid-conf-change'
+    throw isDecided ? error : (doubt ?? error)
   }
 }
 

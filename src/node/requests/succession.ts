@@ -14,7 +14,9 @@ import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Reads } from './reads.ts'
 
-type Options = Config<'id' | 'log' | 'electionTimeoutMs' | 'diskStallTimeoutMs' | 'assertCanLead'>
+type Options = Config<
+  'id' | 'log' | 'electionTimeoutMs' | 'diskStallTimeoutMs' | 'assertCanLead' | 'environmentHealth'
+>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -104,23 +106,22 @@ export class Succession {
 
   /** A leader that applies nothing still replicates, but soon appends no further proposals. */
   onTimer(): void {
-    const { id, diskStallTimeoutMs } = this.#options
+    const { id, diskStallTimeoutMs, environmentHealth } = this.#options
     const { tasks, core, writes, applier } = this.#parts
     if (this.#isHandingOver || core.leader !== id) return
-    if ((writes.age ?? 0) >= diskStallTimeoutMs) void tasks.spawn(this.#handOver('a write'))
+    // An idle leader writes nothing, but may share its disk with others that do.
+    if ((writes.age ?? 0) >= diskStallTimeoutMs || environmentHealth() === 'disk-stalled')
+      void tasks.spawn(this.#handOver('a write'))
     else if (applier.stalledMs >= diskStallTimeoutMs) void tasks.spawn(this.#handOver('the state machine'))
   }
 
   async #handOver(stalled: string): Promise<void> {
-    const { id, log, diskStallTimeoutMs, electionTimeoutMs } = this.#options
+    const { id, log, electionTimeoutMs } = this.#options
     const { tasks, core, peers } = this.#parts
     this.#isHandingOver = true
     const target = await this.findTransferee(null)
     if (target !== null && core.leader === id) {
-      log(
-        'warn',
-        `${stalled} has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${peers.nameOf(target)}`,
-      )
+      log('warn', `${stalled} has stalled; transferring leadership to node ${peers.nameOf(target)}`)
       core.request((raw) => raw.transferLeadership(target))
     }
     await tasks.sleep(electionTimeoutMs)

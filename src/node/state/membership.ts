@@ -81,7 +81,7 @@ export interface Membership {
   readonly confIndex: LogIndex
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
-  /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. */
+  /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. They are in order of admission. */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** The names of the former members that may rejoin under their id, oldest first. */
   readonly evicted: ReadonlyMap<NodeId, string>
