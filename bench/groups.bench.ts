@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import { UnavailableError } from '../test/support/compile.ts'
 import { bundledScript } from './build.ts'
+import { type BurstResult, burstRows, burstTargets, measureBurst } from './groups/burst.ts'
 import {
   type FailoverResult,
   failoverRows,
@@ -18,7 +19,7 @@ import { buildGoWorker, type Library } from './node/libraries.ts'
 import { runTurns } from './node/throughput.ts'
 import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
-export const groupsPartNames = ['idle', 'scale', 'throughput', 'failover', 'single'] as const
+export const groupsPartNames = ['idle', 'scale', 'throughput', 'burst', 'failover', 'single'] as const
 
 type Part = (typeof groupsPartNames)[number]
 
@@ -34,7 +35,7 @@ export interface GroupsOptions {
   readonly quick?: true
 }
 
-type PartResult = IdleResult | ScaleResult | ThroughputResult | FailoverResult
+type PartResult = IdleResult | ScaleResult | ThroughputResult | BurstResult | FailoverResult
 type GroupsResult = PartResult & { readonly bench: 'groups' }
 
 const full = {
@@ -121,6 +122,10 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
           yield { part, groups: count, inFlight, samples }
         }
         break
+      case 'burst':
+        begin(part, 10 * groups)
+        yield await measureBurst(host(10 * groups))
+        break
       case 'failover':
         for (const scenario of scenarios) {
           begin(part, scenario)
@@ -164,11 +169,13 @@ async function buildDragonboat({
 function rows(result: GroupsResult): Row[] {
   if (result.part === 'idle') return idleRows(result)
   if (result.part === 'scale') return scaleRows(result)
+  if (result.part === 'burst') return burstRows(result)
   return result.part === 'failover' ? failoverRows(result) : throughputRows(result)
 }
 
 function targets(result: GroupsResult): Target[] {
   if (result.part === 'idle') return idleTargets(result)
   if (result.part === 'scale') return scaleTargets(result)
+  if (result.part === 'burst') return burstTargets(result)
   return result.part === 'failover' ? failoverTargets(result) : throughputTargets(result)
 }

@@ -67,7 +67,7 @@ export function measureFailover(
       if (scenario === 'idle, no requests')
         await new Cluster(library.name, survivors, groups).waitForLeaders()
       await Promise.all(
-        survivors.map((node, i) => node.request(`write-all ${i} ${survivors.length}`, parseObject)),
+        survivors.map((node, i) => node.request(`write-all ${i} ${survivors.length} ${groups}`, parseObject)),
       )
       const electionTimeouts = roundTo((performance.now() - killedAt) / electionTimeoutMs, 2)
 
@@ -97,7 +97,7 @@ export function measureFailover(
   })
 }
 
-async function waitUntilQuiesced(nodes: readonly Worker[], groups: number): Promise<void> {
+export async function waitUntilQuiesced(nodes: readonly Worker[], groups: number): Promise<void> {
   const deadline = performance.now() + quiesceTimeoutMs
   for (;;) {
     const counts = (await requestAll(nodes, 'quiesced')).map((response) => Number(response['quiesced']))

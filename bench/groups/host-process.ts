@@ -8,7 +8,7 @@
  *     elections                     Elections since the previous such request
  *     start-load IN_FLIGHT BYTES    {}; starts `propose` in the background
  *     stop-load                     Turn
- *     write-all INDEX STEP          {}, once the groups INDEX, INDEX + STEP, ... have each accepted a write
+ *     write-all INDEX STEP LIMIT    {}, once the groups INDEX, INDEX + STEP, ... have each accepted a write, LIMIT at a time
  */
 
 import { existsSync } from 'node:fs'
@@ -83,8 +83,13 @@ await serve(versions, {
     isLoadStopped = true
     return load ?? {}
   },
-  async 'write-all'(index, step) {
-    await Promise.all(nodes.filter((_, group) => group % step === index).map((node) => write(node as Node)))
+  async 'write-all'(index, step, limit) {
+    const pending = nodes.filter((_, group) => group % step === index).values()
+    await Promise.all(
+      Array.from({ length: limit }, async () => {
+        for (const node of pending) await write(node as Node)
+      }),
+    )
     return {}
   },
 })
