@@ -57,7 +57,7 @@ export function hostConfig(
       ...options.limits,
       maxResumesPerTick: options.limits.maxProbesPerTick,
     }),
-    wakeQueue: new WakeQueue(options.limits.maxWakingReplicas),
+    wakeQueue: new WakeQueue(config, options.limits.maxWakingReplicas),
     pendingBytes,
     seeds: [],
     expectedSize: null,

@@ -68,8 +68,8 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
    */
   readonly onReplicaDeleted?: ((group: string, replicaId: NodeId) => Awaitable<void>) | undefined
   /**
-   * The time without requests after which a group stops its timers and heartbeats, in milliseconds. `Infinity` disables
-   * quiescence.
+   * The time without requests after which a group stops its timers, in milliseconds. With `Infinity`, each group keeps them,
+   * and sends its own heartbeats instead of relying on the keepalives between hosts.
    * @defaultValue three times `heartbeatIntervalMs`
    */
   readonly quiesceAfterMs?: number | undefined

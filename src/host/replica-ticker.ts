@@ -18,6 +18,7 @@ import type { TraceEvent } from '../core/trace.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
 import type { Config } from '../node/runtime/config.ts'
 import type { PendingWork, RequestKind } from '../node/runtime/ticker.ts'
+import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { TransportMessage } from '../transport/transport.ts'
 import type { HostConfig } from './config.ts'
 import { HostTicker, type HostTickerOptions, type HostTickerParts } from './host-ticker.ts'
@@ -59,8 +60,8 @@ export class ReplicaTicker extends HostTicker {
   /** The commit index at the previous timer, and the time since which work has been waiting for it to advance. */
   #commit: LogIndex = 0
   #stuckSince: number | null = null
-  /** On a leader, the last index at the previous timer. */
-  #lastIndex: LogIndex = 0
+  /** On a leader, an index that a follower has yet to acknowledge, and the time from which that is overdue. */
+  #awaited: { readonly index: LogIndex; readonly dueAt: number } | null = null
   /** On a leader, the commit index that a heartbeat has carried to all active followers. */
   #announced: LogIndex = 0
   /** On a leader, whether the next timer repeats the heartbeats of a read, in case a follower is slow to confirm it. */
@@ -103,6 +104,10 @@ export class ReplicaTicker extends HostTicker {
     this.#options.pacer.add(this.#resume)
   }
 
+  override refusal(context: RequestContext): Promise<never> | null {
+    return this.#isQuiesced && !this.#isWaiting ? this.#options.wakeQueue.refusal(context) : null
+  }
+
   /** Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election. */
   override recordRequest(kind: RequestKind): void {
     const { pacer, wakeQueue } = this.#options
@@ -131,7 +136,7 @@ export class ReplicaTicker extends HostTicker {
   }
 
   override afterPass(): void {
-    if (this.#wakingUntil !== null && !this.pending().needsLeader) this.#endWaking()
+    if ((this.#isWaiting || this.#wakingUntil !== null) && !this.pending().needsLeader) this.#endWaking()
   }
 
   override beforeTimer(): readonly PeerMessage[] {
@@ -196,6 +201,7 @@ export class ReplicaTicker extends HostTicker {
     this.#withdraw()
     peers.uncoverAllExcept(core.leader)
     this.#announced = 0
+    this.#awaited = null
     if (core.leader !== null) this.#tieBreaker.recordLeader()
     // A leader that has stepped down while it was quiesced waits for its turn to campaign.
     if (!this.#isQuiesced) this.#setTicking(!this.#isLeaderCovered())
@@ -251,6 +257,7 @@ export class ReplicaTicker extends HostTicker {
 
   /** On a leader, decides which heartbeats are needed. Returns whether it may quiesce. */
   #lead(now: number, work: PendingWork, status: Status): boolean {
+    const { electionTimeoutMs, probePacer } = this.#options
     const { peers } = this.#parts
     const { id: self, commit, applied, lastIndex, progress, transferee, confState } = status
     // An inactive follower contacts the leader when it returns.
@@ -262,14 +269,16 @@ export class ReplicaTicker extends HostTicker {
     const match = followers.reduce((least, follower) => Math.min(least, follower.match), commit)
     // The entries of a busy group carry its commit index. The last one needs a message whose loss the link would detect.
     const isAnnouncing = match === lastIndex && this.#announced < lastIndex
+    if (match >= (this.#awaited?.index ?? 0))
+      this.#awaited = match < lastIndex ? { index: lastIndex, dueAt: now + electionTimeoutMs / 2 } : null
+    const isOverdue = now >= (this.#awaited?.dueAt ?? Infinity)
     if (this.#isTicking ? !wasTicking : isAnnouncing || this.#hasRead) this.#heartbeat()
     // Entries may have been lost, and only the response to a heartbeat makes the core send them again.
-    else if (!this.#isTicking && match < this.#lastIndex) this.#options.probePacer.add(this.#probe)
+    else if (!this.#isTicking && isOverdue) probePacer.add(this.#probe)
     if (isAnnouncing && !this.#isTicking) this.#announced = lastIndex
-    const isUnchanged = lastIndex === this.#lastIndex
-    this.#lastIndex = lastIndex
     this.#hasRead = false
-    return !this.#isTicking && isUnchanged && applied === lastIndex && !work.isWriting
+    const isReplicated = applied === lastIndex && (match === lastIndex || isOverdue)
+    return !this.#isTicking && isReplicated && !work.isWriting
   }
 
   /** Returns whether a replica without a covered leader can do nothing until a peer returns, which resumes it. */
@@ -360,6 +369,7 @@ export class ReplicaTicker extends HostTicker {
   }
 
   #endWaking(): void {
+    this.#isWaiting = false
     this.#wakingUntil = null
     this.#options.wakeQueue.leave(this.#resume)
   }
@@ -368,7 +378,7 @@ export class ReplicaTicker extends HostTicker {
   #end(): void {
     this.#callbacks.withdraw()
     this.#setTicking(false)
-    this.#isQuiesced = this.#isWaiting = false
+    this.#isQuiesced = false
     this.#endWaking()
     this.#options.pacer.remove(this.#resume)
     this.#options.probePacer.remove(this.#probe)

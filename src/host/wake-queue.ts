@@ -4,13 +4,31 @@
  * If a request to each of thousands of groups started at once, each step of each request would wait for the same step of
  * all others. They would all time out together, and a turn of the event loop would outlast an election timeout.
  */
+
+import { Admission } from '../node/requests/admission.ts'
+import type { Config } from '../node/runtime/config.ts'
+import type { RequestContext } from '../node/runtime/waiters.ts'
+
 export class WakeQueue {
   readonly #limit: number
+  readonly #admission: Admission
   readonly #waking = new Set<() => void>()
   readonly #waiting = new Set<() => void>()
 
-  constructor(limit: number) {
+  constructor(options: Config<'clock' | 'tickMs' | 'limits' | 'scheduler'>, limit: number) {
+    const when = (condition: () => boolean): Promise<void> =>
+      new Promise((resolve) =>
+        options.scheduler.add(function poll() {
+          if (condition()) resolve(options.scheduler.remove(poll))
+        }),
+      )
     this.#limit = limit
+    this.#admission = new Admission(options, { when })
+  }
+
+  /** Returns the rejection for a request that would time out in the queue, or else `null`. */
+  refusal(context: RequestContext): Promise<never> | null {
+    return this.#admission.check(context, this.#waiting.size > 0 ? this.#waiting.size + this.#limit : 0)
   }
 
   /** Invokes `resume` once it has a place, which may be at once. */
@@ -27,12 +45,14 @@ export class WakeQueue {
 
   leave(resume: () => void): void {
     this.#waiting.delete(resume)
-    if (this.#waking.delete(resume)) this.#advance()
+    if (!this.#waking.delete(resume)) return
+    this.#admission.completed(1)
+    this.#advance()
   }
 
   #advance(): void {
     for (const resume of this.#waiting) {
-      if (this.#waking.size >= this.#limit) return
+      if (this.#waking.size >= this.#limit) return this.#admission.saturated()
       this.#waiting.delete(resume)
       this.#waking.add(resume)
       resume()

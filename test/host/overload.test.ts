@@ -63,6 +63,17 @@ describe('a host under load', () => {
     expect(await Promise.all(outcomes)).toEqual(['unknown', 'unknown', 'no', ...Array(5).fill('yes')])
   })
 
+  hostTest('a request that would time out before its group wakes is refused early', async (cluster) => {
+    cluster.options = limits({ maxWakingReplicas: 1 })
+    const [a] = await bootstrap(cluster, 16)
+    const [late, ...nodes] = nodesOf(a) as [TestNode, ...TestNode[]]
+    cluster.latencyMs = 100
+    const writes = Promise.all(nodes.map((node) => node.propose('x')))
+    await cluster.sleep(1500)
+    await expect(late.propose('x', { timeoutMs: 1000 })).rejects.toMatchObject({ reason: 'overloaded' })
+    await writes
+  })
+
   for (const [name, role] of [
     ['c', 'follower'],
     ['a', 'leader'],
@@ -92,6 +103,7 @@ describe('a host under load', () => {
     const [a] = await bootstrap(cluster, 12)
     stallDisk(cluster, 'c')
     await Promise.all(nodesOf(a).map((node) => node.propose('x')))
+    await cluster.sleep(700)
     let heartbeats = 0
     for (const node of nodesOf(a))
       node.on('messageSent', ({ message }) => void (heartbeats += +(message.type === 'MsgHeartbeat')))

@@ -91,7 +91,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
-  readonly ticker: Pick<Ticker, 'recordActivity' | 'recordRequest'>
+  readonly ticker: Pick<Ticker, 'recordActivity' | 'recordRequest' | 'refusal'>
   readonly writes: Pick<WriteQueue, 'age' | 'isFull'>
   readonly backlog: Pick<Backlog, 'isMeasured' | 'msPerCommand' | 'assertCanAppend'>
   readonly applier: Pick<Applier, 'index' | 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
@@ -162,7 +162,7 @@ export class Proposals {
   refusal(context: RequestContext, waiting = 0): Promise<never> | null {
     if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
     const ahead = this.#window.used + this.#queue.workAhead(this.#laneOf(context), waiting)
-    return this.#admission.check(context, ahead)
+    return this.#parts.ticker.refusal(context) ?? this.#admission.check(context, ahead)
   }
 
   /** Refuses a request with `overloaded`, after the same delay as other refusals. */

@@ -46,7 +46,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
-  readonly ticker: Pick<Ticker, 'recordRequest'>
+  readonly ticker: Pick<Ticker, 'recordRequest' | 'refusal'>
   readonly applier: Pick<
     Applier,
     'index' | 'revision' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'
@@ -242,7 +242,11 @@ export class Reads {
     lifecycle.assertServing()
     if (this.#counts[kind] >= this.#options.limits.maxPendingReads)
       return this.#admission.refuse((this.#limitError ??= overloadedError('Too many reads are pending')))
-    if (typeof target === 'string') ticker.recordRequest(target)
+    if (typeof target === 'string') {
+      const refusal = ticker.refusal(context)
+      if (refusal !== null) return refusal
+      ticker.recordRequest(target)
+    }
     tasks.wake()
     return new Promise((resolve, reject) => {
       // The index of a revision is unknown, so the read waits with those for the first entry.

@@ -6,6 +6,7 @@ import type { Config } from './config.ts'
 import type { CoreHandle } from './core-handle.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { Loop } from './loop.ts'
+import type { RequestContext } from './waiters.ts'
 
 type Options = Config<'id' | 'clock' | 'tickMs' | 'raft'>
 
@@ -82,6 +83,11 @@ export class Ticker {
     const limit = this.maxOverdueTicks()
     for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()
     if (overdue > limit) core.timing.releaseLease()
+  }
+
+  /** Returns the rejection for a request that would time out while the node waits to be resumed, or else `null`. */
+  refusal(_context: RequestContext): Promise<never> | null {
+    return null
   }
 
   /** Reports a request of the application. */

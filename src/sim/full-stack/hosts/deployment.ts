@@ -252,7 +252,7 @@ export class HostProcess extends Process {
     const isReachable = (other: number): boolean =>
       other === this.number || (network.isOpen(this.number, other) && network.isOpen(other, this.number))
     for (const replica of this.replicas.values()) {
-      replica.checkQuiescence()
+      replica.checkQuiescence(50)
       replica.checkKeepalives(50, isReachable)
     }
     this.clock.setTimer(50, () => this.#checkReplicas(host))

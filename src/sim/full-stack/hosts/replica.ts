@@ -39,7 +39,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
   readonly #world: World
   readonly #log: AsyncStorage
   readonly #database: Database
-  #hadFollowerBehind = false
+  #behindMs = 0
   #unsupportedMs = 0
   node: SimulatedNode | null = null
   task: LeaderTask | null = null
@@ -131,17 +131,17 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     group.running = group.running.filter((replica) => replica !== this)
   }
 
-  /** Checks that a quiesced leader has no active follower that is behind. It may take until the next check to resume. */
-  checkQuiescence(): void {
+  /** Checks that a quiesced leader has no active follower that is behind. It may wait for its turn to probe it. */
+  checkQuiescence(elapsedMs: number): void {
     const { node } = this
     const followers = node?.leader === this.id && node.status().isQuiesced ? node.metrics().followers : []
     const behind = followers.find(({ isActive, lagEntries }) => isActive && lagEntries > 0)
-    if (behind !== undefined && this.#hadFollowerBehind)
+    this.#behindMs = behind === undefined ? 0 : this.#behindMs + elapsedMs
+    if (behind !== undefined && this.#behindMs > this.#world.config.node.electionTimeoutMs)
       this.#world.violated(
         'Quiescence',
         `${this.label} has quiesced as the leader, although ${behind.name} is active and behind`,
       )
-    this.#hadFollowerBehind = behind !== undefined
   }
 
   /**
