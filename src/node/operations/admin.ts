@@ -532,7 +532,7 @@ export class Admin {
       const inactive = [...voters].filter((voter) => voter !== self && !active.some(({ id }) => id === voter))
       if (2 * inactive.length < voters.size) return true
       if (clock.now() < deadline) return false
-      const problem = `Voters ${inactive.join(', ')} are inactive, so the new configuration would have no quorum`
+      const problem = `The new configuration would have no quorum, because these voters are inactive: ${inactive.map((id) => this.#nameOf(id)).join(', ')}`
       throw this.#refusal('quorum-at-risk', problem)
     }
     return this.#until(hasQuorum, context, 'The new configuration has no active quorum')

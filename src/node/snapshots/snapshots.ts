@@ -202,7 +202,10 @@ export class Snapshots {
     }
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
     const { version } = applier
-    const copy = this.#exclusively(async () => ({ ...(await this.#snapshotter.takeCopy()), bytes: this.#snapshotter.lastSize }))
+    const copy = this.#exclusively(async () => ({
+      ...(await this.#snapshotter.takeCopy()),
+      bytes: this.#snapshotter.lastSize,
+    }))
     try {
       const snapshot = await tasks.race(copy, context, incomplete)
       const contents = { index: snapshot.index, term: snapshot.term, version, bytes: snapshot.bytes }
@@ -301,7 +304,11 @@ export class Snapshots {
     }
     const { index } = snapshot
     if (result.type === 'sent')
-      this.#logCompletion(`sent the snapshot at index ${index} to node ${peer}`, { peer, index }, startedAt)
+      this.#logCompletion(
+        `sent the snapshot at index ${index} to node ${this.#parts.peers.nameOf(peer)}`,
+        { peer, index },
+        startedAt,
+      )
     else if ('error' in result && isNeeded()) {
       await this.#sendFailed(snapshot, peer, result)
       // The core retries after the next heartbeat, but the cause is likely to last longer.
@@ -343,7 +350,7 @@ export class Snapshots {
     const { log } = this.#options
     const { core } = this.#parts
     const { index } = snapshot
-    const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
+    const problem = `could not send the snapshot at index ${index} to node ${this.#parts.peers.nameOf(peer)}: ${withoutFix(error)}`
     const fields = { peer, index, err: error }
     // A snapshot may have become unreadable only because a newer one has replaced it.
     const isDamaged = type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)
