@@ -122,6 +122,63 @@ export type { DegradedGroup } from './host/host-health.ts'
 export type { HostPeerMetrics } from './host/link.ts'
 export { GroupError } from './host/errors.ts'
 export { MemSharedStorage } from './host/mem-shared-storage.ts'
+export {
+  type ArgumentSchemas,
+  type ArgumentsOf,
+  type CommandContext,
+  defineMachine,
+  type Handlers,
+  type Machine,
+  type MachineClients,
+  type MachineDefinition,
+  type Machines,
+  type QueryContext,
+} from './machines/definition.ts'
+export type { MachineCall } from './machines/call.ts'
+export type {
+  ClientContext,
+  CommonMethods,
+  MachineCallOptions,
+  MachineClient,
+  MachineMethods,
+} from './machines/client.ts'
+export { LockLostError, PositionError } from './machines/errors.ts'
+export type { HistoryOptions } from './machines/history.ts'
+export {
+  combineMachines,
+  type HasMachines,
+  type MachineHost,
+  type MachineNode,
+  type WithMachines,
+} from './machines/options.ts'
+export type { SchemaResult, StandardSchema } from './machines/schema.ts'
+export type { TimerOptions } from './machines/timers.ts'
+export type { Watched, WatchOptions } from './machines/watchers.ts'
+export type { HeldLock, Lock } from './machines/built-in/lease.ts'
+export {
+  type LockInfo,
+  type LockOptions,
+  locks,
+  type LocksClient,
+  type WaitingLockOptions,
+} from './machines/built-in/locks.ts'
+export {
+  type ListOptions,
+  map,
+  type MapChange,
+  type MapClient,
+  type MapMethods,
+  type MapOptions,
+  type MapUpdate,
+  type SetOptions,
+} from './machines/built-in/map.ts'
+export {
+  type Calendar,
+  type JobRun,
+  type ScheduleOptions,
+  scheduler,
+  type SchedulerClient,
+} from './machines/built-in/scheduler.ts'
 export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
 export type {
   ApplyContext,

@@ -31,9 +31,10 @@ import { type Embedding, notEmbedded, type StartedNode, startMember } from './op
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
-import { standalone } from './runtime/config.ts'
+import { type Config, standalone } from './runtime/config.ts'
+import type { Lifecycle } from './runtime/lifecycle.ts'
 import type { RequestContext } from './runtime/waiters.ts'
-import type { ClusterTime, Revision } from './api/state-machine.ts'
+import type { AnyStateMachine, ClusterTime, Revision } from './api/state-machine.ts'
 import { encodeBackup } from './snapshots/backup-format.ts'
 import type { Applied } from './state/applier.ts'
 import type { RequestId, SessionId } from './state/envelope.ts'
@@ -89,6 +90,18 @@ export interface EventOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** The parts of a node that an {@link Attachable} state machine may use. */
+export interface NodeEnvironment {
+  readonly config: Config<'clock' | 'random' | 'log'>
+  readonly lifecycle: Lifecycle
+}
+
+/** A state machine of this library that also calls its node, for example to add a leader task. */
+export interface Attachable {
+  /** Called once the node has started. The node may have restored a snapshot and applied commands before. */
+  attachNode(node: object, environment: NodeEnvironment): void
+}
+
 /**
  * A member of a Raft cluster. It drives a `RawNode` with timers, storage and a transport, and applies committed
  * commands to a {@link StateMachine}. In Node.js, `openNode` from `quorate/node` starts one on disk and TCP.
@@ -111,6 +124,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
   private constructor(node: StartedNode) {
     this.#node = node
+    const stateMachine: AnyStateMachine & Partial<Attachable> = node.config.stateMachine
+    stateMachine.attachNode?.(this, node)
   }
 
   /**

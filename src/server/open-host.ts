@@ -1,6 +1,8 @@
 import { MemSharedStorage } from '../host/mem-shared-storage.ts'
 import { hostOptionNames, type RaftHostOptions, resolveHostOptions } from '../host/options.ts'
 import type { RaftHost } from '../host/raft-host.ts'
+import type { Machines } from '../machines/definition.ts'
+import { expandMachines, type MachineHost, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { SharedWal } from '../storage/wal/index.ts'
 import type { DirectoryOptions } from './directory.ts'
 import type { NetworkOptions } from './network.ts'
@@ -41,7 +43,18 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
  */
 export function openHost<Command, Result, Query = void, QueryResult = never>(
   options: OpenHostOptions<Command, Result, Query, QueryResult>,
+): Promise<RaftHost<Command, Result, Query, QueryResult>>
+/** Starts a host on which every group has these `machines`. The node of a group exposes them as `node.machines`. */
+export function openHost<M extends Machines>(
+  options: WithMachines<Omit<OpenHostOptions<never, never>, 'onReplicaStarted'>, M> & {
+    /** See {@link RaftHostOptions.onReplicaStarted}. */
+    readonly onReplicaStarted?: ((group: string, node: NoInfer<MachineNode<M>>) => void) | undefined
+  },
+): Promise<MachineHost<M>>
+export async function openHost<Command, Result, Query, QueryResult>(
+  input: unknown,
 ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
+  const options = expandMachines<OpenHostOptions<Command, Result, Query, QueryResult>>(input, 'host')
   return openMember(options, {
     optionNames: hostOptionNames(),
     validate: (resolved) => resolveHostOptions({ ...resolved, storage: new MemSharedStorage() } as never),

@@ -1,3 +1,5 @@
+import type { Machines } from '../machines/definition.ts'
+import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
@@ -57,7 +59,15 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  */
 export function openNode<Command, Result, Query = void, QueryResult = never>(
   options: OpenNodeOptions<Command, Result, Query, QueryResult>,
+): Promise<RaftNode<Command, Result, Query, QueryResult>>
+/** Starts a member with `machines`, such as those of `defineMachine`, which it exposes as `node.machines`. */
+export function openNode<M extends Machines>(
+  options: WithMachines<OpenNodeOptions<never, never>, M>,
+): Promise<MachineNode<M>>
+export async function openNode<Command, Result, Query, QueryResult>(
+  input: unknown,
 ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
+  const options = expandMachines<OpenNodeOptions<Command, Result, Query, QueryResult>>(input, 'node')
   return openMember(options, {
     optionNames: nodeOptionNames(),
     validate: (resolved) => resolveNodeOptions({ ...resolved, storage: new MemStorage() }),

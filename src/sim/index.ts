@@ -22,6 +22,8 @@ export {
 } from './full-stack/simulate.ts'
 export type { SequentialModel, SimulatedClient, WorkloadRandom } from './full-stack/application.ts'
 export { type FaultKind, faultKinds, type MachineKind } from './full-stack/config.ts'
+export type { SimulateMachinesOptions } from './full-stack/machines/options.ts'
+export type { MachineWorkload, SimulatedMember } from './full-stack/machines/simulated-machines.ts'
 export type { SimulatedDisk } from './full-stack/database.ts'
 export type { CallCounts, Invariant } from './full-stack/world.ts'
 export type { RaftInvariant } from './checkers/context.ts'

@@ -1,6 +1,9 @@
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, isObject } from '../core/validate.ts'
+import type { MachineCall } from '../machines/call.ts'
+import type { Machines } from '../machines/definition.ts'
+import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { systemClock } from '../node/util/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
@@ -28,27 +31,31 @@ export interface TestClusterOptions<Command, Result, Query = void, QueryResult =
 }
 
 /** A cluster in one process, created by {@link startTestCluster}. */
-export interface TestCluster<Command, Result, Query = void, QueryResult = never> {
+export interface TestCluster<
+  Command,
+  Result,
+  Query = void,
+  QueryResult = never,
+  Node = RaftNode<Command, Result, Query, QueryResult>,
+> {
   /** The running nodes, in the order in which they were added. */
-  readonly nodes: readonly RaftNode<Command, Result, Query, QueryResult>[]
+  readonly nodes: readonly Node[]
   /** Simulates partitions. A node's address is its name, as in `network.isolate('node-1')`. */
   readonly network: MemNetwork
   /**
    * Waits for a leader that a quorum confirms, so an isolated one is never returned.
    * @throws RefusedError (`no-leader`) if there is none within the `timeoutMs` option
    */
-  leader(): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  leader(): Promise<Node>
   /** Stops a node without transferring its leadership, as if it had crashed. Its storage is kept. */
   stopNode(name: string): Promise<void>
   /** Stops a node if it is running, then starts it on its storage with a new state machine. */
-  restartNode(name: string): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  restartNode(name: string): Promise<Node>
   /**
    * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is `'learner'`, it
    * becomes a voter if the cluster needs one.
    */
-  addNode(options?: {
-    readonly role?: 'voter' | 'learner' | undefined
-  }): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  addNode(options?: { readonly role?: 'voter' | 'learner' | undefined }): Promise<Node>
   /** Stops all nodes. */
   stop(): Promise<void>
   /** Calls {@link TestCluster.stop}. */
@@ -90,9 +97,17 @@ export interface TestCluster<Command, Result, Query = void, QueryResult = never>
  *
  * @throws OptionsError if an option is invalid
  */
-export async function startTestCluster<Command, Result, Query = void, QueryResult = never>(
+export function startTestCluster<Command, Result, Query = void, QueryResult = never>(
   options: TestClusterOptions<Command, Result, Query, QueryResult>,
+): Promise<TestCluster<Command, Result, Query, QueryResult>>
+/** Starts a cluster whose nodes have `machines`. */
+export function startTestCluster<M extends Machines>(
+  options: WithMachines<TestClusterOptions<never, never>, M>,
+): Promise<TestCluster<MachineCall, unknown, MachineCall, unknown, MachineNode<M>>>
+export async function startTestCluster<Command, Result, Query, QueryResult>(
+  input: unknown,
 ): Promise<TestCluster<Command, Result, Query, QueryResult>> {
+  const options = expandMachines<TestClusterOptions<Command, Result, Query, QueryResult>>(input, 'cluster')
   type Node = RaftNode<Command, Result, Query, QueryResult>
   type Seeds = Pick<RaftNodeOptions<Command, Result, Query, QueryResult>, 'members' | 'join' | 'role'>
   const {

@@ -17,7 +17,12 @@ clusterTest(
     })
     for (let i = 0; i < 30; i++) await Promise.all([leader.propose(i), cluster.sleep(20)])
     expect(cluster.ids.map((id) => cluster.node(id).metrics().stateMismatches)).toEqual([0, 0, 0])
+    await cluster.sleep(300)
+    const { lastIndex } = leader.status()
+    await cluster.sleep(300)
+    expect(leader.status().lastIndex, 'an idle cluster writes nothing').toBe(lastIndex)
     cluster.host(3).machine.items[0] = 'corrupt'
+    await leader.propose('next')
     await cluster.sleep(300)
     const peersOf = (id: number) => [
       ...new Set(
@@ -36,6 +41,7 @@ clusterTest(
 clusterTest('a failing checksum is only a warning', async (cluster) => {
   const machine = () => Object.assign(new ListMachine(), { checksum: () => 5 })
   const leader = await cluster.bootstrap(1, { machine, checksumIntervalMs: 100 })
+  await fill(leader, 2)
   await cluster.sleep(200)
   await fill(leader, 2)
   expect(cluster.host(1).warnings).toEqual([expect.stringContaining('expected a string')])

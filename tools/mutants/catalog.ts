@@ -984,6 +984,28 @@ export const fullStackMutants: readonly Mutant[] = [
     find: "if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''",
     replace: '',
   },
+  // Machines.
+  {
+    id: 'N120',
+    description: 'a holder that cannot renew its lease keeps the lock until the cluster tells it otherwise',
+    file: 'src/machines/built-in/lease.ts',
+    find: 'context.clock.now(), () => this.#expire())',
+    replace: 'context.clock.now(), () => {})',
+  },
+  {
+    id: 'N121',
+    description: 'a waiting watcher skips the events that a snapshot brings',
+    file: 'src/machines/instance.ts',
+    find: 'this.waiting.restored(next)',
+    replace: '',
+  },
+  {
+    id: 'N122',
+    description: 'a slot is recorded although its run was aborted',
+    file: 'src/machines/built-in/scheduler.ts',
+    find: 'await retry(context, signal, () => machine.complete(this.#name, slot))',
+    replace: 'await this.#machine.complete(this.#name, slot)',
+  },
   // The WAL and its snapshot store.
   {
     id: 'W40',

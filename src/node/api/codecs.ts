@@ -48,15 +48,22 @@ export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>
 
 function encodeJson(value: unknown): Uint8Array {
   if (value === undefined) return noBytes
-  const text = isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`
+  const text = stringifyValue(value)
   // Only ASCII text fits. It takes a part of a slab, whereas `encodeText` allocates a buffer each time.
   const bytes = allocate(text.length)
   return textEncoder.encodeInto(text, bytes).read === text.length ? bytes : encodeText(text)
 }
 
 function decodeJson(bytes: Uint8Array): unknown {
-  if (bytes.length === 0) return undefined
-  const text = decodeText(bytes)
+  return bytes.length === 0 ? undefined : parseValue(decodeText(bytes))
+}
+
+/** The encoding of the default codec, as text. */
+export function stringifyValue(value: unknown): string {
+  return isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`
+}
+
+export function parseValue(text: string): unknown {
   return text.startsWith('!') ? untag(JSON.parse(text.slice(1))) : JSON.parse(text)
 }
 
@@ -91,7 +98,7 @@ function hasIgnoredProperties(value: object): boolean {
 }
 
 /** Classes are compared by name, because values may come from another realm, as they do under Jest. */
-function classNameOf(value: object): string {
+export function classNameOf(value: object): string {
   const prototype = Object.getPrototypeOf(value) as { readonly constructor?: { name: string } } | null
   return prototype?.constructor?.name ?? 'Object'
 }

@@ -23,7 +23,7 @@ interface Parts {
   readonly events: EventQueue
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
-  readonly applier: Pick<Applier, 'index' | 'checksum'>
+  readonly applier: Pick<Applier, 'index' | 'revision' | 'checksum'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly proposals: Pick<Proposals, 'propose'>
 }
@@ -34,6 +34,8 @@ export class Checksums {
   /** Requests up to this index were answered before the node restarted, or are too old to matter. */
   readonly #startIndex: LogIndex
   #dueAt: number
+  /** The revision at the latest request. */
+  #checkedRevision = 0
   #own: ChecksumReport | null = null
   #mismatches = 0
 
@@ -48,13 +50,13 @@ export class Checksums {
     return this.#mismatches
   }
 
-  /** On the leader, requests the checksums once per interval. */
+  /** On the leader, requests the checksums once per interval, unless no command has been applied since. */
   onTimer(): void {
     const { id, clock, checksumIntervalMs, stateMachine } = this.#options
     if (this.#parts.core.leader !== id || stateMachine.checksum === undefined || clock.now() < this.#dueAt)
       return
     this.#dueAt = clock.now() + checksumIntervalMs
-    this.#propose({ type: 'requestChecksums' })
+    if (this.#parts.applier.revision !== this.#checkedRevision) this.#propose({ type: 'requestChecksums' })
   }
 
   /** Compares the reports in the batch that was just applied, and answers a request at its end. */
@@ -62,6 +64,7 @@ export class Checksums {
     const { clock, checksumIntervalMs, stateMachine } = this.#options
     const { tasks, applier } = this.#parts
     for (const report of checksumReports) this.#compare(report)
+    if (needsChecksum) this.#checkedRevision = applier.revision
     if (!needsChecksum || applier.index <= this.#startIndex || stateMachine.checksum === undefined) return
     this.#dueAt = clock.now() + checksumIntervalMs
     void tasks.spawn(this.#report(applier.index))

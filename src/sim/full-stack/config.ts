@@ -225,10 +225,10 @@ const combinations: readonly (readonly FaultKind[])[] = [
 /** All fault kinds. */
 export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
 
-/** A variant of the built-in state machine: synchronous, asynchronous, or a `DurableStateMachine`. */
-export type MachineKind = 'sync' | 'async' | 'disk'
+/** A variant of the built-in state machine: synchronous, asynchronous, a `DurableStateMachine`, or a map, locks and a scheduler. */
+export type MachineKind = 'sync' | 'async' | 'disk' | 'machines'
 
-export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk']
+export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk', 'machines']
 
 type NodeSettings = Omit<
   RaftNodeOptions<never, never, never, never>,
@@ -311,7 +311,7 @@ export function randomConfig(
     voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
     groups,
     clients: rng.pick(isBusy ? [32] : [2, 4, 8]),
-    machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
+    machine: rng.pick(['sync', seed % 4 === 0 ? 'machines' : 'sync', 'async', 'disk', 'disk']),
     isNamed,
     faultPhaseMs: 10_000,
     faults,

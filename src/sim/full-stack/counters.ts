@@ -8,6 +8,7 @@ import type { ApplyContext, Codec } from '../../node/api/state-machine.ts'
 import type { Application, SimulatedClient } from './application.ts'
 import type { Config } from './config.ts'
 import type { SimulatedDisk } from './database.ts'
+import { machinesApplication } from './machines/built-in.ts'
 
 interface Addition {
   readonly key: number
@@ -19,6 +20,7 @@ interface Addition {
 const keys = 4
 
 export function builtInApplication({ seed, groups, machine: kind }: Config): Application {
+  if (kind === 'machines') return machinesApplication(seed)
   const hasVersions = seed % 11 > 2
   const release =
     (number: 1 | 2): Application['stateMachine'] =>

@@ -4,6 +4,8 @@ import { Buffer } from 'node:buffer'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
+import type { MachineCall } from '../../machines/call.ts'
+import type { NodeEnvironment } from '../../node/raft-node.ts'
 import { isThenable } from '../../node/util/async.ts'
 import { timeSliceMs } from '../../node/util/clock.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
@@ -25,6 +27,7 @@ import { type Application, execute, type Machine } from './application.ts'
 import type { CommandLog, Source, TaggedCommand } from './command-log.ts'
 import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
+import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
 import type { World } from './world.ts'
 
 /** A query, with the value of `CommandLog.observed` for each cluster at the time of the call. */
@@ -123,6 +126,15 @@ export class ObservedMachine {
         : { restoreFrom: (chunks, context) => this.#restore(() => concatChunks(chunks), context) }),
       ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
+      ...(machine instanceof SimulatedMachines && {
+        attachNode: (node: TaggedNode, environment: NodeEnvironment) =>
+          machine.started(node, environment, {
+            world,
+            clock: owner.clock,
+            rng: this.#rng,
+            cluster: owner.commands,
+          }),
+      }),
     }
   }
 
@@ -188,6 +200,8 @@ export class ObservedMachine {
     const commands = this.#owner.commands()
     const position = this.#position
     this.#checkVersion('query', context)
+    if (query !== probe && this.#machine instanceof SimulatedMachines)
+      this.#machine.assertCanQuery(query as MachineCall, context.version)
     if (query !== probe && this.#machine.query === undefined)
       this.#world.violated(
         'UnexpectedError',

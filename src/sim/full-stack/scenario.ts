@@ -1,4 +1,5 @@
 import type { History } from './history.ts'
+import { machineCoverage } from './machines/built-in.ts'
 import { rolloutCoverage } from './rollout.ts'
 
 /** A deployment, together with its clients, its faults and its final checks. */
@@ -15,6 +16,7 @@ export const commonCoverage: readonly string[] = [
   'timestamp checked despite a wrong clock',
   'timestamp is current after the faults',
   ...rolloutCoverage,
+  ...machineCoverage,
   'apply stalled',
   'backup from a replaced member',
   'command applied during serialize()',

@@ -1,7 +1,8 @@
 /** The public entry point of the full-stack simulator. */
 
 import { OptionsError, RaftError } from '../../core/errors.ts'
-import { assertInteger, withDefaults } from '../../core/validate.ts'
+import { assertInteger, isObject, withDefaults } from '../../core/validate.ts'
+import type { Machines } from '../../machines/definition.ts'
 import { assertKnownOptions, type Codecs, resolveCodecs } from '../../node/api/options.ts'
 import type { Codec, StateMachine } from '../../node/api/state-machine.ts'
 import { mix } from '../env/rng.ts'
@@ -16,6 +17,7 @@ import {
 } from './config.ts'
 import { builtInApplication } from './counters.ts'
 import type { SimulatedDisk } from './database.ts'
+import { type SimulateMachinesOptions, toStateMachineOptions } from './machines/options.ts'
 import { run, type RunResult, shrink } from './run.ts'
 import type { CallCounts, Failure, Invariant } from './world.ts'
 
@@ -183,6 +185,12 @@ export class SimulationError extends RaftError {
   }
 }
 
+/** Simulates a cluster whose nodes have `machines`, with the faults and checks that the next signature describes. */
+export function simulate<M extends Machines>(
+  options: SimulateMachinesOptions<M> &
+    RunOptions &
+    Pick<SimulateOptions<never, never, never, never, never>, 'shrink' | 'log'>,
+): Promise<SimulationSummary>
 /**
  * Runs a cluster of real `RaftNode`s, each with a real `WalStorage`, on a simulated network, disks and clocks. It injects
  * faults and operator mistakes while clients run the workload. It then heals the cluster, which must recover.
@@ -218,17 +226,15 @@ export class SimulationError extends RaftError {
  * })
  * ```
  */
-export async function simulate<
-  Machine,
-  Command,
-  Result,
-  Query = void,
-  QueryResult = never,
-  Previous = unknown,
->(
-  options: SimulateOptions<Machine, Command, Result, Query, QueryResult, Previous> = {},
-): Promise<SimulationSummary> {
-  const resolved = resolveOptions(options as AnyOptions)
+export function simulate<Machine, Command, Result, Query = void, QueryResult = never, Previous = unknown>(
+  options?: SimulateOptions<Machine, Command, Result, Query, QueryResult, Previous>,
+): Promise<SimulationSummary>
+export async function simulate(input: unknown = {}): Promise<SimulationSummary> {
+  const hasMachines = isObject(input) && 'machines' in input
+  const options = (
+    hasMachines ? toStateMachineOptions(input as SimulateMachinesOptions<Machines>) : input
+  ) as AnyOptions
+  const resolved = resolveOptions(options)
   const calls = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   const faults: Partial<Record<FaultKind, number>> = {}
   let hash = 0

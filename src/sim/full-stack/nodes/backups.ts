@@ -66,6 +66,8 @@ export async function checkBackup(
   const disk = new NodeDisk(world, scratchComputer)
   const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
   const machine = new ObservedMachine(world, deployment.app, owner)
+  // Timers and the code of a member would add to the commands of the cluster.
+  const stateMachine = { ...machine.stateMachine, attachNode: undefined }
   try {
     const storage = await disk.open()
     const used = world.identifiers.highest
@@ -76,7 +78,7 @@ export async function checkBackup(
       clock,
       random,
       storage,
-      stateMachine: machine.stateMachine,
+      stateMachine,
       transport: noPeers,
       codecs: { command: taggedCodec, result: deployment.app.codecs.result },
       // An activation would add to the commands of the cluster.

@@ -1,0 +1,186 @@
+/** The requester's part of a lock: it waits for its turn, renews its lease, and notices when it may have lost the lock. */
+
+import { UsageError } from '../../core/errors.ts'
+import type { ClientContext, MachineClient } from '../client.ts'
+import { LockLostError } from '../errors.ts'
+import type { LockCommands } from './lock-table.ts'
+import { retry, sleep } from './waiting.ts'
+
+/** A granted lock. */
+export interface Lock {
+  readonly name: string
+  /**
+   * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease has ended, so
+   * have the protected resource refuse a token lower than one it has seen.
+   */
+  readonly token: number
+  /**
+   * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's monotonic clock.
+   * It is also aborted when the lock is released or the node stops.
+   */
+  readonly signal: AbortSignal
+}
+
+/** A lock that its holder must release. */
+export interface HeldLock extends Lock, AsyncDisposable {
+  /**
+   * Aborts the signal and passes the lock on. If the cluster is unreachable, the lease expires instead.
+   * @throws LockLostError if the lock had been lost before
+   * @throws UsageError if the lock was already released. It has no effect on the present holder
+   */
+  release(): Promise<void>
+}
+
+export interface LeaseOptions {
+  readonly ttlMs: number
+  readonly wait: boolean
+  /** Aborts the request until it is granted. */
+  readonly signal: AbortSignal | undefined
+}
+
+type Table = MachineClient<LockCommands, string>
+
+/** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
+const trustedShare = 0.9
+const renewalsPerLease = 4
+
+/** Returns `null` if the lock is taken and `wait` is false. */
+export async function acquire(
+  table: Table,
+  context: ClientContext,
+  name: string,
+  { ttlMs, wait, signal: callerSignal }: LeaseOptions,
+): Promise<HeldLock | null> {
+  callerSignal?.throwIfAborted()
+  const { clock, random } = context
+  const id = Array.from({ length: 3 }, () => Math.floor(random() * 2 ** 26).toString(36)).join('.')
+  const controller = new AbortController()
+  const { signal } = controller
+  const abort = (): void => controller.abort(callerSignal?.reason)
+  const unsubscribe = context.onStop((error) => controller.abort(error))
+  callerSignal?.addEventListener('abort', abort)
+  let wake = new AbortController()
+  signal.addEventListener('abort', () => wake.abort())
+  const turns = table.watch({ key: id, signal })
+  const awaitTurns = async (): Promise<void> => {
+    for await (const _ of turns) wake.abort()
+  }
+  // The watcher only shortens the wait. If it fails, the next renewal finds out that it is this request's turn.
+  awaitTurns().catch(() => {})
+  try {
+    for (;;) {
+      wake = new AbortController()
+      let sentAt = 0
+      const claim = (): Promise<number | null> => {
+        sentAt = clock.now()
+        return table.with({ signal }).claim(name, id, ttlMs, wait)
+      }
+      const token = await (wait ? retry(context, signal, claim) : claim())
+      signal.throwIfAborted()
+      if (token === null && !wait) return null
+      if (token === null) await sleep(context, ttlMs / renewalsPerLease, wake.signal)
+      // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
+      else if (clock.now() < sentAt + ttlMs / 2)
+        return new Lease(table, context, { name, id, token, ttlMs }, sentAt)
+    }
+  } catch (error) {
+    table.release(name, id).catch(() => {})
+    throw signal.aborted ? signal.reason : error
+  } finally {
+    void turns.return?.()
+    unsubscribe()
+    callerSignal?.removeEventListener('abort', abort)
+  }
+}
+
+interface Grant {
+  readonly name: string
+  readonly id: string
+  readonly token: number
+  readonly ttlMs: number
+}
+
+class Lease implements HeldLock {
+  readonly name: string
+  readonly token: number
+  readonly signal: AbortSignal
+  readonly #table: Table
+  readonly #context: ClientContext
+  readonly #grant: Grant
+  readonly #controller = new AbortController()
+  #expiresAt = 0
+  #cancelTimer = (): void => {}
+  #isReleased = false
+
+  constructor(table: Table, context: ClientContext, grant: Grant, sentAt: number) {
+    this.name = grant.name
+    this.token = grant.token
+    this.signal = this.#controller.signal
+    this.#table = table
+    this.#context = context
+    this.#grant = grant
+    const unsubscribe = context.onStop((error) => this.#lose('the node no longer serves requests', error))
+    this.signal.addEventListener('abort', () => {
+      unsubscribe()
+      this.#cancelTimer()
+    })
+    this.#renewFrom(sentAt).catch((error: unknown) => this.#lose('its renewal failed', error))
+  }
+
+  async release(): Promise<void> {
+    const { name, id, ttlMs } = this.#grant
+    if (this.#isReleased)
+      throw new UsageError(
+        'ERR_INVALID_ARGUMENT',
+        `Cannot release the lock ${JSON.stringify(name)} twice`,
+        '',
+        name,
+      )
+    this.#isReleased = true
+    // After a pause of the process, the holder may finish before the overdue timer fires.
+    if (this.#context.clock.now() >= this.#expiresAt) this.#expire()
+    const wasLost = this.signal.aborted
+    this.#controller.abort()
+    const released = this.#table
+      .with({ timeoutMs: ttlMs })
+      .release(name, id)
+      .catch(() => {})
+    if (wasLost) throw this.signal.reason as Error
+    await released
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (!this.#isReleased) await this.release()
+  }
+
+  /**
+   * The lease is counted from before the command was sent. The cluster counts it from the time at which the leader appended the
+   * command, which is later. If it were counted from the response, a slow response would let the holder outlast its lease.
+   */
+  async #renewFrom(grantSentAt: number): Promise<void> {
+    const context = this.#context
+    const { name, id, token, ttlMs } = this.#grant
+    const { signal } = this
+    let sentAt = grantSentAt
+    const renew = (): Promise<boolean> => {
+      sentAt = context.clock.now()
+      return this.#table.with({ signal }).renew(name, id, token)
+    }
+    do {
+      if (signal.aborted) return
+      this.#expiresAt = sentAt + trustedShare * ttlMs
+      this.#cancelTimer()
+      this.#cancelTimer = context.clock.setTimer(this.#expiresAt - context.clock.now(), () => this.#expire())
+      await sleep(context, sentAt + ttlMs / renewalsPerLease - context.clock.now(), signal)
+    } while (await retry(context, signal, renew))
+    this.#lose('its lease has expired')
+  }
+
+  #expire(): void {
+    this.#lose(`its lease of ${this.#grant.ttlMs} ms was not renewed in time`)
+  }
+
+  #lose(problem: string, cause?: unknown): void {
+    if (!this.signal.aborted) this.#controller.abort(new LockLostError(this.name, problem, cause))
+  }
+}

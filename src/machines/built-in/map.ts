@@ -1,0 +1,222 @@
+/** A replicated map with string keys. */
+
+import type { CommonMethods } from '../client.ts'
+import { type CommandContext, defineMachine, type Machine } from '../definition.ts'
+import type { HistoryOptions } from '../history.ts'
+import type { SchemaResult, StandardSchema } from '../schema.ts'
+import { checkOptions, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
+
+/** Options of {@link map}. */
+export interface MapOptions<Value> {
+  /** Validates each value that is written. */
+  readonly schema?: StandardSchema<Value> | undefined
+  /** Limits the changes that are retained for watchers. */
+  readonly history?: HistoryOptions | undefined
+}
+
+/** Options of a write to a map. */
+export interface SetOptions {
+  /** Deletes the key after this many milliseconds, never earlier. A later write replaces or removes the limit. */
+  readonly ttlMs?: number | undefined
+}
+
+/** One key of {@link MapMethods.update}. */
+export interface MapUpdate<Value> extends SetOptions {
+  readonly key: string
+  /** The new value. `undefined` deletes the key. Without this property, the key is only compared. */
+  readonly value?: Value | undefined
+  /** The value that the key must have. `undefined` requires it to be missing. Without this property, any value will do. */
+  readonly expected?: Value | undefined
+}
+
+/** Options of {@link MapMethods.list}. */
+export interface ListOptions {
+  /** Selects the keys that start with this string. */
+  readonly prefix?: string | undefined
+  /** Selects the keys that are greater than this one, such as the last key of the previous page. */
+  readonly after?: string | undefined
+  /** The maximum number of entries. By default there is none. */
+  readonly limit?: number | undefined
+}
+
+/** An event of a map. Watchers select it by its `key`. */
+export type MapChange<Value> =
+  | { readonly type: 'set'; readonly key: string; readonly value: Value }
+  | { readonly type: 'delete' | 'expire'; readonly key: string; readonly value?: undefined }
+
+/** The commands and queries of a map. Values are copied, and compared by their contents. */
+export interface MapMethods<Value> {
+  /** Returns the value, or `undefined` if the key is missing. */
+  readonly get: (key: string) => Promise<Value | undefined>
+  /** Sets a key to any value but `undefined`. */
+  readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
+  /** Returns whether the key existed. */
+  readonly delete: (key: string) => Promise<boolean>
+  /** Sets a key if it has the expected value, and returns whether it did. `undefined` stands for a missing key. */
+  readonly compareAndSet: (
+    key: string,
+    expected: Value | undefined,
+    value: Value | undefined,
+    options?: SetOptions,
+  ) => Promise<boolean>
+  /** Makes all changes atomically if every key has its expected value, and returns whether it did. */
+  readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
+  /** Returns entries in the order of their keys, and the position from which to watch them. It scans all keys. */
+  readonly list: (options?: ListOptions) => Promise<{ entries: [string, Value][]; position: string }>
+}
+
+/** A map as `node.machines` exposes it. */
+export type MapClient<Value> = MapMethods<Value> & CommonMethods<MapMethods<Value>, MapChange<Value>>
+
+/**
+ * Returns a replicated map, with compare-and-set, atomic updates of several keys, expiry and watch.
+ *
+ * @example
+ * ```ts
+ * import { map } from 'quorate'
+ * import { openNode } from 'quorate/node'
+ *
+ * const node = await openNode({ name: 'app-0', directory: 'data/flags', machines: { flags: map<boolean>() } })
+ * await node.machines.flags.set('dark-mode', true, { ttlMs: 60_000 })
+ * await node.stop()
+ * ```
+ */
+export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<Value>, Map<string, Value>> {
+  checkOptions(options, {
+    schema: ['a Standard Schema', (value) => '~standard' in Object(value)],
+    history: ['an object', (value) => typeof value === 'object'],
+  })
+  const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)
+  const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
+  return defineMachine({
+    state: () => new Map<string, Value>(),
+    eventKey: (change: MapChange<Value>) => change.key,
+    history: options.history,
+    commands: {
+      set(context, key: string, value: Value, { ttlMs }: SetOptions = {}) {
+        write(context, key, value, ttlMs)
+      },
+      delete(context, key: string) {
+        const existed = context.state.has(key)
+        write(context, key, undefined)
+        return existed
+      },
+      compareAndSet(context, key: string, expected?: Value, value?: Value, { ttlMs }: SetOptions = {}) {
+        if (!isEqual(context.state.get(key), expected)) return false
+        write(context, key, value, ttlMs)
+        return true
+      },
+      update(context, updates: readonly MapUpdate<Value>[]) {
+        if (updates.some((one) => 'expected' in one && !isEqual(context.state.get(one.key), one.expected)))
+          return false
+        for (const one of updates) if ('value' in one) write(context, one.key, one.value, one.ttlMs)
+        return true
+      },
+    },
+    queries: {
+      get: ({ state }, key: string) => state.get(key),
+      list: ({ state, position }, range: ListOptions = {}) => ({
+        entries: firstKeys(state, range).map((key): [string, Value] => [key, state.get(key) as Value]),
+        position,
+      }),
+    },
+    onTimer({ state, emit }, key) {
+      state.delete(key)
+      emit({ type: 'expire', key })
+    },
+    schemas: {
+      set: [text, valueSchema, setOptions],
+      delete: [text],
+      compareAndSet: [text, undefined, optional(valueSchema), setOptions],
+      update: [updatesSchema(optional(valueSchema))],
+      get: [text],
+      list: [optionsSchema<ListOptions>({ prefix: string, after: string, limit: positiveInteger })],
+    },
+  })
+}
+
+function write<Value>(
+  { state, emit, setTimer, clearTimer }: CommandContext<Map<string, Value>, MapChange<Value>>,
+  key: string,
+  value: Value | undefined,
+  ttlMs?: number,
+): void {
+  if (value !== undefined) {
+    emit({ type: 'set', key, value })
+    state.set(key, value)
+  } else if (state.delete(key)) emit({ type: 'delete', key })
+  if (value === undefined || ttlMs === undefined) clearTimer(key)
+  else setTimer(key, { afterMs: ttlMs })
+}
+
+/** Keeps only the smallest keys during the scan, because sorting all keys of a large map would block the event loop. */
+function firstKeys(state: ReadonlyMap<string, unknown>, range: ListOptions): string[] {
+  const { prefix = '', after, limit = Infinity } = range
+  let keys: string[] = []
+  let end: string | undefined
+  for (const key of state.keys()) {
+    if (!key.startsWith(prefix) || (after !== undefined && key <= after) || (end !== undefined && key > end))
+      continue
+    if (keys.push(key) <= 2 * limit) continue
+    end = keys.sort()[limit]
+    keys = keys.slice(0, limit)
+  }
+  return keys.sort().slice(0, limit)
+}
+
+/** Compares values of the default codec. The order of properties does not matter, but that of collections does. */
+function isEqual(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
+  if (Object.prototype.toString.call(a) !== Object.prototype.toString.call(b)) return false
+  if (a instanceof Date) return Object.is(Number(a), Number(b))
+  if (a instanceof Error && a.message !== (b as Error).message) return false
+  if (Symbol.iterator in a) {
+    const [first, second] = [[...(a as Iterable<unknown>)], [...(b as Iterable<unknown>)]]
+    return first.length === second.length && first.every((item, i) => isEqual(item, second[i]))
+  }
+  const properties = new Map(Object.entries(b))
+  return (
+    Object.keys(a).length === properties.size &&
+    Object.entries(a).every(([name, item]) => properties.has(name) && isEqual(item, properties.get(name)))
+  )
+}
+
+function optional<Value>(inner: StandardSchema<Value>): StandardSchema<Value | undefined> {
+  return {
+    '~standard': {
+      validate: (value) => (value === undefined ? { value } : inner['~standard'].validate(value)),
+    },
+  }
+}
+
+function updatesSchema<Value>(values: StandardSchema<Value | undefined>): StandardSchema<MapUpdate<Value>[]> {
+  const any = ['any value', () => true] as const
+  const validate = (
+    input: unknown,
+  ): SchemaResult<MapUpdate<Value>[]> | Promise<SchemaResult<MapUpdate<Value>[]>> => {
+    const updates = input as readonly MapUpdate<Value>[]
+    if (
+      !Array.isArray(input) ||
+      updates.some((one) => typeof (one as Partial<typeof one> | null)?.key !== 'string')
+    )
+      return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
+    for (const one of updates)
+      checkOptions(one, { key: string, value: any, expected: any, ttlMs: positiveInteger })
+    const collect = (
+      results: readonly SchemaResult<Value | undefined>[],
+    ): SchemaResult<MapUpdate<Value>[]> => {
+      const output: MapUpdate<Value>[] = []
+      for (const [i, result] of results.entries()) {
+        if (result.issues !== undefined) return result
+        const one = updates[i] as MapUpdate<Value>
+        output.push('value' in one ? { ...one, value: result.value } : one)
+      }
+      return { value: output }
+    }
+    const results = updates.map(({ value }) => values['~standard'].validate(value))
+    return results.some((result) => 'then' in result)
+      ? Promise.all(results.map((result) => Promise.resolve(result))).then(collect)
+      : collect(results as SchemaResult<Value | undefined>[])
+  }
+  return { '~standard': { validate } }
+}

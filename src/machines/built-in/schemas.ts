@@ -1,0 +1,46 @@
+/** Validation for the built-in machines, which cannot depend on a schema library. */
+
+import { OptionsError } from '../../core/errors.ts'
+import type { StandardSchema } from '../schema.ts'
+
+/** Returns a schema that accepts the values for which `isValid` returns true. */
+export function schema<T>(expected: string, isValid: (value: unknown) => boolean): StandardSchema<T> {
+  const issues = [{ message: `expected ${expected}` }]
+  return { '~standard': { validate: (value) => (isValid(value) ? { value: value as T } : { issues }) } }
+}
+
+export const text: StandardSchema<string> = /* @__PURE__ */ schema(
+  'a string',
+  (value) => typeof value === 'string',
+)
+
+type Rules = Readonly<Record<string, readonly [expected: string, isValid: (value: unknown) => boolean]>>
+
+/** @throws OptionsError if an option is unknown, or is set and breaks its rule */
+export function checkOptions(options: unknown, rules: Rules): void {
+  if (typeof options !== 'object' || options === null) throw new OptionsError('options', 'an object', options)
+  for (const [name, value] of Object.entries(options)) {
+    const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
+    if (rule === undefined)
+      throw new OptionsError(name, null, value, `The valid options are ${Object.keys(rules).join(', ')}`)
+    if (value !== undefined && !rule[1](value)) throw new OptionsError(name, rule[0], value)
+  }
+}
+
+export const positiveInteger: Rules[string] = [
+  'an integer >= 1',
+  (value) => Number.isSafeInteger(value) && (value as number) >= 1,
+]
+export const leaseTime: Rules[string] = [
+  'a number from 100 to 86,400,000',
+  (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
+]
+export const string: Rules[string] = ['a string', (value) => typeof value === 'string']
+
+/** Returns a schema for an optional object of options. It throws like {@link checkOptions}. */
+export function optionsSchema<T>(rules: Rules): StandardSchema<T> {
+  return schema('options', (options) => {
+    if (options !== undefined) checkOptions(options, rules)
+    return true
+  })
+}

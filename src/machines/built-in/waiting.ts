@@ -1,0 +1,43 @@
+/** Waiting and retrying, for the clients of the built-in machines. */
+
+import { OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
+import type { ClientContext } from '../client.ts'
+
+/** The pause before a request is repeated. */
+const retryMs = 100
+
+/** Resolves after `ms` milliseconds, or as soon as `signal` is aborted. */
+export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel()
+      signal.removeEventListener('abort', end)
+      resolve()
+    }
+    const cancel = clock.setTimer(ms, end)
+    signal.addEventListener('abort', end)
+    if (signal.aborted) end()
+  })
+}
+
+/** Returns whether a request has failed because of the state of the cluster, so that a later attempt may succeed. */
+export function isTemporary(error: unknown): boolean {
+  return error instanceof RefusedError || error instanceof OutcomeUnknownError
+}
+
+/** Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted. */
+export async function retry<T>(
+  context: ClientContext,
+  signal: AbortSignal,
+  request: () => Promise<T>,
+): Promise<T> {
+  for (;;) {
+    signal.throwIfAborted()
+    try {
+      return await request()
+    } catch (error) {
+      if (!isTemporary(error)) throw error
+    }
+    await sleep(context, retryMs, signal)
+  }
+}

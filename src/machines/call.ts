@@ -1,0 +1,15 @@
+/** The commands and queries that a node with machines handles. */
+
+import type { RaftNode } from '../node/raft-node.ts'
+
+/** A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. */
+export type MachineCall = readonly [machine: string, method: string, ...args: unknown[]] | readonly []
+
+/** The command that fires the due timers of all machines. */
+export const fireTimers: MachineCall = []
+
+/** The methods of the node that machines use. */
+export type MachineHandle = Pick<
+  RaftNode<MachineCall, unknown, MachineCall, unknown>,
+  'propose' | 'read' | 'barrier' | 'time' | 'whileLeader'
+>

@@ -1,0 +1,118 @@
+/** Turns the commands and queries of a machine into methods. */
+
+import type { Random } from '../core/random.ts'
+import type { LogFields, Logger } from '../node/api/logger.ts'
+import { assertKnownOptions, type CallOptions } from '../node/api/options.ts'
+import type { ClusterTime } from '../node/api/state-machine.ts'
+import type { Consistency } from '../node/raft-node.ts'
+import type { Clock } from '../node/util/clock.ts'
+import type { MachineCall } from './call.ts'
+import type { ResolvedMachine } from './definition.ts'
+import { validateArguments } from './schema.ts'
+import type { Watched, WatchOptions } from './watchers.ts'
+
+/** Options of the commands and queries of a machine. */
+export interface MachineCallOptions extends CallOptions {
+  /**
+   * Applies to queries.
+   * @defaultValue 'linearizable'
+   */
+  readonly consistency?: Consistency | undefined
+  /** Applies to commands: a repeated command returns the first result. See {@link ProposeOptions.idempotencyKey}. */
+  readonly idempotencyKey?: string | undefined
+}
+
+/** An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and {@link RaftNode.read}. */
+export type MachineMethods<Handlers> = {
+  readonly [Name in keyof Handlers]: Handlers[Name] extends (
+    context: never,
+    ...args: infer Args
+  ) => infer Result
+    ? (...args: Args) => Promise<Result>
+    : never
+}
+
+/** The methods that every machine has besides its commands and queries. */
+export interface CommonMethods<Methods, Event> {
+  /** Returns the commands and queries with these options, as in `bank.with({ signal }).deposit('savings', 5)`. */
+  with(options: MachineCallOptions): Methods
+  /**
+   * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
+   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`
+   */
+  watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
+}
+
+/** A machine as `node.machines` exposes it, unless it defines its own `client`. */
+export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> &
+  CommonMethods<MachineMethods<Handlers>, Event>
+
+/** The member on which the `client` function of a machine runs. Use its clock and randomness, which `simulate` controls. */
+export interface ClientContext {
+  /** The `clock` option of the node. */
+  readonly clock: Clock
+  /** The `random` option of the node. */
+  readonly random: Random
+  /** Like {@link RaftNode.time}. */
+  readonly time: () => ClusterTime
+  /** Writes to the logger of the node. */
+  readonly log: (level: keyof Logger, message: string, fields?: LogFields) => void
+  /**
+   * Calls `listener` once the node no longer serves requests, or soon if that is already so. It receives the
+   * `RefusedError` with which requests then fail. Returns a function that removes the listener.
+   */
+  readonly onStop: (listener: (error: Error) => void) => () => void
+}
+
+/** The methods of a node that a client uses. */
+interface Caller {
+  propose(call: MachineCall, options: MachineCallOptions): Promise<{ readonly result: unknown }>
+  read(call: MachineCall, options: MachineCallOptions): Promise<unknown>
+}
+
+const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey']
+
+export function createClient(
+  name: string,
+  machine: ResolvedMachine,
+  node: Caller,
+  watch: (options: WatchOptions) => AsyncIterableIterator<Watched<unknown>>,
+): CommonMethods<object, unknown> {
+  function createMethod(method: string, send: (call: MachineCall) => Promise<unknown>) {
+    const schemas = machine.schemas.get(method)
+    const label = `${name}.${method}`
+    const submit = (args: unknown[]): Promise<unknown> => {
+      // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
+      while (args.length > 0 && args.at(-1) === undefined) args.pop()
+      return send([name, method, ...args])
+    }
+    return (...args: unknown[]): Promise<unknown> => {
+      try {
+        const valid = schemas === undefined ? args : validateArguments(label, schemas, args)
+        return Array.isArray(valid) ? submit(valid) : valid.then(submit)
+      } catch (error) {
+        return Promise.reject(error as Error)
+      }
+    }
+  }
+
+  function createMethods(options: MachineCallOptions): object {
+    assertKnownOptions('options', options, optionNames)
+    const { signal, timeoutMs, consistency, idempotencyKey } = options
+    const proposeOptions = { signal, timeoutMs, idempotencyKey }
+    const readOptions = { signal, timeoutMs, consistency }
+    const propose = (call: MachineCall): Promise<unknown> => node.propose(call, proposeOptions).then(resultOf)
+    const read = (call: MachineCall): Promise<unknown> => node.read(call, readOptions)
+    const methods: Record<string, unknown> = {}
+    for (const method of machine.commands.keys()) methods[method] = createMethod(method, propose)
+    for (const method of machine.queries.keys()) methods[method] = createMethod(method, read)
+    return methods
+  }
+
+  return { ...createMethods({}), with: createMethods, watch: (options = {}) => watch(options) }
+}
+
+function resultOf({ result }: { readonly result: unknown }): unknown {
+  return result
+}

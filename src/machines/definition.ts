@@ -1,0 +1,257 @@
+/** The definition of a machine, and the types that are inferred from it. */
+
+import { OptionsError } from '../core/errors.ts'
+import { assertInteger, isObject } from '../core/validate.ts'
+import { assertKnownOptions } from '../node/api/options.ts'
+import type { ApplyContext } from '../node/api/state-machine.ts'
+import type { ClientContext, MachineClient } from './client.ts'
+import type { HistoryOptions } from './history.ts'
+import type { StandardSchema } from './schema.ts'
+import type { TimerOptions } from './timers.ts'
+
+/** The first argument of a command, a timer handler and a migration. It is the same on every member. */
+export interface CommandContext<State, Event = unknown> extends ApplyContext {
+  /** The live state. Change it in place. */
+  readonly state: State
+  /** Appends a copy of `event` to the history that watchers read. */
+  readonly emit: (event: Event) => void
+  /** Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key. */
+  readonly setTimer: (key: string, when: TimerOptions) => void
+  /** Cancels a timer, if it is pending. */
+  readonly clearTimer: (key: string) => void
+}
+
+/** The first argument of a query. */
+export interface QueryContext<State> {
+  /** The live state. Do not change it. */
+  readonly state: State
+  /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
+  readonly position: string
+  /** The version of the application in effect. */
+  readonly version: number
+}
+
+/** Commands or queries by name. */
+export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
+
+/** The arguments that a caller passes to a command or a query. */
+export type ArgumentsOf<Handler> = Handler extends (context: never, ...args: infer Args) => unknown
+  ? Args
+  : never
+
+/** A schema for each argument. An argument without one is not checked. */
+export type ArgumentSchemas<Args> = {
+  readonly [Index in keyof Args]?: StandardSchema<Args[Index]> | undefined
+}
+
+/** The argument of {@link defineMachine}. */
+export interface MachineDefinition<State, Event, Commands, Queries, Client> {
+  /**
+   * Returns a new initial state, the same on every member. It is an object that holds only what the default codec
+   * supports. When a later version changes its shape, leave this function as it is and add a migration.
+   */
+  readonly state: () => State
+  /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
+  readonly eventKey?: ((event: Event) => string) | undefined
+  /**
+   * Synchronous, deterministic functions that change the state. One that throws fails for its caller with a
+   * `CommandRejectedError`, and the changes that it has made stay.
+   */
+  readonly commands: Commands & Handlers<CommandContext<State, Event>>
+  /** Synchronous functions that read the state. The caller receives a copy of the result. */
+  readonly queries?: (Queries & Handlers<QueryContext<State>>) | undefined
+  /** Called through the log when a timer is due. An exception is logged, and the timer is not repeated. */
+  readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
+  /** Validates the arguments of commands and queries on the caller's member. They receive the schemas' output. */
+  readonly schemas?:
+    | NoInfer<{
+        readonly [Name in keyof (Commands & Queries)]?: ArgumentSchemas<
+          ArgumentsOf<(Commands & Queries)[Name]>
+        >
+      }>
+    | undefined
+  /** The version of the application that introduced a command. Until it is in effect, the command is refused. */
+  readonly since?: NoInfer<{ readonly [Name in keyof Commands]?: number }> | undefined
+  /**
+   * Converts the state when a version of the application is activated, in place or by returning a new one. A new cluster
+   * runs every migration. An exception stops the node.
+   */
+  readonly migrations?:
+    | NoInfer<Readonly<Record<number, (context: CommandContext<State, Event>) => State | void>>>
+    | undefined
+  /** Limits the events that each member retains for watchers. */
+  readonly history?: HistoryOptions | undefined
+  /**
+   * Returns the object that `node.machines` exposes in place of the commands and queries, for methods that need several
+   * calls or that run the caller's code. It is called once on each member, at the first use.
+   */
+  readonly client?:
+    | ((machine: MachineClient<Commands & Queries, Event>, context: ClientContext) => Client)
+    | undefined
+}
+
+/** A machine for the `machines` option. It has no state of its own, so any number of nodes may share it. */
+export interface Machine<Client = unknown, State = unknown> {
+  /**
+   * Returns the same machine, as one that the given version of the application adds. Until that version is in effect, its
+   * commands and queries are refused with `version-not-active`.
+   */
+  since(version: number): Machine<Client, State>
+  /** Exists only for type inference. */
+  readonly types?: { readonly client: Client; readonly state: State }
+  /** @internal */
+  readonly resolved: ResolvedMachine
+}
+
+/** Machines by name. The names are stored in the log, so they must never change. */
+export type Machines = Readonly<Record<string, Machine>>
+
+/** The type of `node.machines`. */
+export type MachineClients<M extends Machines> = {
+  readonly [Name in keyof M]: NonNullable<M[Name]['types']>['client']
+}
+
+type Handler<Context> = (context: Context, ...args: readonly unknown[]) => unknown
+
+/** A validated definition. Its tables are Maps, so that a name such as `constructor` finds nothing. */
+export interface ResolvedMachine {
+  readonly state: () => unknown
+  readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
+  readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
+  readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
+  readonly commandVersions: ReadonlyMap<string, number>
+  readonly migrations: ReadonlyMap<number, Handler<CommandContext<unknown>>>
+  readonly eventKey: ((event: unknown) => string) | undefined
+  readonly onTimer: ((context: CommandContext<unknown>, key: string) => void) | undefined
+  readonly client: ((machine: never, context: ClientContext) => unknown) | undefined
+  readonly history: { readonly maxEvents: number; readonly maxBytes: number }
+  /** The version of the application that adds the machine. */
+  readonly firstVersion: number
+}
+
+/**
+ * Defines a state machine whose commands and queries are typed functions. Snapshots and checksums are automatic.
+ *
+ * @throws OptionsError if the definition is invalid
+ * @example
+ * ```ts
+ * import { defineMachine } from 'quorate'
+ * import { openNode } from 'quorate/node'
+ *
+ * const bank = defineMachine({
+ *   state: () => new Map<string, number>(),
+ *   commands: {
+ *     deposit({ state }, account: string, amount: number) {
+ *       const balance = (state.get(account) ?? 0) + amount
+ *       state.set(account, balance)
+ *       return balance
+ *     },
+ *   },
+ *   queries: { balance: ({ state }, account: string) => state.get(account) ?? 0 },
+ * })
+ *
+ * const node = await openNode({ name: 'app-0', directory: 'data/bank', machines: { bank } })
+ * console.log(await node.machines.bank.deposit('savings', 5))
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * 5
+ * ```
+ */
+export function defineMachine<
+  State extends object,
+  Commands,
+  Queries = unknown,
+  Event = unknown,
+  Client = MachineClient<Commands & Queries, Event>,
+>(
+  definition: MachineDefinition<State, Event, Commands, Queries, Client>,
+): Machine<NoInfer<Client>, NoInfer<State>> {
+  return toMachine(resolveDefinition(definition as never))
+}
+
+function toMachine<Client, State>(resolved: ResolvedMachine): Machine<Client, State> {
+  return {
+    resolved,
+    since(version) {
+      assertInteger('version', version, 1)
+      return toMachine({ ...resolved, firstVersion: version })
+    },
+  }
+}
+
+type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown, unknown>
+
+const functionNames = ['eventKey', 'onTimer', 'client'] as const
+const tableNames = ['commands', 'queries', 'schemas', 'since', 'migrations', 'history'] as const
+/** The client's own methods, and `then`, which would make `await` mistake the client for a promise. */
+const reservedNames: readonly string[] = ['with', 'watch', 'then']
+
+function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
+  assertKnownOptions('options', definition, ['state', ...functionNames, ...tableNames])
+  const { state, eventKey, onTimer, client, schemas = {}, since = {}, history = {} } = definition
+  assertSynchronous('state', state)
+  for (const name of functionNames)
+    if (definition[name] !== undefined) assertSynchronous(name, definition[name])
+  const commands = toHandlers('commands', definition.commands)
+  const queries = toHandlers('queries', definition.queries ?? {})
+  const names = [...commands.keys(), ...queries.keys()]
+  for (const [i, name] of names.entries())
+    if (reservedNames.includes(name) || names.indexOf(name) < i)
+      throw new OptionsError(
+        i < commands.size ? 'commands' : 'queries',
+        `an object whose names are unique in the machine, and none of ${reservedNames.join(', ')}`,
+        name,
+      )
+
+  assertKnownOptions('schemas', schemas, names)
+  for (const [name, list] of Object.entries(schemas))
+    if (
+      !Array.isArray(list) ||
+      !list.every((schema) => schema === undefined || '~standard' in Object(schema))
+    )
+      throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
+  assertKnownOptions('since', since, [...commands.keys()])
+  for (const [name, version] of Object.entries(since)) assertInteger(`since.${name}`, version, 1)
+  const migrations = new Map<number, Handler<unknown>>()
+  for (const [version, migrate] of toHandlers('migrations', definition.migrations ?? {})) {
+    assertInteger(
+      'migrations',
+      Number(version),
+      2,
+      'Name each migration after the version that it converts to',
+    )
+    migrations.set(Number(version), migrate)
+  }
+  assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
+  const { maxEvents = 10_000, maxBytes = 8 * 2 ** 20 } = history
+  assertInteger('history.maxEvents', maxEvents, 1)
+  assertInteger('history.maxBytes', maxBytes, 1)
+
+  return {
+    state,
+    commands,
+    queries,
+    schemas: new Map(Object.entries(schemas)),
+    commandVersions: new Map(Object.entries(since)),
+    migrations,
+    eventKey,
+    onTimer,
+    client,
+    history: { maxEvents, maxBytes },
+    firstVersion: 1,
+  }
+}
+
+function toHandlers(option: string, handlers: unknown): Map<string, Handler<unknown>> {
+  if (!isObject(handlers)) throw new OptionsError(option, 'an object of functions', handlers)
+  for (const [name, handler] of Object.entries(handlers)) assertSynchronous(`${option}.${name}`, handler)
+  return new Map(Object.entries(handlers as Record<string, Handler<unknown>>))
+}
+
+/** The code after an `await` would run between later commands, at another point on each replica. */
+function assertSynchronous(option: string, value: unknown): void {
+  if (typeof value !== 'function' || Symbol.toStringTag in value)
+    throw new OptionsError(option, 'a function that is neither async nor a generator', value)
+}

@@ -1,0 +1,29 @@
+/** The errors of machines. */
+
+import { RaftError } from '../core/errors.ts'
+
+/** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
+export class PositionError extends RaftError {
+  static override readonly name = 'PositionError'
+  /**
+   * - `expired`: the position is older than the events that this member retains.
+   * - `unknown`: the position is malformed, lies in the future, or belongs to another machine or cluster. That includes
+   *   positions that a restored backup does not contain.
+   */
+  readonly reason: 'expired' | 'unknown'
+
+  constructor(reason: PositionError['reason'], summary: string, position?: unknown) {
+    const fix = 'Read the state with a query that returns its `position`, and watch after that position'
+    super('ERR_WATCH_POSITION', summary, fix, position)
+    this.reason = reason
+  }
+}
+
+/** The holder of a lock could not renew its lease in time (`ERR_LOCK_LOST`), so another one may be granted the lock. */
+export class LockLostError extends RaftError {
+  static override readonly name = 'LockLostError'
+
+  constructor(name: string, problem: string, cause?: unknown) {
+    super('ERR_LOCK_LOST', `Lost the lock ${JSON.stringify(name)}: ${problem}`, '', name, cause)
+  }
+}

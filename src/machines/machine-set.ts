@@ -1,0 +1,178 @@
+/** The state machine that runs several machines under their names. */
+
+import { crc32 } from '../codec/crc32.ts'
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { RefusedError } from '../node/api/errors.ts'
+import type { ApplyContext, StateMachine, VersionContext } from '../node/api/state-machine.ts'
+import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
+import type { MachineCall, MachineHandle } from './call.ts'
+import { createClient } from './client.ts'
+import type { Machines } from './definition.ts'
+import { Instance, type InstanceOwner, type StoredMachine } from './instance.ts'
+import { createMember } from './member.ts'
+import { deserialize, serialize } from './serialize.ts'
+import { TimeSlice } from './time-slice.ts'
+import { TimerTask } from './timer-task.ts'
+import { Watcher } from './watchers.ts'
+
+export class MachineSet implements StateMachine<MachineCall, unknown, MachineCall, unknown>, Attachable {
+  readonly version: number
+  /** In the order of their names, so that the order of the `machines` option affects neither timers nor checksums. */
+  readonly #instances = new Map<string, Instance>()
+  readonly #slice = new TimeSlice()
+  #attached: {
+    readonly environment: NodeEnvironment
+    readonly timerTask: TimerTask
+    readonly clients: object
+  } | null = null
+
+  constructor(machines: Machines) {
+    this.version = versionOf(machines)
+    const owner: InstanceOwner = {
+      timersChanged: () => this.#attached?.timerTask.changed(),
+      failed: (message, fields) => void this.#attached?.environment.config.log('error', message, fields),
+    }
+    for (const [name, { resolved }] of Object.entries(machines).sort(([a], [b]) => (a < b ? -1 : 1)))
+      this.#instances.set(name, new Instance(name, resolved, owner))
+  }
+
+  get machines(): object {
+    if (this.#attached !== null) return this.#attached.clients
+    throw argumentError('Cannot use the machines before their node has started', 'Await its start', undefined)
+  }
+
+  attachNode(node: MachineHandle, environment: NodeEnvironment): void {
+    const { clock } = environment.config
+    const instances = [...this.#instances.values()]
+    // Clients are created at their first use, because a host may have thousands of idle groups.
+    const member = once(() => createMember(node, environment, this.#slice))
+    const clients = {}
+    for (const instance of instances) {
+      const { name, machine } = instance
+      const get = once(() => {
+        const client = createClient(
+          name,
+          machine,
+          node,
+          (options) => new Watcher(instance, member().source, options),
+        )
+        return machine.client === undefined ? client : machine.client(client as never, member().context)
+      })
+      Object.defineProperty(clients, name, { get, enumerable: true })
+    }
+    const timerTask = new TimerTask(node, clock, () => instances.map(({ timers }) => timers))
+    this.#slice.clock = clock
+    this.#attached = { environment, timerTask, clients }
+    Object.assign(node, { machines: clients })
+  }
+
+  commandVersion(call: MachineCall): number {
+    if (isFireTimers(call)) return 1
+    const { machine } = this.#find(call, 'commands')
+    return Math.max(machine.firstVersion, machine.commandVersions.get(call[1]) ?? 1)
+  }
+
+  /**
+   * An unknown command stops the node. Its proposer knew it, so the members that run the same code apply it, and a member that
+   * skipped it would diverge from them.
+   */
+  apply(call: MachineCall, context: ApplyContext): unknown {
+    if (!isFireTimers(call)) return this.#find(call, 'commands').apply(call[1], call.slice(2), context)
+    for (const instance of this.#instances.values()) instance.fireTimers(context)
+    return undefined
+  }
+
+  query(call: MachineCall, { version }: VersionContext): unknown {
+    const instance = this.#find(call, 'queries')
+    const { name, machine } = instance
+    if (machine.firstVersion <= version) return instance.query(call[1] as string, call.slice(2), version)
+    const problem = `The machine ${name} needs version ${machine.firstVersion} of the application, but version ${version} is in effect`
+    throw new RefusedError('version-not-active', problem)
+  }
+
+  migrate(context: ApplyContext): void {
+    for (const instance of this.#activeAt(context.version)) instance.migrate(context)
+  }
+
+  /** The node reads the chunks in time slices, and applies no command until it has read the last one. */
+  snapshot({ version }: VersionContext): Iterable<Uint8Array> {
+    return serialize(new Map(this.#activeAt(version).map((instance) => [instance.name, instance.save()])))
+  }
+
+  async restoreFrom(chunks: AsyncIterable<Uint8Array>, { version }: VersionContext): Promise<void> {
+    const stored = (await deserialize(chunks, this.#slice)) as Map<string, StoredMachine>
+    for (const name of stored.keys())
+      if (!this.#instances.has(name))
+        throw new Error(`the snapshot has the machine ${name}, which the \`machines\` option lacks`)
+    // A member that replays the log from an earlier snapshot would run the migrations that this one would skip.
+    for (const { name, machine } of this.#activeAt(version))
+      if (!stored.has(name) && [...machine.migrations.keys()].some((target) => target <= version))
+        throw new Error(`the snapshot lacks the machine ${name}; add it with since(${version + 1})`)
+    for (const [name, instance] of this.#instances) instance.restore(stored.get(name))
+  }
+
+  async checksum({ version }: VersionContext): Promise<string> {
+    let crc = 0
+    for (const chunk of serialize(this.replicatedData(version))) {
+      crc = crc32(chunk, crc)
+      while (this.#slice.isOver()) await this.#slice.next()
+    }
+    return crc.toString(16)
+  }
+
+  /** Returns the live data that is equal on all replicas. It omits the events, of which they may retain different numbers. */
+  replicatedData(version: number = this.version): ReadonlyMap<string, StoredMachine> {
+    return new Map(
+      this.#activeAt(version).map((instance) => [instance.name, { ...instance.save(), events: [] }]),
+    )
+  }
+
+  #activeAt(version: number): Instance[] {
+    return [...this.#instances.values()].filter(({ machine }) => machine.firstVersion <= version)
+  }
+
+  /** @throws UsageError if there is no such machine, command or query */
+  #find(call: MachineCall, kind: 'commands' | 'queries'): Instance {
+    const [name, method] = Array.isArray(call) ? (call as unknown[]) : []
+    const instance = this.#instances.get(name as string)
+    if (instance?.machine[kind].has(method as string) === true) return instance
+    const known = instance === undefined ? this.#instances.keys() : instance.machine[kind].keys()
+    const summary =
+      instance === undefined
+        ? `Unknown machine ${describeValue(name)}; the machines of this member are`
+        : `Unknown method ${describeValue(method)}; the ${kind} of ${instance.name} on this member are`
+    const fix = 'Declare additions with `since`, and never remove a machine or a command'
+    throw argumentError(`${summary} ${[...known].join(', ')}`, fix, call)
+  }
+}
+
+/**
+ * Returns the latest version of the application that any of the machines names.
+ * @throws OptionsError unless `machines` is an object of machines
+ */
+export function versionOf(machines: Machines): number {
+  if (!isObject(machines) || Object.keys(machines).length === 0)
+    throw new OptionsError('machines', 'an object with at least one machine', machines)
+  let version = 1
+  for (const [name, machine] of Object.entries(machines)) {
+    if (!isObject(machine) || !isObject(machine.resolved))
+      throw new OptionsError(
+        `machines.${name}`,
+        'a machine, such as the result of defineMachine() or map()',
+        machine,
+      )
+    const { firstVersion, commandVersions, migrations } = machine.resolved
+    version = Math.max(version, firstVersion, ...commandVersions.values(), ...migrations.keys())
+  }
+  return version
+}
+
+function isFireTimers(call: MachineCall): call is readonly [] {
+  return Array.isArray(call) && call.length === 0
+}
+
+function once<T>(create: () => T): () => T {
+  let value: T | undefined
+  return () => (value ??= create())
+}

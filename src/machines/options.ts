@@ -1,0 +1,80 @@
+/** The `machines` option, which stands for a `stateMachine`. */
+
+import { OptionsError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import type { RaftHost, ReplicaInfo } from '../host/raft-host.ts'
+import type { CallOptions } from '../node/api/options.ts'
+import type { StateMachine } from '../node/api/state-machine.ts'
+import type { RaftNode } from '../node/raft-node.ts'
+import type { MachineCall } from './call.ts'
+import type { MachineClients, Machines } from './definition.ts'
+import { MachineSet, versionOf } from './machine-set.ts'
+
+/** Gives access to the machines of a node. */
+export interface HasMachines<M extends Machines> {
+  /** The machines by name, each with its commands and queries. */
+  readonly machines: MachineClients<M>
+}
+
+/** A node that was started with the `machines` option. */
+export type MachineNode<M extends Machines> = RaftNode<MachineCall, unknown, MachineCall, unknown> &
+  HasMachines<M>
+
+/** A host that was started with the `machines` option. Each group has its own state of every machine. */
+export type MachineHost<M extends Machines> = {
+  /** See {@link RaftHost.group}. */
+  group(name: string, options?: CallOptions): Promise<MachineNode<M>>
+  /** See {@link RaftHost.replicas}. */
+  replicas(): readonly ReplicaInfo<MachineNode<M>>[]
+} & RaftHost<MachineCall, unknown, MachineCall, unknown>
+
+/** Options with `machines` in place of the state machine, its codecs and its version. */
+export type WithMachines<Options, M extends Machines> = Omit<
+  Options,
+  'stateMachine' | 'codecs' | 'version'
+> & {
+  /** The machines by name. The version of the application is the latest one that any of them names. */
+  readonly machines: M
+}
+
+/**
+ * Returns the state machine that the `machines` option stands for. It is needed only for `RaftNode.start` and
+ * `RaftHost.start`, and its `machines` can be used once the node has started.
+ *
+ * @throws OptionsError if `machines` is not an object of machines
+ * @example
+ * ```ts
+ * import { combineMachines, map, RaftNode } from 'quorate'
+ *
+ * const stateMachine = combineMachines({ flags: map<boolean>() })
+ * await RaftNode.start({ name: 'app-0', stateMachine, storage, transport })
+ * await stateMachine.machines.flags.set('dark-mode', true)
+ * ```
+ */
+export function combineMachines<M extends Machines>(
+  machines: M,
+): StateMachine<MachineCall, unknown, MachineCall, unknown> & HasMachines<M> {
+  return new MachineSet(machines) as MachineSet & HasMachines<M>
+}
+
+type EntryPoint = 'node' | 'cluster' | 'host'
+
+/** The options that take the place of `machines`, for each entry point. */
+const replacements: Readonly<Record<EntryPoint, (machines: Machines) => object>> = {
+  node: (machines) => ({ stateMachine: new MachineSet(machines) }),
+  cluster: (machines) => ({ stateMachine: () => new MachineSet(machines) }),
+  host: (machines) => ({
+    stateMachine: () => new MachineSet(machines),
+    version: versionOf(machines),
+  }),
+}
+
+/** Returns the options with a `stateMachine` in place of `machines`. Other options are returned as they are. */
+export function expandMachines<Options>(options: unknown, kind: EntryPoint): Options {
+  if (!isObject(options) || !('machines' in options)) return options as Options
+  const { machines, ...rest } = options as Record<string, unknown>
+  if (machines === undefined) return rest as Options
+  for (const option of ['stateMachine', 'codecs', 'version'])
+    if (rest[option] !== undefined) throw new OptionsError(option, 'omitted with `machines`', rest[option])
+  return { ...rest, ...replacements[kind](machines as Machines) } as Options
+}

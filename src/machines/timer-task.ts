@@ -1,0 +1,79 @@
+/**
+ * Proposes the command that fires timers, on the leader, when one is due. The command decides by the time of its own entry,
+ * so it is harmless if it is early, repeated, or from a former leader.
+ */
+
+import { OutcomeUnknownError, RefusedError } from '../node/api/errors.ts'
+import type { Clock } from '../node/util/clock.ts'
+import { fireTimers, type MachineHandle } from './call.ts'
+import { type Timers, timeUntilDue } from './timers.ts'
+
+/** The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall clocks. */
+const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }
+const retryMs = 100
+
+export class TimerTask {
+  readonly #node: MachineHandle
+  readonly #clock: Clock
+  readonly #timers: () => readonly Timers[]
+  /** Removes the leader task. There is none without timers, so that a host can leave the group idle. */
+  #remove: (() => void) | null = null
+  #wake: (() => void) | null = null
+  #isUpdateScheduled = false
+
+  constructor(node: MachineHandle, clock: Clock, timers: () => readonly Timers[]) {
+    this.#node = node
+    this.#clock = clock
+    this.#timers = timers
+    this.#update()
+  }
+
+  /** Reports that the first timer has changed. The update is deferred, because the node is in the middle of a batch. */
+  changed(): void {
+    if (this.#isUpdateScheduled) return
+    this.#isUpdateScheduled = true
+    this.#clock.defer(() => this.#update())
+  }
+
+  #update(): void {
+    this.#isUpdateScheduled = false
+    if (this.#timers().some(({ byKey }) => byKey.size > 0)) {
+      this.#remove ??= this.#node.whileLeader(({ signal }) => this.#run(signal))
+      this.#wake?.()
+    } else {
+      this.#remove?.()
+      this.#remove = null
+    }
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const now = this.#node.time()
+      let sleepMs = maxSleepMs.elapsed
+      for (const timers of this.#timers())
+        for (const clock of ['elapsed', 'timestamp'] as const)
+          if (timers[clock].length > 0)
+            sleepMs = Math.min(sleepMs, maxSleepMs[clock], timeUntilDue(timers, clock, now))
+      try {
+        await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#node.propose(fireTimers, { signal }))
+      } catch (error) {
+        if (!(error instanceof RefusedError || error instanceof OutcomeUnknownError)) throw error
+        if (!signal.aborted) await this.#sleep(retryMs, signal)
+      }
+    }
+  }
+
+  #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel()
+        signal.removeEventListener('abort', wake)
+        if (this.#wake === wake) this.#wake = null
+        resolve()
+      }
+      const cancel = this.#clock.setTimer(ms, wake)
+      signal.addEventListener('abort', wake)
+      this.#wake = wake
+    })
+  }
+}

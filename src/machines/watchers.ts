@@ -1,0 +1,219 @@
+/**
+ * Streams the events of one machine. A watcher has no queue: it reads the history when its consumer asks for the next event.
+ * A watcher that has read everything waits in an index by key, so the events of other keys cost it nothing.
+ */
+
+import { describeValue, OptionsError } from '../core/errors.ts'
+import { parseValue } from '../node/api/codecs.ts'
+import { assertKnownOptions } from '../node/api/options.ts'
+import { checkSignal } from '../node/operations/call-options.ts'
+import { type Deferred, deferred } from '../node/util/async.ts'
+import { PositionError } from './errors.ts'
+import { type History, sequenceOf } from './history.ts'
+import type { TimeSlice } from './time-slice.ts'
+
+/** Options of `watch`. */
+export interface WatchOptions {
+  /**
+   * The position of an event or a query, from any member.
+   * @defaultValue the position of this member at the time of the call, which may be behind the leader's
+   */
+  readonly after?: string | undefined
+  /** Selects the events with this key. */
+  readonly key?: string | undefined
+  /** Selects the events whose keys start with this string. */
+  readonly prefix?: string | undefined
+  /** Ends the stream. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** An item of the stream that `watch` returns. */
+export interface Watched<Event> {
+  /** A copy of the emitted event. */
+  readonly event: Event
+  /** An opaque string. Pass it as `after` to resume with the next event. */
+  readonly position: string
+}
+
+/** What a watcher needs from the node. */
+export interface WatchSource {
+  readonly slice: TimeSlice
+  barrier(options: { readonly signal: AbortSignal | undefined }): Promise<unknown>
+  /** Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with the error. */
+  onEnd(listener: (error: Error | null) => void): () => void
+}
+
+/** The watchers that have read all their events. */
+export class WaitingWatchers {
+  readonly #byKey = new Map<string, Set<Watcher>>()
+  /** By the length of the prefix, so that an event needs one lookup per length. */
+  readonly #byPrefix = new Map<number, Map<string, Set<Watcher>>>()
+
+  add(watcher: Watcher): void {
+    const { selector, isPrefix } = watcher
+    const index = isPrefix
+      ? (this.#byPrefix.get(selector.length) ?? new Map<string, Set<Watcher>>())
+      : this.#byKey
+    if (isPrefix) this.#byPrefix.set(selector.length, index)
+    index.set(selector, (index.get(selector) ?? new Set()).add(watcher))
+  }
+
+  delete(watcher: Watcher): void {
+    const { selector, isPrefix } = watcher
+    const index = isPrefix ? this.#byPrefix.get(selector.length) : this.#byKey
+    const watchers = index?.get(selector)
+    watchers?.delete(watcher)
+    if (watchers?.size === 0) index?.delete(selector)
+    if (isPrefix && index?.size === 0) this.#byPrefix.delete(selector.length)
+  }
+
+  /** Resumes the watchers that select a new event. */
+  emitted(key: string, sequence: number): void {
+    if (this.#byKey.size > 0) resumeAll(this.#byKey.get(key), sequence)
+    if (this.#byPrefix.size === 0) return
+    for (const [length, index] of this.#byPrefix) resumeAll(index.get(key.slice(0, length)), sequence)
+  }
+
+  /** Resumes all watchers, because a snapshot has brought the events from `sequence` on. */
+  restored(sequence: number): void {
+    for (const index of [this.#byKey, ...this.#byPrefix.values()])
+      for (const watchers of index.values()) resumeAll(watchers, sequence)
+  }
+}
+
+function resumeAll(watchers: ReadonlySet<Watcher> | undefined, sequence: number): void {
+  if (watchers !== undefined) for (const watcher of watchers) watcher.resume(sequence)
+}
+
+interface Feed {
+  readonly name: string
+  readonly history: History
+  readonly waiting: WaitingWatchers
+}
+
+/** It is not a generator, whose `return` would not interrupt a pending `next`. */
+export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
+  readonly selector: string
+  readonly isPrefix: boolean
+  readonly #feed: Feed
+  readonly #source: WatchSource
+  readonly #signal: AbortSignal | undefined
+  #cleanUp: (() => void) | null = null
+  /** The sequence number from which to read, or `null` while the watcher is waiting. */
+  #next: number | null = null
+  /** Pending until the position in `after` has been checked. */
+  #started: Promise<void> | null = null
+  #changed: Deferred<void> | null = null
+  #isEnded = false
+  #error: unknown = null
+
+  constructor(feed: Feed, source: WatchSource, options: WatchOptions) {
+    assertKnownOptions('options', options, ['after', 'key', 'prefix', 'signal'])
+    const { after, key, prefix } = options
+    if (key !== undefined && prefix !== undefined)
+      throw new OptionsError('prefix', 'omitted with `key`', prefix)
+    this.selector = key ?? prefix ?? ''
+    this.isPrefix = key === undefined
+    if (typeof this.selector !== 'string')
+      throw new OptionsError(this.isPrefix ? 'prefix' : 'key', 'a string', this.selector)
+    const signal = checkSignal(options.signal) ?? undefined
+    this.#feed = feed
+    this.#source = source
+    this.#signal = signal
+
+    const abort = (): void => this.#end(null)
+    const unsubscribe = source.onEnd((error) => this.#end(error))
+    signal?.addEventListener('abort', abort)
+    this.#cleanUp = () => {
+      unsubscribe()
+      signal?.removeEventListener('abort', abort)
+    }
+    if (signal?.aborted === true) abort()
+    else if (after === undefined) this.#seek(feed.history.last + 1)
+    else this.#started = this.#start(after).catch((error: unknown) => this.#end(error))
+  }
+
+  async next(): Promise<IteratorResult<Watched<unknown>>> {
+    const { name, history } = this.#feed
+    const { slice } = this.#source
+    if (this.#started !== null) await this.#started
+    this.#started = null
+    while (!this.#isEnded) {
+      const sequence = this.#next
+      const stored = sequence === null ? undefined : history.at(sequence)
+      if (sequence === null) await (this.#changed ??= deferred()).promise
+      else if (stored === undefined) {
+        const summary = `Cannot continue to watch ${name}: the watcher needs event ${sequence}, but the history starts at ${history.first}`
+        this.#end(new PositionError('expired', summary))
+      } else if (slice.isOver()) await slice.next()
+      else {
+        this.#seek(sequence + 1)
+        return {
+          done: false,
+          value: { event: parseValue(stored.text), position: history.positionOf(sequence) },
+        }
+      }
+    }
+    const error = this.#error
+    this.#error = null
+    if (error !== null) throw error as Error
+    return { done: true, value: undefined }
+  }
+
+  return(): Promise<IteratorResult<Watched<unknown>>> {
+    this.#end(null)
+    return Promise.resolve({ done: true, value: undefined })
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  /** Continues with the first selected event from `sequence` on. */
+  resume(sequence: number): void {
+    this.#seek(sequence)
+    if (this.#next !== null) this.#notify()
+  }
+
+  async #start(position: string): Promise<void> {
+    const { name, history } = this.#feed
+    const sequence = sequenceOf(position)
+    // The position may come from a member that is ahead of this one.
+    if (sequence !== null && sequence > history.last) await this.#source.barrier({ signal: this.#signal })
+    if (this.#isEnded) return
+    const summary = `Cannot watch ${name} after the position ${describeValue(position)}`
+    if (sequence !== null && sequence > 0 && sequence < history.first)
+      throw new PositionError('expired', `${summary}: the history starts at event ${history.first}`, position)
+    if (sequence === null || sequence > history.last || history.positionOf(sequence) !== position)
+      throw new PositionError('unknown', `${summary}: this machine has no such event`, position)
+    this.#seek(sequence + 1)
+  }
+
+  /** Skips the events of other keys at once. If it left them for later, they could push a slow watcher out of the history. */
+  #seek(from: number): void {
+    const { history, waiting } = this.#feed
+    const wasWaiting = this.#next === null
+    this.#next = null
+    for (let sequence = from; sequence <= history.last && this.#next === null; sequence++) {
+      const key = history.at(sequence)?.key
+      if (key === undefined || (this.isPrefix ? key.startsWith(this.selector) : key === this.selector))
+        this.#next = sequence
+    }
+    if (this.#next === null) waiting.add(this)
+    else if (wasWaiting) waiting.delete(this)
+  }
+
+  #end(error: unknown): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#error = error
+    this.#feed.waiting.delete(this)
+    this.#cleanUp?.()
+    this.#notify()
+  }
+
+  #notify(): void {
+    this.#changed?.resolve()
+    this.#changed = null
+  }
+}

@@ -1,0 +1,195 @@
+/** The built-in application of machines. Every member watches, takes a lock and runs a job, and checks what it observes. */
+
+import { locks } from '../../../machines/built-in/locks.ts'
+import { map } from '../../../machines/built-in/map.ts'
+import { scheduler } from '../../../machines/built-in/scheduler.ts'
+import { isTemporary } from '../../../machines/built-in/waiting.ts'
+import { defineMachine } from '../../../machines/definition.ts'
+import { LockLostError, PositionError } from '../../../machines/errors.ts'
+import { jsonCodec } from '../../../node/api/codecs.ts'
+import { mix } from '../../env/rng.ts'
+import type { VirtualClock } from '../../env/virtual-clock.ts'
+import type { Application } from '../application.ts'
+import type { World } from '../world.ts'
+import { toStateMachineOptions } from './options.ts'
+import type { MachineProcess, SimulatedMember } from './simulated-machines.ts'
+
+/** Situations that a large batch of runs must reach. */
+export const machineCoverage: readonly string[] = [
+  'lock granted after a holder was lost',
+  'slot repeated',
+  'watcher fell behind the history',
+  'watcher resumed from another member',
+]
+
+const slotMs = 700
+const ttlMs = 1000
+
+function createMachines(maxEvents: number) {
+  return {
+    /** Each event names the hash of all earlier ones, so that a watcher can tell that it has missed none. */
+    chain: defineMachine({
+      state: () => ({ hash: 0 }),
+      eventKey: (_: { previous: number; hash: number }) => '',
+      history: { maxEvents },
+      commands: {
+        append({ state, emit }, value: number) {
+          const previous = state.hash
+          state.hash = mix(previous, value)
+          emit({ previous, hash: state.hash })
+        },
+      },
+      queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
+    }),
+    /** The effect of the job. It is in the same log as the scheduler, so that a restore sets both back. */
+    slots: defineMachine({
+      state: (): { last: number | null } => ({ last: null }),
+      commands: {
+        record({ state }, slot: number) {
+          const { last } = state
+          state.last = Math.max(slot, last ?? slot)
+          return last
+        },
+      },
+    }),
+    values: map<number>({ history: { maxEvents: 1 } }),
+    locks: locks(),
+    jobs: scheduler(),
+  }
+}
+
+type Member = SimulatedMember<ReturnType<typeof createMachines>>
+
+export function machinesApplication(seed: number): Application {
+  const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
+  const { upgradeFrom: _, ...application } = toStateMachineOptions({
+    machines: { ...previous, values: values.since(2) },
+    async workload({ machines, random }) {
+      const key = `key-${random.between(0, 2)}`
+      const choice = random.between(0, 5)
+      if (choice === 0) await machines.values.get(key)
+      else if (choice === 1)
+        await machines.values.set(key, random.between(0, 99), { ttlMs: random.between(1, 2000) })
+      else await machines.chain.append(random.between(0, 2 ** 30))
+    },
+    onNodeStarted: (member, process) =>
+      Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)]),
+  })
+  const codecs = { command: jsonCodec(), result: jsonCodec() }
+  const { stateMachine, state } = toStateMachineOptions({ machines: previous, workload() {} })
+  return {
+    ...application,
+    check: null,
+    model: null,
+    codecs,
+    previous: { stateMachine, state, codecs, isOptional: true },
+  }
+}
+
+interface Cursor {
+  readonly position: string
+  readonly hash: number
+  readonly cluster: object
+}
+
+/** The latest position that any member has reached, in whichever cluster or group. */
+const latestCursors = new WeakMap<World, Cursor>()
+
+async function watch(
+  { machines, signal, sleep, random }: Member,
+  { world, cluster }: MachineProcess,
+): Promise<void> {
+  let cursor = latestCursors.get(world)
+  let isBorrowed = cursor !== undefined
+  while (!signal.aborted)
+    try {
+      cursor ??= { ...(await machines.chain.with({ signal }).head()), cluster: cluster() }
+      for await (const { event, position } of machines.chain.watch({ after: cursor.position, signal })) {
+        if (event.previous !== cursor.hash)
+          world.violated(
+            'GapFreeWatch',
+            `a watcher received the event ${position} directly after ${cursor.position}`,
+          )
+        if (isBorrowed) world.cover('watcher resumed from another member')
+        isBorrowed = false
+        cursor = { position, hash: event.hash, cluster: cluster() }
+        latestCursors.set(world, cursor)
+        if (random.between(0, 9) === 0) await sleep(random.between(0, 800))
+        if (random.between(0, 9) === 0) break
+      }
+      await sleep(random.between(1, 300))
+      isBorrowed = latestCursors.get(world) !== cursor
+      cursor = latestCursors.get(world)
+    } catch (error) {
+      if (error instanceof PositionError) {
+        if (error.reason === 'expired') world.cover('watcher fell behind the history')
+        else if (cursor?.cluster === cluster())
+          world.violated('GapFreeWatch', `a valid position was refused: ${error.message}`)
+        cursor = undefined
+      } else if (!isTemporary(error)) throw error
+      await sleep(100)
+    }
+}
+
+interface Holder {
+  readonly token: number
+  readonly signal: AbortSignal
+  readonly clock: VirtualClock
+}
+
+/** The grants of each cluster, in the order in which their holders learned of them. */
+const holdersOf = new WeakMap<object, Holder[]>()
+
+async function takeLocks(
+  { machines, signal, sleep, random }: Member,
+  process: MachineProcess,
+): Promise<void> {
+  const { world, clock, cluster } = process
+  for (await sleep(random.between(0, 2000)); !signal.aborted; await sleep(random.between(500, 4000))) {
+    const earlier = [...(holdersOf.get(cluster()) ?? [])]
+    const hold = async (lock: Omit<Holder, 'clock'>): Promise<void> => {
+      const { token } = lock
+      const holders = holdersOf.get(cluster()) ?? []
+      if (holders.some((other) => other.token === token) || earlier.some((other) => other.token > token))
+        world.violated(
+          'MutualExclusion',
+          `the token ${token} was granted after ${holders.map((one) => one.token).join()}`,
+        )
+      // A lease assumes that clocks run at about the same speed. A paused holder must notice as soon as it resumes.
+      for (const other of world.config.faults.skew > 5 ? [] : holders)
+        if (!other.signal.aborted) {
+          world.cover('lock granted after a holder was lost')
+          other.clock.defer(() => {
+            if (!other.signal.aborted)
+              world.violated(
+                'MutualExclusion',
+                `the token ${token} was granted while ${other.token} was held`,
+              )
+          })
+        }
+      holdersOf.set(cluster(), [...holders, { ...lock, clock }])
+      const until = clock.now() + random.pick([10, 300, 3000])
+      while (clock.now() < until && !signal.aborted && !lock.signal.aborted) await sleep(50)
+    }
+    await machines.locks.request('lock', { signal, ttlMs }, hold).catch((error: unknown) => {
+      if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
+    })
+  }
+}
+
+function runJob({ machines, signal, sleep, random }: Member, { world }: MachineProcess): void {
+  const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, async (run) => {
+    await sleep(random.pick([1, 1, 200, 1200]))
+    // A job may end early without an error once it is aborted.
+    if (run.signal.aborted) return
+    if (random.between(0, 9) === 0) throw new Error('the job fails')
+    const last = await machines.slots.record(run.slot)
+    if (last !== null && run.slot <= last) world.cover('slot repeated')
+    if (last !== null && run.slot > last + slotMs)
+      world.violated(
+        'NoLostSlot',
+        `the slot ${run.slot} ran directly after ${last}, with one every ${slotMs} ms`,
+      )
+  })
+  signal.addEventListener('abort', cancel)
+}

@@ -1,0 +1,153 @@
+/** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
+
+import { argumentError } from '../../../core/errors.ts'
+import type { MachineCall, MachineHandle } from '../../../machines/call.ts'
+import { createClient } from '../../../machines/client.ts'
+import type { MachineClients, Machines } from '../../../machines/definition.ts'
+import { LockLostError, PositionError } from '../../../machines/errors.ts'
+import { MachineSet } from '../../../machines/machine-set.ts'
+import { jsonCodec } from '../../../node/api/codecs.ts'
+import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../../node/api/errors.ts'
+import type { Log } from '../../../node/api/logger.ts'
+import type { NodeEnvironment } from '../../../node/raft-node.ts'
+import { promiseTry } from '../../../node/util/async.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { VirtualClock } from '../../env/virtual-clock.ts'
+import type { SimulatedClient, WorkloadRandom } from '../application.ts'
+import type { World } from '../world.ts'
+
+/** The argument of the workload of machines. */
+export interface MachineWorkload<M extends Machines> {
+  /**
+   * The commands and queries, each on a node that the simulator chooses. They ignore the options of `with`. Watchers and
+   * machines with their own `client` belong to one node, so they are available only in `onNodeStarted`.
+   */
+  readonly machines: MachineClients<M>
+  /** Waits for `ms` milliseconds of simulated time. */
+  readonly sleep: (ms: number) => Promise<void>
+  readonly random: WorkloadRandom
+}
+
+/** A node or a replica that has started. After a crash, none of its promises settle. */
+export interface SimulatedMember<M extends Machines> {
+  /** Like `node.machines`. */
+  readonly machines: MachineClients<M>
+  /** Aborted when the node stops or the faults end. The member must then stop making calls. */
+  readonly signal: AbortSignal
+  /** Waits for `ms` milliseconds by the clock of the node. */
+  readonly sleep: (ms: number) => Promise<void>
+  readonly random: WorkloadRandom
+}
+
+/** The process in which the machines run. */
+export interface MachineProcess {
+  readonly world: World
+  readonly clock: VirtualClock
+  readonly rng: Rng
+  /** Returns an object that identifies the cluster or the group of the node. */
+  readonly cluster: () => object
+}
+
+export type OnNodeStarted = (member: SimulatedMember<Machines>, process: MachineProcess) => unknown
+
+/** A node whose commands and queries have the simulator's tags. */
+export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'whileLeader'> {
+  propose(command: { id: number; bytes: Uint8Array }, options?: object): ReturnType<MachineHandle['propose']>
+  read(query: { query: unknown; floors: Map<never, never> }, options?: object): Promise<unknown>
+}
+
+const failuresOfCalls = [
+  CommandRejectedError,
+  RefusedError,
+  OutcomeUnknownError,
+  LockLostError,
+  PositionError,
+]
+const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
+
+export class SimulatedMachines extends MachineSet {
+  readonly #machines: Machines
+  readonly #onNodeStarted: OnNodeStarted | undefined
+
+  constructor(machines: Machines, onNodeStarted?: OnNodeStarted) {
+    super(machines)
+    this.#machines = machines
+    this.#onNodeStarted = onNodeStarted
+  }
+
+  /** Refuses a query of the workload that only a later release or version has. */
+  assertCanQuery([name = '', method = '']: MachineCall, version: number): void {
+    const machine = this.#machines[name]?.resolved
+    if (machine?.queries.has(method) !== true || machine.firstVersion > version)
+      throw new RefusedError('version-not-active', `This node does not have the query ${name}.${method} yet`)
+  }
+
+  started(node: TaggedNode, { config, lifecycle }: NodeEnvironment, process: MachineProcess): void {
+    const { world, clock, rng } = process
+    const controller = new AbortController()
+    const { signal } = controller
+    lifecycle.onStopped(() => controller.abort())
+    // The checks after the faults need a cluster that comes to rest.
+    const poll = (): void => {
+      if (!world.faults.isActive) controller.abort()
+      else if (!signal.aborted) clock.setTimer(100, poll)
+    }
+    poll()
+    const log: Log = (level, message, fields) => {
+      if (fields?.['machine'] !== undefined) world.violated('UnexpectedError', message, fields['err'])
+      return config.log(level, message, fields)
+    }
+    const handle: MachineHandle = {
+      propose: (call, options) =>
+        node.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, options),
+      read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
+      barrier: (options) => node.barrier(options),
+      time: () => node.time(),
+      whileLeader(task) {
+        if (signal.aborted) return () => {}
+        const remove = node.whileLeader(task)
+        signal.addEventListener('abort', remove)
+        return () => {
+          signal.removeEventListener('abort', remove)
+          remove()
+        }
+      },
+    }
+    this.attachNode(handle, { config: { clock: config.clock, random: config.random, log }, lifecycle })
+    if (signal.aborted) return
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
+    const member = {
+      machines: this.machines as MachineClients<Machines>,
+      signal,
+      sleep,
+      random: rng.fork('member'),
+    }
+    world.spawn(
+      promiseTry(() => this.#onNodeStarted?.(member, process)).catch((error: unknown) => {
+        if (!signal.aborted && !failuresOfCalls.some((errorClass) => error instanceof errorClass)) throw error
+      }),
+    )
+  }
+}
+
+/** Returns the argument of a workload, whose calls go through the simulator's client. */
+export function toWorkload<M extends Machines>(
+  machines: M,
+  { propose, read, sleep, random }: SimulatedClient<unknown, unknown, unknown, unknown>,
+): MachineWorkload<M> {
+  const node = { propose: async (call: unknown) => ({ result: await propose(call) }), read }
+  const clients = {}
+  for (const [name, { resolved }] of Object.entries(machines)) {
+    const refuse = (): never => {
+      throw argumentError(
+        `A workload can call only commands and queries of ${name}`,
+        'Use `onNodeStarted`',
+        name,
+      )
+    }
+    const get = (): object =>
+      resolved.client === undefined ? createClient(name, resolved, node, refuse) : refuse()
+    Object.defineProperty(clients, name, { get })
+  }
+  return { machines: clients as MachineClients<M>, sleep, random }
+}

@@ -1,0 +1,23 @@
+import { combineMachines, type MachineNode, type Machines } from 'quorate'
+import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
+
+/** Returns the options of nodes that run `machines`. */
+export function running(machines: Machines, options: NodeOptions = {}): NodeOptions {
+  return { ...options, machine: () => combineMachines(machines) as never }
+}
+
+/** Starts three nodes, of which node 1 leads, and returns a function that gives the machines of a node. */
+export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
+  cluster.initialMembers = [1, 2, 3]
+  cluster.options = running(machines, options)
+  await Promise.all(cluster.initialMembers.map((id) => cluster.start(id)))
+  await (await cluster.leader()).transferLeadership(1)
+  await Promise.all(cluster.ids.map((id) => cluster.node(id).barrier()))
+  return (id: number) => (cluster.node(id) as MachineNode<M>).machines
+}
+
+export async function take<T>(stream: AsyncIterator<T>, count: number): Promise<T[]> {
+  const items: T[] = []
+  while (items.length < count) items.push((await stream.next()).value as T)
+  return items
+}

@@ -1,0 +1,159 @@
+import { CommandRejectedError, defineMachine, type MachineNode, map } from 'quorate'
+import { startTestCluster } from 'quorate/testing'
+import { expect, expectTypeOf, test } from 'vitest'
+import { z } from 'zod'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { running, start } from './cluster.ts'
+
+const bank = defineMachine({
+  state: () => new Map<string, { balance: number }>(),
+  eventKey: (event: { account: string; amount: number }) => event.account,
+  commands: {
+    deposit({ state, emit }, account: string, amount: number) {
+      const entry = state.get(account) ?? { balance: 0 }
+      state.set(account, entry)
+      entry.balance += amount
+      if (amount === 13) throw new RangeError('unlucky')
+      emit({ account, amount })
+      return entry
+    },
+    close() {
+      throw new CommandRejectedError('open')
+    },
+  },
+  queries: { account: ({ state }, account: string) => state.get(account) },
+  schemas: {
+    deposit: [z.string().trim(), z.number().refine((amount) => Promise.resolve(amount > 0), 'too small')],
+  },
+})
+
+test('the test cluster runs machines, whose types are inferred', async () => {
+  await using cluster = await startTestCluster({ machines: { bank, flags: map({ schema: z.boolean() }) } })
+  const { machines } = await cluster.leader()
+  expectTypeOf(machines.bank.deposit).toEqualTypeOf<
+    (account: string, amount: number) => Promise<{ balance: number }>
+  >()
+  expectTypeOf(machines.bank.with({}).account).returns.toEqualTypeOf<
+    Promise<{ balance: number } | undefined>
+  >()
+  expectTypeOf(machines.flags.get).returns.toEqualTypeOf<Promise<boolean | undefined>>()
+  const events = machines.bank.watch()
+  expect(await machines.bank.deposit(' a ', 5)).toEqual({ balance: 5 })
+  for await (const { event } of events) {
+    expect(event.account).toBe('a')
+    break
+  }
+  // @ts-expect-error -- the value must be a boolean
+  await expect(machines.flags.set('a', 1)).rejects.toThrow(
+    'Cannot call flags.set, because argument 2 is invalid',
+  )
+  // @ts-expect-error -- the output of the schema must fit the argument
+  defineMachine({ state: () => [], commands: { add(_, _amount: number) {} }, schemas: { add: [z.string()] } })
+})
+
+clusterTest('calls take options, and results are copies', async (cluster) => {
+  const on = await start(cluster, { bank })
+  for (const id of [1, 2])
+    expect(await on(id).bank.with({ idempotencyKey: 'k' }).deposit('a', 5)).toEqual({ balance: 5 })
+  for (const result of [await on(1).bank.deposit('a', 1), await on(1).bank.account('a')])
+    Object.assign(result ?? {}, { balance: 0 })
+  await expect(on(1).bank.with({ signal: AbortSignal.abort() }).deposit('a', 1)).rejects.toMatchObject({
+    reason: 'aborted',
+  })
+  cluster.partition([1], [2, 3])
+  await expect(on(1).bank.with({ timeoutMs: 50 }).account('a')).rejects.toMatchObject({ code: 'ERR_REFUSED' })
+  expect(await on(1).bank.with({ consistency: 'local' }).account('a')).toEqual({ balance: 6 })
+})
+
+clusterTest('bad calls fail for their caller alone', async (cluster) => {
+  const on = await start(cluster, { bank })
+  const { lastIndex } = cluster.node(1).status()
+  await expect(on(2).bank.deposit('a', -1)).rejects.toThrow('argument 2 is invalid: too small')
+  await expect(cluster.node(2).propose(['shop', 'buy'])).rejects.toThrow('Unknown machine "shop"')
+  await expect(cluster.node(2).propose(['bank', 'constructor'])).rejects.toThrow(
+    'Unknown method "constructor"',
+  )
+  await expect(cluster.node(2).read(5)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+  expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
+  await expect(on(2).bank.close()).rejects.toMatchObject({ reason: 'open' })
+  await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'command-threw' })
+  for (const id of cluster.ids) {
+    expect(await on(id).bank.account('a')).toEqual({ balance: 13 })
+    expect(cluster.host(id).warnings).toEqual(['The command bank.deposit threw: unlucky'])
+  }
+})
+
+test.each([
+  ['commands.a', { commands: { a: async () => {} } }],
+  ['commands', { commands: { then() {} } }],
+  ['queries', { commands: { a() {} }, queries: { a() {} } }],
+  ['since.b', { commands: { a() {} }, since: { b: 2 } }],
+  ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
+  ['migrations', { commands: {}, migrations: { 1() {} } }],
+])('refuses an invalid %s', (option, definition) => {
+  expect(() => defineMachine({ state: () => ({}), ...definition } as never)).toThrow(`option \`${option}\``)
+})
+
+clusterTest('checksums reveal a command that is not deterministic', async (cluster) => {
+  let calls = 0
+  const bad = defineMachine({
+    state: (): number[] => [],
+    commands: { add: ({ state }) => state.push(calls++) },
+  })
+  const on = await start(cluster, { bad }, { checksumIntervalMs: 100 })
+  await on(1).bad.add()
+  await cluster.until(() => cluster.node(1).metrics().stateMismatches > 0)
+})
+
+const tags = {
+  state: () => new Set<string>(),
+  commands: { add: ({ state }: { state: Set<string> }, tag: string) => void state.add(tag) },
+  queries: { all: ({ state }: { state: Set<string> }) => [...state] },
+}
+
+clusterTest('an upgrade adds a command and a machine, and migrates the state', async (cluster) => {
+  const next = {
+    tags: defineMachine({
+      ...tags,
+      commands: { ...tags.commands, remove: ({ state }, tag: string) => state.delete(tag) },
+      since: { remove: 2 },
+      migrations: { 2: ({ state }) => new Set(Array.from(state, (tag) => tag.toLowerCase())) },
+    }),
+    flags: map<number>().since(2),
+  }
+  const old = await start(cluster, { tags: defineMachine(tags) })
+  const on = (id: number) => (cluster.node(id) as MachineNode<typeof next>).machines
+  await old(1).tags.add('A')
+  await cluster.restart(1, running(next))
+  for (const call of [
+    () => on(1).tags.remove('A'),
+    () => on(1).flags.set('a', 1),
+    () => on(1).flags.get('a'),
+  ])
+    await expect(call()).rejects.toMatchObject({ reason: 'version-not-active' })
+  // A rollback restores the snapshot of the new code.
+  await cluster.node(1).snapshot()
+  await cluster.restart(1, running({ tags: defineMachine(tags) }))
+  for (const id of cluster.ids) await cluster.restart(id, running(next))
+  await cluster.until(() => cluster.node(2).status().version === 2)
+  await on(2).flags.set('a', 1)
+  expect([await on(3).tags.all(), await on(3).tags.remove('a'), await on(1).flags.get('a')]).toEqual([
+    ['a'],
+    true,
+    1,
+  ])
+})
+
+clusterTest(
+  'a member stops rather than diverge at a command that was added without `since`',
+  async (cluster) => {
+    await start(cluster, { bank })
+    for (const id of [1, 2]) await cluster.restart(id, running({ bank, flags: map() }))
+    await cluster.node(1).propose(['flags', 'set', 'a', 1])
+    expect((await cluster.failure(3)).message).toContain('Unknown machine "flags"')
+    await cluster.restart(3, running({ bank, flags: map() }))
+    expect(await cluster.node(3).read(['flags', 'get', 'a'])).toBe(1)
+    await cluster.node(3).snapshot()
+    await expect(cluster.restart(3, running({ bank }))).rejects.toThrow('the snapshot has the machine flags')
+  },
+)

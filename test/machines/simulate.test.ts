@@ -1,0 +1,40 @@
+import { defineMachine, locks, map } from 'quorate'
+import { simulate } from 'quorate/sim'
+import { expect, test } from 'vitest'
+
+const counter = defineMachine({
+  state: () => ({ value: 0 }),
+  commands: {
+    add({ state }, amount: number) {
+      if (amount < 0) throw new RangeError('negative')
+      state.value += amount
+    },
+  },
+})
+const options = { voters: 3, durationMs: 2000, faults: [], shrink: false } as const
+
+test('simulates machines, the code of their members and an upgrade', async () => {
+  let grants = 0
+  await simulate({
+    ...options,
+    machines: { counter, locks: locks(), flags: map<boolean>().since(2) },
+    upgradeFrom: { machines: { counter, locks: locks() } },
+    workload: ({ machines }) => machines.counter.add(2).then(() => machines.flags.get('a')),
+    check: (states) => states.counter.value % 2 === 0,
+    onNodeStarted: ({ machines, signal }) => machines.locks.request('a', { signal }, () => grants++),
+  })
+  expect(grants).toBeGreaterThan(0)
+})
+
+test.each([
+  [1, 'ApplicationCheck'],
+  [-1, 'UnexpectedError'],
+])('adding %i violates %s', async (amount, invariant) => {
+  const run = simulate({
+    ...options,
+    machines: { counter },
+    workload: ({ machines }) => machines.counter.add(amount),
+    check: (states) => states.counter.value % 2 === 0,
+  })
+  await expect(run).rejects.toMatchObject({ invariant })
+})

@@ -1,0 +1,84 @@
+import fc from 'fast-check'
+import { combineMachines, defineMachine, type MachineNode, type TimerOptions } from 'quorate'
+import { expect, test } from 'vitest'
+import { clearTimer, createTimers, setTimer, takeDueTimer } from '../../src/machines/timers.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+import { start, take } from './cluster.ts'
+
+const alarms = defineMachine({
+  state: () => ({}),
+  eventKey: (event: { key: string; elapsed: number; timestamp: number }) => event.key,
+  commands: {
+    set({ setTimer: set, elapsed }, key: string, when: TimerOptions) {
+      set(key, when)
+      return elapsed
+    },
+    clear: ({ clearTimer: clear }, key: string) => clear(key),
+  },
+  onTimer: ({ emit, elapsed, timestamp }, key) => emit({ key, elapsed, timestamp }),
+})
+
+test('timers are taken in the order of their times and keys', () => {
+  const now = { elapsed: 0, timestamp: 0 }
+  const steps = fc.array(fc.tuple(fc.string({ maxLength: 1 }), fc.option(fc.nat(9))), { size: 'medium' })
+  const property = fc.property(steps, (changes) => {
+    const timers = createTimers()
+    for (const [key, afterMs] of changes)
+      if (afterMs === null) clearTimer(timers, key)
+      else setTimer(timers, key, { afterMs }, now)
+    const expected = [...new Map(changes)]
+      .flatMap(([key, due]) => (due === null ? [] : `${due}${key}`))
+      .sort()
+    const taken = expected.map(() => takeDueTimer(timers, { ...now, elapsed: 9 }))
+    expect([taken, timers.byKey.size]).toEqual([expected.map((item) => item.slice(1)), 0])
+  })
+  fc.assert(property, { seed: 1 })
+})
+
+clusterTest(
+  'timers fire once and on time, across a snapshot and a failover, with one entry each',
+  async (cluster) => {
+    const on = await start(cluster, { alarms })
+    const at = cluster.node(1).time().timestamp + 9000
+    await on(1).alarms.set('date', { at })
+    await on(1).alarms.set('cancelled', { afterMs: 1000 })
+    await on(1).alarms.clear('cancelled')
+    const setAt = await on(1).alarms.set('delay', { afterMs: 6000 })
+    await expect(on(1).alarms.set('bad', { afterMs: NaN })).rejects.toThrow('with a finite number')
+    for (const id of [2, 3])
+      await cluster
+        .node(id)
+        .snapshot()
+        .then(() => cluster.restart(id))
+    cluster.crash(1)
+    const leader = await cluster.leader([2, 3])
+    await leader.barrier()
+    const { lastIndex } = leader.status()
+    const [delay, date] = (await take(on(2).alarms.watch(), 2)).map(({ event }) => event)
+    expect([delay?.key, date?.key]).toEqual(['delay', 'date'])
+    for (const lateMs of [(delay?.elapsed ?? 0) - setAt - 6000, (date?.timestamp ?? 0) - at])
+      expect(lateMs).toSatisfy((ms: number) => ms >= 0 && ms < 50)
+    await cluster.sleep(5000)
+    expect(leader.status().lastIndex).toBe(lastIndex + 2)
+  },
+)
+
+hostTest('a quiesced group wakes for its timer, also after all hosts have restarted', async (cluster) => {
+  cluster.options = { stateMachine: () => combineMachines({ alarms }) as never }
+  await cluster.bootstrap(['timed', 'idle'])
+  const client = () =>
+    (cluster.replicas('timed')[0] as MachineNode<{ alarms: typeof alarms }>).machines.alarms
+  await client().set('first', { afterMs: 5000 })
+  await cluster.quiesced()
+  const sent = cluster.sentMessages()
+  await cluster.sleep(3000)
+  expect(cluster.sentMessages()).toBe(sent)
+  await client().watch().next()
+  // The hosts crash before they have stored that the command is committed.
+  await client().set('second', { afterMs: 5000 })
+  for (const name of ['a', 'b', 'c']) cluster.crash(name)
+  await Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name)))
+  await cluster.until(() => cluster.replicas('timed').length === 3)
+  await client().watch({ key: 'second' }).next()
+})

@@ -1,0 +1,83 @@
+import { map } from 'quorate'
+import { expect } from 'vitest'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { start, take } from './cluster.ts'
+
+const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
+
+clusterTest('a watcher continues through a snapshot, and resumes on another member', async (cluster) => {
+  const on = await start(cluster, { values: map<number>() }, { snapshots })
+  const watcher = on(3).values.watch({ prefix: 'a' })
+  const first = watcher.next()
+  const installed = new Promise((resolve) => cluster.node(3).once('snapshotInstalled', resolve))
+  cluster.partition([1, 2], [3])
+  await cluster.sleep(1000)
+  for (let i = 0; i < 20; i++) await on(1).values.set(i % 2 === 0 ? `a${i}` : 'b', i)
+  const ahead = on(3).values.watch({ after: (await on(1).values.list()).position })
+  cluster.network.heal()
+  expect((await first).value).toMatchObject({ event: { type: 'set', key: 'a0', value: 0 } })
+  const rest = await take(watcher, 9)
+  await installed
+  expect(rest.map(({ event }) => event.value)).toEqual([2, 4, 6, 8, 10, 12, 14, 16, 18])
+  await cluster.restart(2)
+  expect(await take(on(2).values.watch({ prefix: 'a', after: rest[0]?.position }), 8)).toEqual(rest.slice(1))
+  await on(1).values.delete('b')
+  expect((await ahead.next()).value).toMatchObject({ event: { type: 'delete', key: 'b' } })
+})
+
+clusterTest(
+  'a watcher that falls behind gets an error, unless it missed only other keys',
+  async (cluster) => {
+    const { values } = (await start(cluster, { values: map<number>({ history: { maxEvents: 3 } }) }))(2)
+    await values.set('rare', 0)
+    const { position } = await values.list()
+    const [slow, selective] = [values.watch(), values.watch({ key: 'rare' })]
+    for (let i = 0; i < 5; i++) await values.set('busy', i)
+    for (const watcher of [slow, values.watch({ after: position })])
+      await expect(watcher.next()).rejects.toMatchObject({ code: 'ERR_WATCH_POSITION', reason: 'expired' })
+    const resumed = values.watch({ after: (await values.list()).position })
+    await values.set('rare', 1)
+    for (const watcher of [selective, resumed])
+      expect((await watcher.next()).value).toMatchObject({ event: { value: 1 } })
+  },
+)
+
+clusterTest('a position from elsewhere or from the future is refused', async (cluster) => {
+  const { a, b } = (await start(cluster, { a: map(), b: map() }))(2)
+  for (const values of [a, b]) await values.set('key', 1)
+  const { position } = await a.list()
+  for (const after of [position, `9${position}`, 'nonsense', ''])
+    await expect(b.watch({ after }).next()).rejects.toMatchObject({ reason: 'unknown' })
+})
+
+clusterTest(
+  'a watcher ends with its signal, `return` or the node, and fails on a removed one',
+  async (cluster) => {
+    const on = await start(cluster, { values: map() })
+    const controller = new AbortController()
+    const watchers = [
+      on(1).values.watch({ signal: controller.signal }),
+      on(1).values.watch(),
+      on(2).values.watch(),
+    ]
+    const pending = watchers.map((watcher) => watcher.next())
+    const removed = on(3).values.watch()
+    controller.abort()
+    await watchers[1]?.return?.()
+    await cluster.node(1).changeMembership({ remove: 3 })
+    await expect(removed.next()).rejects.toMatchObject({ reason: 'removed' })
+    await cluster.stop(2)
+    expect((await Promise.all(pending)).map(({ done }) => done)).toEqual([true, true, true])
+  },
+)
+
+clusterTest('watchers with a backlog yield to the event loop', async (cluster) => {
+  const { values } = (await start(cluster, { values: map() }))(1)
+  const watcher = values.watch()
+  await values.update(Array.from({ length: 50 }, (_, i) => ({ key: `${i}`, value: i })))
+  const { clock } = cluster.host(1)
+  let read = 0
+  const readWhenTimerFired = new Promise((resolve) => clock.defer(() => resolve(read)))
+  for (; read < 50; read++) await watcher.next().then(() => clock.advance(1))
+  expect(await readWhenTimerFired).toBeLessThan(10)
+})
