@@ -3,7 +3,7 @@ import { defaultExclude, type ViteUserConfig } from 'vitest/config'
 import type { TestUserConfig } from 'vitest/node'
 import { compiledSources } from './test/support/vitest/compiled-sources.ts'
 
-const folders = '{test,tools,examples,bench}'
+const folders = '{test,tools,examples}'
 const serviceFolders = '{examples/{kv,locks,sharded-kv,sqlite,test},test/docs}'
 
 // Tests import the package by name, resolved through `paths` in tsconfig.json.

@@ -19,7 +19,7 @@ import { buildGoWorker, type Library } from './node/libraries.ts'
 import { runTurns } from './node/throughput.ts'
 import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
-export const groupsPartNames = ['idle', 'scale', 'throughput', 'burst', 'failover', 'single'] as const
+export const groupsPartNames = ['idle', 'scale', 'throughput', 'burst', 'failover'] as const
 
 type Part = (typeof groupsPartNames)[number]
 
@@ -43,18 +43,15 @@ const full = {
   scale: { settleMs: 15_000, windowMs: 10_000 },
   throughput: { turns: 5, turnMs: 3000, warmUpMs: 2000, leadInMs: 1000 },
   failoverTurns: 3,
-  single: { turns: 7, turnMs: 1000, warmUpMs: 1500 },
 }
 const quick: typeof full = {
   idle: { settleMs: 2000, windowMs: 3000 },
   scale: { settleMs: 2000, windowMs: 2000 },
   throughput: { turns: 3, turnMs: 1000, warmUpMs: 500, leadInMs: 300 },
   failoverTurns: 1,
-  single: { turns: 3, turnMs: 300, warmUpMs: 300 },
 }
 const payloadBytes = 100
 const fewGroups = 16
-const singleInFlight = [1, 64, 1024]
 
 export function groupsBenchmark(options: GroupsOptions): Benchmark<GroupsResult> {
   return {
@@ -130,15 +127,6 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
         for (const scenario of scenarios) {
           begin(part, scenario)
           yield await measureFailover(host(groups), scenario, inFlight, plan.failoverTurns)
-        }
-        break
-      case 'single':
-        for (const count of singleInFlight) {
-          begin(part, count, 'in flight')
-          const builds = [host(1, 'openHost'), quorate('openNode', 'quorate-process')]
-          if (baseline !== undefined) builds.push(quorate('baseline', 'baseline-process'))
-          const samples = await runTurns(builds, { inFlight: count, payloadBytes }, plan.single)
-          yield { part, groups: 1, inFlight: count, samples }
         }
         break
     }

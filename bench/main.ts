@@ -3,7 +3,6 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { UnavailableError } from '../test/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
-import { updateDocs } from './core/docs.ts'
 import { coreLibraryNames } from './core/libraries.ts'
 import { groupsBenchmark, type GroupsOptions, groupsPartNames } from './groups.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
@@ -47,10 +46,13 @@ const advisoryHelp = '\nExits with 1 on failure and 2 if it cannot run. A missed
 program
   .command('node')
   .description('durable nodes compared with dragonboat and hashicorp/raft; restart time and memory at scale')
-  .addOption(listOption('--parts <names...>', 'measurements to run', partNames))
+  .addOption(
+    listOption('--parts <names...>', 'measurements to run', partNames).default(['throughput', 'sweep']),
+  )
   .addOption(listOption('--workloads <names...>', 'throughput workloads', workloadNames))
   .addOption(listOption('--libraries <names...>', 'libraries in the throughput comparison', libraryNames))
   .option('--baseline <git ref>', 'in throughput, also compare quorate with its build at this commit')
+  .option('--chart <file>', 'write the results of the sweep as an SVG chart')
   .option('--quick', 'use short turns and a twentieth of the data')
   .addHelpText('after', advisoryHelp)
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
@@ -80,11 +82,8 @@ program
   .description('CPU time and allocation of RawNode compared with etcd-io/raft and raft-rs')
   .addOption(listOption('--libraries <names...>', 'libraries to run; quorate always runs', coreLibraryNames))
   .option('--quick', 'use fewer and shorter turns')
-  .option('--update-docs', 'only regenerate the table and the chart from docs/images/core.jsonl')
   .addHelpText('after', '\nExits with 1 on failure or a missed target, and with 2 if it cannot run.')
-  .action((options: CoreOptions & { updateDocs?: true }) =>
-    options.updateDocs ? updateDocs() : run(coreBenchmark(options)),
-  )
+  .action((options: CoreOptions) => run(coreBenchmark(options)))
 
 try {
   await program.parseAsync()

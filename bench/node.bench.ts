@@ -1,8 +1,10 @@
 /** Measures durable nodes that run as separate processes. See docs/performance.md. */
 
+import { writeFileSync } from 'node:fs'
 import { bundledScript } from './build.ts'
 import { bundleBaseline } from './node/baseline.ts'
-import { buildLibraries } from './node/libraries.ts'
+import { renderChart } from './node/chart.ts'
+import { buildLibraries, variants } from './node/libraries.ts'
 import {
   measureLog,
   measureRestart,
@@ -10,9 +12,9 @@ import {
   type MemoryResult,
   type RestartResult,
 } from './node/scale.ts'
+import { measureSweep, type SweepResult, sweepRows, sweeps, sweepTargets } from './node/sweep.ts'
 import {
   runTurns,
-  summarize,
   type ThroughputResult,
   throughputRows,
   throughputTargets,
@@ -20,7 +22,7 @@ import {
 } from './node/throughput.ts'
 import { atMost, type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
-export const partNames = ['throughput', 'restart', 'log', 'snapshot'] as const
+export const partNames = ['throughput', 'sweep', 'restart', 'log', 'snapshot'] as const
 
 export interface NodeOptions {
   readonly parts: readonly (typeof partNames)[number][]
@@ -28,13 +30,23 @@ export interface NodeOptions {
   readonly libraries: readonly string[]
   /** A Git ref whose build runs as the library `baseline`. */
   readonly baseline?: string
+  /** The file to which the sweep writes its chart. */
+  readonly chart?: string
   readonly quick?: true
 }
 
-type NodeResult = ThroughputResult | RestartResult | MemoryResult
+type NodeResult = ThroughputResult | SweepResult | RestartResult | MemoryResult
 
-const full = { turns: 7, turnMs: 1000, warmUpMs: 2000, databaseMb: 1000, logMb: 2000 }
-const quick = { turns: 5, turnMs: 200, warmUpMs: 500, databaseMb: 50, logMb: 100 }
+const full = {
+  turns: 5,
+  turnMs: 700,
+  warmUpMs: 1200,
+  compileMs: 8000,
+  levelMs: 3000,
+  databaseMb: 1000,
+  logMb: 2000,
+}
+const quick = { turns: 2, turnMs: 200, warmUpMs: 200, levelMs: 500, databaseMb: 50, logMb: 100 }
 const smallDatabaseMb = 10
 const maxRestartRatio = 2
 const maxRssMegabytes = 300
@@ -50,7 +62,12 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
     if (part === 'restart') report(await measureRestart(smallDatabaseMb, plan.databaseMb, plan.turns))
     else if (part === 'log') for (const result of await measureLog(plan.logMb)) report(result)
     else if (part === 'snapshot') for (const result of await measureSnapshot(plan.databaseMb)) report(result)
-    else {
+    else if (part === 'sweep') {
+      const results: SweepResult[] = []
+      for (const sweep of sweeps) results.push(await measureSweep(sweep, plan))
+      for (const result of results) report(result)
+      if (options.chart !== undefined) writeFileSync(options.chart, renderChart(results))
+    } else {
       const libraries = await buildLibraries(options.libraries)
       if (options.baseline !== undefined) {
         bundleBaseline(options.baseline)
@@ -58,7 +75,9 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       }
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
-        report(summarize(workload, await runTurns(libraries, workload, plan)))
+        const names = (workload.variants ?? []).filter((name) => options.libraries.includes(name))
+        const all = [...libraries, ...names.map((name) => ({ name, ...variants[name] }))]
+        report({ bench: 'node', part, workload, samples: await runTurns(all, workload, plan) })
       }
     }
   }
@@ -66,6 +85,7 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
 
 function rows(result: NodeResult): Row[] {
   if (result.part === 'throughput') return throughputRows(result)
+  if (result.part === 'sweep') return sweepRows(result)
   if (result.part === 'restart')
     return result.databases.map(({ megabytes, openMs, processMs }) => ({
       'SQLite MB': megabytes,
@@ -78,6 +98,7 @@ function rows(result: NodeResult): Row[] {
 
 function targets(result: NodeResult): Target[] {
   if (result.part === 'throughput') return throughputTargets(result)
+  if (result.part === 'sweep') return sweepTargets(result)
   if (result.part === 'restart') {
     const sizes = result.databases.map(({ megabytes }) => `${megabytes} MB`).toReversed()
     return [atMost(`restart time, ${sizes.join(' vs. ')}`, result.ratio, maxRestartRatio)]

@@ -1,7 +1,6 @@
 /** Prints benchmark results and checks them against targets. */
 
 import { cpus, totalmem } from 'node:os'
-import Table from 'cli-table3'
 
 /** Table cells by column heading. */
 export type Row = Readonly<Record<string, string | number>>
@@ -42,17 +41,32 @@ export function reportTargets(targets: readonly Target[], print: (text: string) 
   return targets.every(({ met }) => met) ? 0 : 1
 }
 
-/** Formats the rows as one table per distinct set of columns. */
+/** Formats the rows as one Markdown table per distinct set of columns. */
 export function formatTables(rows: readonly Row[]): string {
-  const tables = new Map<string, Table.Table>()
+  const tables = new Map<string, Row[]>()
   for (const row of rows) {
-    const head = Object.keys(row)
-    const key = head.join(',')
-    const table = tables.get(key) ?? new Table({ head, style: { head: [], border: [], compact: true } })
-    table.push(Object.values(row).map(formatCell))
-    tables.set(key, table)
+    const key = Object.keys(row).join()
+    tables.set(key, [...(tables.get(key) ?? []), row])
   }
-  return [...tables.values()].map((table) => table.toString()).join('\n')
+  return Array.from(tables.values(), (table) => `\n${formatTable(table)}`).join('\n')
+}
+
+function formatTable(rows: readonly Row[]): string {
+  const columns = Object.keys(rows[0] ?? {}).map((heading) => {
+    const values = rows.map((row) => row[heading] ?? '')
+    const isNumeric = values.some((value) => typeof value === 'number')
+    const cells = [
+      heading,
+      ...values.map((value) => (typeof value === 'number' ? formatNumber(value) : value)),
+    ]
+    const width = Math.max(3, ...cells.map(({ length }) => length))
+    return cells
+      .map((cell) => (isNumeric ? cell.padStart(width) : cell.padEnd(width)))
+      .toSpliced(1, 0, (isNumeric ? ':' : '').padStart(width, '-'))
+  })
+  return (columns[0] ?? [])
+    .map((_, line) => `| ${columns.map((cells) => cells[line]).join(' | ')} |`)
+    .join('\n')
 }
 
 /** Formats a result as one line of JSON, adding the machine and the date. */
@@ -69,10 +83,6 @@ export function describeMachine(): string {
   const cores = cpus()
   const memory = Math.round(totalmem() / 1024 ** 3)
   return `Node ${process.version}, ${cores.length} x ${cores[0]?.model ?? 'unknown CPU'}, ${memory} GiB`
-}
-
-function formatCell(value: string | number): Table.Cell {
-  return typeof value === 'number' ? { content: formatNumber(value), hAlign: 'right' } : value
 }
 
 function formatNumber(value: number): string {

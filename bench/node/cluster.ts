@@ -22,6 +22,7 @@ export interface StartedCluster {
 }
 
 const pollMs = 100
+const timeoutMs = 120_000
 /** A cluster is idle if its processes together use less than this fraction of a core. */
 const idleCpu = 0.1
 const maxIdlePolls = 30
@@ -38,7 +39,7 @@ export async function startCluster(start: StartNode, library: Library): Promise<
   const open = (index: number): Worker =>
     start(command, { name: `${name}-${index + 1}`, members, ...settings })
   const nodes = [0, 1, 2].map(open)
-  const cluster = new Cluster(name, nodes, groups)
+  const cluster = new Cluster(name, nodes, groups, library.isOnFollower)
   const [hello] = await Promise.all(nodes.map((node) => node.receive(parseHello)))
   for (let written = 0; written < groups; written += maxGroupsAtOnce)
     await cluster.run({ inFlight: Math.min(groups, maxGroupsAtOnce), payloadBytes: 100 }, 0)
@@ -49,16 +50,16 @@ export class Cluster {
   readonly nodes: readonly Worker[]
   readonly groups: number
   readonly #name: string
-  readonly #timeoutMs: number
+  readonly #isOnFollower: boolean
   readonly #acknowledged = { commands: 0, bytes: 0 }
   /** Failed proposals, which may or may not be applied. */
   readonly #failed = { commands: 0, bytes: 0 }
 
-  constructor(name: string, nodes: readonly Worker[], groups = 1, timeoutMs = 120_000) {
+  constructor(name: string, nodes: readonly Worker[], groups = 1, isOnFollower = false) {
     this.#name = name
     this.nodes = nodes
     this.groups = groups
-    this.#timeoutMs = timeoutMs
+    this.#isOnFollower = isOnFollower
   }
 
   /** Resolves with the number of groups that each process leads, once every group has a leader. */
@@ -84,8 +85,22 @@ export class Cluster {
    * Divides the load among the processes by the number of groups that they lead. Resolves once every process has applied
    * all acknowledged proposals.
    */
-  async run({ inFlight, payloadBytes }: Load, ms: number): Promise<Turn> {
+  async run(load: Load, ms: number): Promise<Turn> {
     const leaders = await this.waitForLeaders()
+    const before = await this.#statuses()
+    const shares = this.#isOnFollower ? [...leaders.slice(1), ...leaders.slice(0, 1)] : leaders
+    const turn = await this.#run(load, ms, shares)
+    const after = await this.#statuses()
+    if (this.groups === 1 && after.some((status, i) => status.leaders !== leaders[i]))
+      throw new WorkerError(`${this.#name}: the leader changed during a turn`)
+    const usage = after
+      .map((status, i) => ({ ...status, cpuMicros: status.cpuMicros - (before[i] as Status).cpuMicros }))
+      .toSorted((a, b) => b.leaders - a.leaders)
+    return { ...turn, cpuMicros: usage.map(({ cpuMicros }) => cpuMicros) }
+  }
+
+  /** @param leaders - the number of groups whose load each process generates */
+  async #run({ inFlight, payloadBytes }: Load, ms: number, leaders: readonly number[]): Promise<Turn> {
     const turns = await Promise.all(
       this.nodes.flatMap((node, i) => {
         if (leaders[i] === 0) return []
@@ -143,7 +158,7 @@ export class Cluster {
     description: string,
     condition: (statuses: Status[]) => boolean | Promise<boolean>,
   ): Promise<Status[]> {
-    const deadline = performance.now() + this.#timeoutMs
+    const deadline = performance.now() + timeoutMs
     for (;;) {
       const statuses = await this.#statuses()
       if (await condition(statuses)) return statuses

@@ -4,23 +4,38 @@ import { buildGoProgram, bundledScript } from '../build.ts'
 import type { Command } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 
-export const libraryNames: readonly string[] = ['quorate', 'dragonboat', 'hashicorp']
-
 export interface Library {
   readonly name: string
   readonly command: Command
-  readonly settings?: Pick<NodeSettings, 'groups' | 'heartbeatIntervalMs' | 'electionTimeoutMs'>
+  readonly settings?: Omit<NodeSettings, 'name' | 'directory'>
+  /** Whether a follower makes the requests. */
+  readonly isOnFollower?: boolean
   /** Whether to suspend the processes during the turns of other libraries, because they use CPU time without load. */
   readonly isSuspendedBetweenTurns?: boolean
 }
+
+const node = bundledScript('quorate-process')
+
+/** Other ways to use quorate. */
+export const variants = {
+  objects: { command: node, settings: { commands: 'objects' } },
+  keys: { command: node, settings: { commands: 'keyed' } },
+  follower: { command: node, settings: { commands: 'objects' }, isOnFollower: true },
+  heap: { command: node, settings: { liveObjects: 1_000_000 } },
+  host: { command: bundledScript('host-process'), settings: { groups: 1 } },
+} satisfies Record<string, Omit<Library, 'name'>>
+
+const goLibraries = ['dragonboat', 'hashicorp']
+
+export const libraryNames: readonly string[] = ['quorate', ...goLibraries, ...Object.keys(variants)]
 
 /** @throws UnavailableError if a Go library is selected and Go is missing or the download fails */
 export async function buildLibraries(names: readonly string[]): Promise<Library[]> {
   const libraries: Library[] = []
   let program: string | undefined
   for (const name of libraryNames.filter((known) => names.includes(known))) {
-    if (name === 'quorate') libraries.push({ name, command: bundledScript('quorate-process') })
-    else {
+    if (name === 'quorate') libraries.push({ name, command: node })
+    else if (goLibraries.includes(name)) {
       program ??= await buildGoWorker()
       libraries.push({ name, command: { program, args: [name] } })
     }

@@ -1,20 +1,61 @@
 /** The load generator of the processes that run quorate. go/main.go has the same one. */
 
 import { randomBytes } from 'node:crypto'
-import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Turn } from './protocol.ts'
+import type { Offered, Turn } from './protocol.ts'
+import type { Command } from './state-machine.ts'
 
 /** The pause after a failed operation, so that immediate refusals do not occupy the event loop. */
 export const retryDelayMs = 50
 
 const pool = randomBytes(4 * 1024 * 1024)
+const textPool = pool.toString('base64', 0, 65_536)
 let sequence = 0
 
 /** Returns consecutive slices of a random buffer, so that a storage engine cannot compress them. */
 export function nextPayload(bytes: number): Uint8Array {
   const offset = (sequence++ % Math.floor(pool.length / bytes)) * bytes
   return pool.subarray(offset, offset + bytes)
+}
+
+/** Returns a command for the default codec, whose value has `length` characters. */
+export function nextObject(length: number): Command {
+  const offset = sequence++ % (textPool.length - length)
+  return { type: 'set', key: `key-${offset}`, value: textPool.slice(offset, offset + length) }
+}
+
+/**
+ * Starts `rate` operations per second for `ms`, whether or not earlier ones have ended. Latencies count from the time at
+ * which an operation was due. Like a full listen queue, the generator skips those that are more than a second overdue.
+ */
+export async function offer(ms: number, rate: number, operation: () => Promise<unknown>): Promise<Offered> {
+  const micros = createHistogram()
+  const end = performance.now() + ms
+  const counts = { started: 0, ended: 0, succeeded: 0 }
+  const run = async (dueAt: number): Promise<void> => {
+    counts.started++
+    try {
+      await operation()
+      const now = performance.now()
+      micros.record(Math.ceil(1000 * (now - dueAt)))
+      if (now <= end) counts.succeeded++
+    } catch {
+      // Failures are the difference between the offered and the successful operations.
+    }
+    counts.ended++
+  }
+  for (let dueAt = end - ms, now = dueAt; now < end; now = performance.now()) {
+    for (dueAt = Math.max(dueAt, now - 1000); dueAt <= now; dueAt += 1000 / rate) void run(dueAt)
+    await sleep(1)
+  }
+  while (counts.ended < counts.started) await sleep(10)
+  return {
+    offered: Math.round((1000 * counts.started) / ms),
+    succeeded: Math.round((1000 * counts.succeeded) / ms),
+    p50: micros.percentile(50) / 1000,
+    p99: micros.percentile(99) / 1000,
+  }
 }
 
 /** Keeps `inFlight` operations running for `ms`, then waits for the remaining ones. */

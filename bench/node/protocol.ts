@@ -7,6 +7,7 @@
  *     status                                   Status
  *     propose MILLISECONDS IN_FLIGHT BYTES     Turn
  *     read MILLISECONDS IN_FLIGHT              Turn (nodes only)
+ *     offer MILLISECONDS RATE BYTES TIMEOUT    Offered (quorate's nodes only)
  *     balance                                  {} (hosts only)
  *
  * `propose` writes in rotation to the groups that the process leads, and submits at least IN_FLIGHT proposals. `balance`
@@ -28,6 +29,12 @@ export interface NodeSettings {
   /** hashicorp/raft ignores these two. */
   readonly heartbeatIntervalMs?: number
   readonly electionTimeoutMs?: number
+  /** Only for quorate's nodes: bytes, or objects with the default codec, without or with idempotency keys. */
+  readonly commands?: 'bytes' | 'objects' | 'keyed'
+  /** Only for quorate's nodes: the number of other objects in the heap. */
+  readonly liveObjects?: number
+  /** Only for quorate's nodes: the duration of `apply`. */
+  readonly applyMs?: number
 }
 
 /** The state of the benchmark's state machine. */
@@ -56,6 +63,16 @@ export interface Turn {
   readonly wallMicros: number
   /** In milliseconds. Only quorate reports it. */
   readonly eventLoopDelay?: { readonly p99: number; readonly max: number }
+  /** The CPU time of each process, the leader's first. The runner adds it. */
+  readonly cpuMicros?: readonly number[]
+}
+
+/** The operations per second of an open loop, and the latency of the successful ones in milliseconds. */
+export interface Offered {
+  readonly offered: number
+  readonly succeeded: number
+  readonly p50: number
+  readonly p99: number
 }
 
 export function parseStatus(line: string): Status {

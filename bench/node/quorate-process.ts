@@ -1,26 +1,33 @@
 /** One quorate node with default options. See protocol.ts for the requests and responses. */
 
+import { randomUUID } from 'node:crypto'
 import { bytesCodec } from 'quorate'
 import { openNode } from 'quorate/node'
-import { nextPayload, runFor } from './load.ts'
+import { nextObject, nextPayload, offer, runFor } from './load.ts'
 import type { Status } from './protocol.ts'
 import { serve, settings, versions } from './serve.ts'
-import { CountingMachine } from './state-machine.ts'
+import { type Command, CountingMachine } from './state-machine.ts'
 
-const stateMachine = new CountingMachine()
-// Without forwarding, a change of leader fails the run instead of distorting it.
-const node = await openNode<Uint8Array, void, null, number>({
-  ...settings,
+const { commands: kind = 'bytes', liveObjects = 0, applyMs = 0, ...options } = settings
+/** Exported so that it stays alive. */
+export const heap: object[] = Array.from({ length: liveObjects }, (_, id) => ({ id, name: `object-${id}` }))
+const stateMachine = new CountingMachine(applyMs)
+const node = await openNode<Command, void, null, number>({
+  ...options,
   stateMachine,
-  codecs: { command: bytesCodec },
-  forward: false,
+  ...(kind === 'bytes' && { codecs: { command: bytesCodec } }),
 })
+const next = kind === 'bytes' ? nextPayload : nextObject
 
 await serve(versions, {
   status,
   // Only for scale.ts: responds once the node has applied its whole log.
   replay: () => node.barrier({ timeoutMs: 300_000 }).then(status),
-  propose: (ms, inFlight, bytes) => runFor(ms, inFlight, () => node.propose(nextPayload(bytes))),
+  propose: (ms, inFlight, bytes) =>
+    runFor(ms, inFlight, () =>
+      node.propose(next(bytes), kind === 'keyed' ? { idempotencyKey: randomUUID() } : undefined),
+    ),
+  offer: (ms, rate, bytes, timeoutMs) => offer(ms, rate, () => node.propose(next(bytes), { timeoutMs })),
   read: (ms, inFlight) => runFor(ms, inFlight, () => node.read(null)),
 })
 

@@ -129,7 +129,7 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
 
 /** @throws UnavailableError if the native module of better-sqlite3 cannot be built */
 function sqliteCommand(): Command {
-  if (spawnSync(process.execPath, ['tools/build-sqlite.mjs'], { stdio: 'inherit' }).status !== 0)
+  if (spawnSync(process.execPath, ['examples/build-sqlite.mjs'], { stdio: 'inherit' }).status !== 0)
     throw new UnavailableError('Cannot load better-sqlite3')
   return bundledScript('sqlite-process')
 }

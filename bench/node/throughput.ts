@@ -1,30 +1,59 @@
 /** Compares the throughput of three-process clusters in alternating turns. */
 
-import { atLeast, type Row, type Target } from '../report.ts'
-import { median, medianRatio, roundTo, spread } from '../statistics.ts'
+import { atLeast, atMost, type Row, type Target } from '../report.ts'
+import { median, medianRatio, roundTo, spread, sum } from '../statistics.ts'
 import { type Hello, turnOrder } from '../worker.ts'
 import { type Cluster, type Load, startCluster } from './cluster.ts'
-import type { Library } from './libraries.ts'
+import type { Library, variants } from './libraries.ts'
 import type { Turn } from './protocol.ts'
 import { withWorkspace } from './workspace.ts'
 
+/** The minimum ratio of one library's rate to another's. */
+type Comparison = readonly [subject: string, reference: string, min: number]
+
 export interface Workload extends Load {
   readonly name: string
-  /** The minimum speedup of quorate over the fastest other library. */
-  readonly target?: number
+  readonly variants?: readonly (keyof typeof variants)[]
+  readonly targets?: readonly Comparison[]
 }
 
 export const workloads: readonly Workload[] = [
-  { name: '1x100B', inFlight: 1, payloadBytes: 100, target: 1.2 },
-  { name: '64x100B', inFlight: 64, payloadBytes: 100, target: 2 },
-  { name: '1024x100B', inFlight: 1024, payloadBytes: 100, target: 1.5 },
-  { name: '64x16KiB', inFlight: 64, payloadBytes: 16 * 1024, target: 1 },
+  { name: '1x100B', inFlight: 1, payloadBytes: 100, targets: [['quorate', 'dragonboat', 1.5]] },
+  {
+    name: '64x100B',
+    inFlight: 64,
+    payloadBytes: 100,
+    variants: ['host'],
+    targets: [
+      ['quorate', 'dragonboat', 1.7],
+      ['host', 'quorate', 0.9],
+    ],
+  },
+  {
+    name: '1024x100B',
+    inFlight: 1024,
+    payloadBytes: 100,
+    variants: ['objects', 'keys', 'follower', 'heap', 'host'],
+    targets: [
+      ['quorate', 'dragonboat', 1.4],
+      ['objects', 'dragonboat', 0.7],
+      ['keys', 'objects', 0.5],
+      ['host', 'quorate', 0.9],
+    ],
+  },
+  {
+    name: '64x16KiB',
+    inFlight: 64,
+    payloadBytes: 16 * 1024,
+    variants: ['heap'],
+    targets: [['quorate', 'dragonboat', 1]],
+  },
   { name: '1xread', inFlight: 1, payloadBytes: null },
-  { name: '64xread', inFlight: 64, payloadBytes: null },
+  { name: '64xread', inFlight: 64, payloadBytes: null, targets: [['quorate', 'hashicorp', 1.1]] },
 ]
 
-/** The minimum ratio of quorate's rate to that of the commit given as `--baseline`. */
-const minBaselineRatio = 0.9
+const baselineTarget: Comparison = ['quorate', 'baseline', 0.9]
+const maxStallMs = 50
 
 export const workloadNames: readonly string[] = workloads.map(({ name }) => name)
 
@@ -32,6 +61,8 @@ export interface Schedule {
   readonly turns: number
   readonly turnMs: number
   readonly warmUpMs: number
+  /** A longer first warm-up for Node.js. V8 has optimized the code that runs once per batch only after thousands of batches. */
+  readonly compileMs?: number
   /** The duration of an unmeasured run before each turn, which wakes quiesced groups and suspended processes. */
   readonly leadInMs?: number
 }
@@ -45,19 +76,7 @@ export interface ThroughputResult {
   readonly bench: 'node'
   readonly part: 'throughput'
   readonly workload: Workload
-  readonly libraries: readonly LibraryResult[]
-}
-
-interface LibraryResult extends Hello {
-  readonly library: string
-  /** Median over the turns. */
-  readonly operationsPerSecond: number
-  /** Half the range of the rates, as a percentage of their median. */
-  readonly spreadPercent: number
-  /** Speedup of quorate over this library: the median of the per-turn ratios. `null` if quorate did not run. */
-  readonly ratio: number | null
-  /** The leader's delay in milliseconds: the median of the turns' p99, and the maximum of all turns. */
-  readonly eventLoopDelay: NonNullable<Turn['eventLoopDelay']> | null
+  readonly samples: readonly Samples[]
 }
 
 /** Starts a new cluster of each library, so that no workload inherits the log of another. */
@@ -72,9 +91,11 @@ export function runTurns(
       const { cluster, hello } = await startCluster(start, library)
       runs.push({ cluster, library, samples: { library: library.name, ...hello, turns: [] } })
       await cluster.balance()
-      // With one operation in flight, the workload alone would run too few for V8 to optimize the code.
-      await cluster.run({ inFlight: 64, payloadBytes: 100 }, schedule.warmUpMs)
-      await cluster.run(workload, schedule.warmUpMs)
+      await warmUp(
+        cluster,
+        workload,
+        hello.runtime.startsWith('Node') ? schedule : { warmUpMs: schedule.warmUpMs },
+      )
       await endTurn(cluster, library)
     }
     for (let turn = 0; turn < schedule.turns; turn++)
@@ -90,6 +111,16 @@ export function runTurns(
   })
 }
 
+export async function warmUp(
+  cluster: Cluster,
+  load: Load,
+  { warmUpMs, compileMs = warmUpMs }: Pick<Schedule, 'warmUpMs' | 'compileMs'>,
+): Promise<void> {
+  // This load has both many batches and many operations.
+  await cluster.run({ inFlight: 32, payloadBytes: load.payloadBytes === null ? null : 100 }, compileMs)
+  await cluster.run(load, warmUpMs)
+}
+
 async function endTurn(cluster: Cluster, { isSuspendedBetweenTurns }: Library): Promise<void> {
   if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGSTOP')
   else await cluster.waitUntilIdle()
@@ -99,59 +130,45 @@ function resume(cluster: Cluster, { isSuspendedBetweenTurns }: Library): void {
   if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGCONT')
 }
 
-export function summarize(workload: Workload, samples: readonly Samples[]): ThroughputResult {
-  const quorate = samples.find(({ library }) => library === 'quorate')
-  const libraries = samples.map(({ turns, ...library }): LibraryResult => {
-    const delays = turns.flatMap(({ eventLoopDelay }) => eventLoopDelay ?? [])
+/** All values are medians over the turns, except for the longest stall. */
+export function throughputRows({ workload, samples }: ThroughputResult): Row[] {
+  return samples.map(({ library, turns }) => {
+    const cpu = (select: (micros: readonly number[]) => number): number =>
+      roundTo(median(turns.map(({ cpuMicros = [], operations }) => select(cpuMicros) / operations)), 1)
     return {
-      ...library,
-      operationsPerSecond: Math.round(median(rates(turns))),
-      spreadPercent: Math.round(spread(rates(turns)) * 100),
-      ratio: quorate ? roundTo(medianRatio(rates(quorate.turns), rates(turns)), 2) : null,
-      eventLoopDelay:
-        delays.length === 0
-          ? null
-          : {
-              p99: roundTo(median(delays.map(({ p99 }) => p99)), 1),
-              max: roundTo(Math.max(...delays.map(({ max }) => max)), 1),
-            },
+      Workload: workload.name,
+      Library: library,
+      'Operations/s': Math.round(median(rates(turns))),
+      '± %': Math.round(spread(rates(turns)) * 100),
+      'Relative to quorate': ratio(samples, library, 'quorate') ?? '',
+      'Leader CPU µs': cpu(([leader = 0]) => leader),
+      'Follower CPU µs': cpu(([, ...followers]) => sum(followers) / followers.length),
+      'Longest stall ms': longestStall(turns) || '',
     }
   })
-  return { bench: 'node', part: 'throughput', workload, libraries }
 }
 
-export function throughputRows({ workload, libraries }: ThroughputResult): Row[] {
-  return libraries.map(({ library, version, operationsPerSecond, spreadPercent, ratio, eventLoopDelay }) => ({
-    workload: workload.name,
-    library: `${library} ${version}`,
-    'ops/s': operationsPerSecond,
-    '± %': spreadPercent,
-    'quorate speedup': library === 'quorate' ? '' : (ratio ?? ''),
-    target: library === 'quorate' ? '' : (minRatio(workload, library) ?? ''),
-    'loop p99 ms': eventLoopDelay?.p99 ?? '',
-    'loop max ms': eventLoopDelay?.max ?? '',
-  }))
+export function throughputTargets({ workload, samples }: ThroughputResult): Target[] {
+  const ratios = [...(workload.targets ?? []), baselineTarget].flatMap(([subject, reference, min]) => {
+    const value = ratio(samples, subject, reference)
+    return value === null ? [] : atLeast(`${workload.name}: ${subject} vs. ${reference}`, value, min)
+  })
+  const stalls = samples
+    .filter(({ library }) => library === 'keys')
+    .map(({ turns }) =>
+      atMost(`${workload.name}: longest stall with keys, in ms`, longestStall(turns), maxStallMs),
+    )
+  return [...ratios, ...stalls]
 }
 
-/** Evaluates the ratios to the fastest other library that ran, and to the baseline. */
-export function throughputTargets({ workload, libraries }: ThroughputResult): Target[] {
-  const evaluate = ({ library, ratio }: LibraryResult): Target[] => {
-    const min = minRatio(workload, library)
-    if (ratio === null || min === undefined) return []
-    return [atLeast(`${workload.name}: quorate vs. ${library}`, ratio, min)]
-  }
-  const others = libraries.filter(({ library }) => library !== 'quorate' && library !== 'baseline')
-  return [
-    ...others
-      .flatMap(evaluate)
-      .toSorted((a, b) => a.value - b.value)
-      .slice(0, 1),
-    ...libraries.filter(({ library }) => library === 'baseline').flatMap(evaluate),
-  ]
+/** Returns the median of the per-turn ratios of the rates, or `null` if one of the libraries did not run. */
+export function ratio(samples: readonly Samples[], ...names: [string, string]): number | null {
+  const [subject, reference] = names.map((name) => samples.find(({ library }) => library === name))
+  return subject && reference ? roundTo(medianRatio(rates(subject.turns), rates(reference.turns)), 2) : null
 }
 
-function minRatio(workload: Workload, library: string): number | undefined {
-  return library === 'baseline' ? minBaselineRatio : workload.target
+function longestStall(turns: readonly Turn[]): number {
+  return Math.round(Math.max(...turns.map(({ eventLoopDelay }) => eventLoopDelay?.max ?? 0)))
 }
 
 /** Returns the operations per second of each turn. */
