@@ -14,7 +14,7 @@ import { ByteWriter, encodeText } from './bytes.ts'
 import { decodeError, encodeError } from './codec-error.ts'
 import { maxEntries } from './entry.ts'
 import { newSnapshot } from './snapshot.ts'
-import { putWire, readWire, WireMessage, wireSize } from './wire-message.ts'
+import { entryParts, hasLargePayload, putWire, readWire, WireMessage, wireSize } from './wire-message.ts'
 
 /** Options of {@link MessageCodec}. */
 export interface MessageCodecOptions {
@@ -68,6 +68,19 @@ export class MessageCodec {
       writer.append(size, wire, this.#put)
       return writer.view(start)
     })
+  }
+
+  /**
+   * Encodes `message` as parts for a vectored write, without copying large payloads. `decode` accepts their concatenation,
+   * which may order the fields differently from {@link MessageCodec.encode}.
+   * @throws CodecError if it is not a valid peer message
+   */
+  encodeParts(message: TransportMessage): readonly Uint8Array[] {
+    return this.#wrapErrors(message, () =>
+      message.type === 'MsgApp' && message.entries.some(hasLargePayload)
+        ? [this.encode({ ...message, entries: [] }), ...entryParts(checkEntryCount(message.entries))]
+        : [this.encode(message)],
+    )
   }
 
   /**

@@ -6,7 +6,7 @@
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
 import type { ProposedEntry, ReplicationSessionId } from '../core/messages.ts'
 import type { ByteCount, Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
-import { ByteReader, intSize, putBytes, putFixed64, putInt, putVarint } from './bytes.ts'
+import { ByteReader, ByteWriter, intSize, putBytes, putFixed64, putInt, putVarint } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
 import { maxEntries, putEntry, putProposal, readEntry } from './entry.ts'
 import { newSnapshot, putSnapshot, readSnapshot, type MutableSnapshot, snapshotSize } from './snapshot.ts'
@@ -134,6 +134,37 @@ export function putWire(
     offset = putFixed64(bytes, putVarint(bytes, offset, tags.fingerprint), m.fingerprint)
   if (m.incarnation === null) return offset
   return putFixed64(bytes, putVarint(bytes, offset, tags.incarnation), m.incarnation)
+}
+
+/** Below this size, copying a payload costs less than writing it separately. */
+const minSharedPayloadSize = 4096
+
+export function hasLargePayload(entry: Entry): entry is Entry & { type: 'EntryNormal'; data: Uint8Array } {
+  return entry.type === 'EntryNormal' && entry.data !== null && entry.data.length >= minSharedPayloadSize
+}
+
+/** Encodes entries as field 7 of a message. The parts include the large payloads themselves rather than copies. */
+export function entryParts(entries: readonly Entry[]): Uint8Array[] {
+  const writer = new ByteWriter(32 * entries.length)
+  const parts: Uint8Array[] = []
+  let start = 0
+  for (const entry of entries) {
+    const size = entrySize(entry)
+    writer.byte(0x3a).uvarint(size)
+    if (hasLargePayload(entry)) {
+      writer
+        .byte(0x10)
+        .uvarint(entry.term)
+        .byte(0x18)
+        .uvarint(entry.index)
+        .byte(0x22)
+        .uvarint(entry.data.length)
+      parts.push(writer.view(start), entry.data)
+      start = writer.length
+    } else writer.append(size, entry, putEntry)
+  }
+  if (writer.length > start) parts.push(writer.view(start))
+  return parts
 }
 
 function putField(bytes: Uint8Array, start: number, tag: number, value: number): number {

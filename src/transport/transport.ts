@@ -51,7 +51,8 @@ export interface Transport {
   send(messages: readonly TransportMessage[]): void
   /**
    * Sends a request outside the Raft protocol and resolves with the response. `RaftNode` requires this
-   * method, and sends requests of up to about 1 MiB, or one command if larger.
+   * method, and sends requests of up to about 1 MiB, or one command if larger. The caller does not modify
+   * `request` afterward.
    *
    * A request must reach the peer's handler at most once, so a transport must not retry it. If the promise
    * rejects, the peer may still have handled the request. Set `mayHaveArrived: false` on the error only if

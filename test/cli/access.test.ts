@@ -48,7 +48,9 @@ test("an operator's certificate administers until it is revoked, and never speak
     quorate(...line.split(' '), '--endpoints', member.address, '--ca', ca, '--cert', cert, '--key', key)
   expect(await run(alice, 'member revoke bob --yes')).toMatchObject({ code: 0 })
   expect(member.logs.warn.join()).toContain('revoke {"name":"bob"} from alice (127.0.0.1)')
-  expect((await run(write('quorate-admin://other/alice'), 'health')).error).toContain('quorate-admin://quorate/<name>')
+  expect((await run(write('quorate-admin://other/alice'), 'health')).error).toContain(
+    'quorate-admin://quorate/<name>',
+  )
 
   for (const name of ['alice', undefined]) {
     const tls = authority.issue('URI:quorate-admin://quorate/alice')
@@ -57,11 +59,16 @@ test("an operator's certificate administers until it is revoked, and never speak
     await expect(transport.discover(member.address)).rejects.toThrow('Expected a certificate for quorate://')
     await transport.start(9, new Recorder())
     transport.setPeer(node.id, member.address)
-    await expect(transport.request(node.id, Uint8Array.of(1))).rejects.toThrow('Expected a certificate for quorate://')
+    await expect(transport.request(node.id, Uint8Array.of(1))).rejects.toThrow(
+      'Expected a certificate for quorate://',
+    )
   }
 
   expect(await run(own, 'member revoke alice --yes')).toMatchObject({ code: 0 })
-  expect(await run(alice, 'health')).toMatchObject({ code: 2, error: expect.stringContaining('alice has been revoked') as string })
+  expect(await run(alice, 'health')).toMatchObject({
+    code: 2,
+    error: expect.stringContaining('alice has been revoked') as string,
+  })
 })
 
 test('a service can make the command read-only, or turn it off', async () => {
@@ -69,10 +76,16 @@ test('a service can make the command read-only, or turn it off', async () => {
   const run = (...args: string[]) => quorate(...args, '--endpoints', member.address)
   const node = await member.open({ admin: 'read-only' })
   expect(await run('backup', join(temporaryDirectory(), 'backup'))).toMatchObject({ code: 0 })
-  expect(await run('member', 'revoke', 'b', '--yes')).toMatchObject({ code: 1, error: expect.stringContaining('"read-only"') as string })
+  expect(await run('member', 'revoke', 'b', '--yes')).toMatchObject({
+    code: 1,
+    error: expect.stringContaining('"read-only"') as string,
+  })
   await node.stop()
   await member.open({ admin: false })
-  expect(await run('status')).toMatchObject({ code: 2, error: expect.stringContaining('does not accept admin') as string })
+  expect(await run('status')).toMatchObject({
+    code: 2,
+    error: expect.stringContaining('does not accept admin') as string,
+  })
 })
 
 test('malformed, oversized and excess requests leave the member unaffected', async () => {
@@ -82,7 +95,9 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     const socket = connect(parseAddress(member.address)).on('error', () => {})
     onTestFinished(() => void socket.destroy())
     const names = { cluster: 'quorate', host: '', name: '', toName: '' }
-    socket.write(encodeHello({ ...versions, ...names, stream: 'admin', from: 0, to: 0, incarnation: 0, port: 0 }))
+    socket.write(
+      encodeHello({ ...versions, ...names, stream: 'admin', from: 0, to: 0, incarnation: 0, port: 0 }),
+    )
     await once(socket, 'data')
     return socket
   }
@@ -98,7 +113,9 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     const socket = await open()
     let response = ''
     socket.on('data', (chunk: Buffer) => (response += chunk.toString()))
-    socket.write(Buffer.concat([encodeHeader(FrameType.request, Buffer.from(request)), Buffer.from(request)]))
+    socket.write(
+      Buffer.concat([encodeHeader(FrameType.request, [Buffer.from(request)]), Buffer.from(request)]),
+    )
     await new Promise((resolve) => socket.once('close', resolve))
     expect(response).toContain(expected)
   }
@@ -108,5 +125,8 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
   expect((await quorate('status', '--endpoints', member.address)).error).toContain('16 admin connections')
   expect((await node.propose(1)).result).toBe(1)
   for (const socket of idle) socket.destroy()
-  await vi.waitFor(async () => expect(await quorate('health', '--endpoints', member.address)).toMatchObject({ code: 0 }), 30_000)
+  await vi.waitFor(
+    async () => expect(await quorate('health', '--endpoints', member.address)).toMatchObject({ code: 0 }),
+    30_000,
+  )
 })

@@ -59,6 +59,17 @@ describe('fingerprint', () => {
   })
 })
 
+test('encodeParts shares large payloads, and the concatenation decodes to the same message', () => {
+  const entries = [5000, 1, 0, 4096, 300].map(
+    (size, i) =>
+      ({ type: 'EntryNormal', term: 200, index: i + 1, data: new Uint8Array(size).fill(i) }) as const,
+  )
+  const message = { ...everyMessage(1, 2, 1).find((each) => each.type === 'MsgApp')!, entries }
+  const parts = new MessageCodec().encodeParts(message)
+  expect(entries.map(({ data }) => parts.includes(data))).toEqual([true, false, false, true, false])
+  expect(decodeMessage(Buffer.concat(parts))).toEqual(message)
+})
+
 describe('buffer pooling', () => {
   const withPayload = (i: number): PeerMessage => ({
     type: 'MsgProp',

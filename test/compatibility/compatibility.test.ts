@@ -43,7 +43,7 @@ function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; 
       values.push(request)
       encoded = Buffer.concat([payload.subarray(0, 4), encodeRequest(request)])
     } else values.push({ type, payload: payload.toString('latin1') })
-    chunks.push(encodeHeader(type as FrameType, encoded), encoded)
+    chunks.push(encodeHeader(type as FrameType, [encoded]), encoded)
   }).push(bytes.subarray(handshake.length))
   return { values, bytes: Buffer.concat(chunks) }
 }

@@ -86,11 +86,17 @@ export class StoredLog implements LogBounds, Tail {
   /** Makes operations visible. */
   apply(operations: readonly WalOperation[]): void {
     this.exists = true
-    for (const operation of operations) {
+    let entries: readonly Entry[] = []
+    for (const [i, operation] of operations.entries()) {
       this.state = stateAfter(this.state, operation)
       const first = this.compacted.index + 1
-      if (operation.type === 'entries') this.#append(liveEntries(operation.entries, first))
-      else if (operation.type === 'install') this.#clear(first)
+      if (operation.type === 'entries') {
+        entries = entries.length === 0 ? operation.entries : entries.concat(operation.entries)
+        // The runs of a write are cached together. One alone would look like a small view of a large message, and be copied.
+        if (operations[i + 1]?.type === 'entries') continue
+        this.#append(liveEntries(entries, first))
+        entries = []
+      } else if (operation.type === 'install') this.#clear(first)
       else if (operation.type === 'compact') this.#dropBefore(first)
       else if (operation.type === 'delete') {
         this.state = { ...this.state, lastIndex: first - 1 }

@@ -41,7 +41,7 @@ export function serveAdminStream(
   const write = (type: FrameType, payload: Uint8Array): boolean => {
     // The operator who has revoked their own name still gets the response.
     if (isRevoked() && type !== FrameType.response) socket.destroy()
-    return socket.write(Buffer.concat([encodeHeader(type, payload), payload]))
+    return socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
   }
   const send = async (data: Uint8Array): Promise<void> => {
     signal.throwIfAborted()
@@ -112,7 +112,7 @@ export async function* requestAdmin(
         reject(signal.reason as Error)
       }
     })
-    socket.write(Buffer.concat([encodeHeader(FrameType.request, request), request]))
+    socket.write(Buffer.concat([encodeHeader(FrameType.request, [request]), request]))
     try {
       return yield* readResponse(socket, head, silenceMs)
     } catch (cause) {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { FrameBatch, type FrameLimits, FrameReader, FrameType } from './framing.ts'
+import { FrameBatch, type FrameLimits, FrameReader, FrameType, type Payload } from './framing.ts'
 import { connectionError, type TransportError } from './errors.ts'
 
 /** Callbacks of a {@link Connection}. Except for `abort`, its methods never invoke them synchronously. */
@@ -127,7 +127,7 @@ export class Connection {
   }
 
   /** Queues a frame. */
-  send(type: FrameType, payload: Uint8Array): void {
+  send(type: FrameType, payload: Payload): void {
     if (this.#isClosed) return
     this.#batch.add(type, payload)
     this.#scheduleFlush()
@@ -271,11 +271,11 @@ export class Connection {
     this.#pingSequence = (this.#pingSequence + 1) % 2 ** 32
     this.#pingedAt = performance.now()
     payload.writeUInt32LE(this.#pingSequence, 0)
-    this.send(FrameType.ping, payload)
+    this.send(FrameType.ping, [payload])
   }
 
   #sendPong(payload: Buffer): void {
-    if (this.queuedBytes < maxPongBacklogBytes) this.send(FrameType.pong, payload)
+    if (this.queuedBytes < maxPongBacklogBytes) this.send(FrameType.pong, [payload])
   }
 }
 

@@ -72,11 +72,21 @@ function writeHeader(buffer: Buffer, offset: number, type: FrameType, length: nu
   buffer.writeUInt32LE(crc32(buffer.subarray(offset + 4, offset + headerSize + length)), offset)
 }
 
-export function encodeHeader(type: FrameType, payload: Uint8Array): Buffer {
+/** The payload of an outgoing frame, in parts that are written one after the other. */
+export type Payload = readonly Uint8Array[]
+
+export function sizeOf(payload: Payload): number {
+  return payload.reduce((size, { length }) => size + length, 0)
+}
+
+export function encodeHeader(type: FrameType, payload: Payload): Buffer {
   const header = Buffer.allocUnsafe(headerSize)
-  header.writeUInt32LE(payload.length, 4)
+  header.writeUInt32LE(sizeOf(payload), 4)
   header[8] = type
-  header.writeUInt32LE(crc32(payload, crc32(header.subarray(4))), 0)
+  let checksum = crc32(header.subarray(4))
+  // zlib.crc32 can return 0 for an empty array, whatever the previous value.
+  for (const part of payload) if (part.length > 0) checksum = crc32(part, checksum)
+  header.writeUInt32LE(checksum, 0)
   return header
 }
 
@@ -223,12 +233,14 @@ export class FrameBatch {
   }
 
   /** Adds a frame. The caller must not modify the payload afterward. */
-  add(type: FrameType, payload: Uint8Array): void {
-    const size = headerSize + payload.length
+  add(type: FrameType, payload: Payload): void {
+    const length = sizeOf(payload)
+    const size = headerSize + length
     this.#bytes += size
-    if (payload.length > copyThreshold) {
+    if (length > copyThreshold) {
       this.#flushSlab()
-      this.#buffers.push(encodeHeader(type, payload), payload)
+      this.#buffers.push(encodeHeader(type, payload))
+      for (const part of payload) this.#buffers.push(part)
       return
     }
     if (this.#end + size > this.#slab.length) {
@@ -237,8 +249,12 @@ export class FrameBatch {
       this.#start = 0
       this.#end = 0
     }
-    this.#slab.set(payload, this.#end + headerSize)
-    writeHeader(this.#slab, this.#end, type, payload.length)
+    let offset = this.#end + headerSize
+    for (const part of payload) {
+      this.#slab.set(part, offset)
+      offset += part.length
+    }
+    writeHeader(this.#slab, this.#end, type, length)
     this.#end += size
   }
 

@@ -10,6 +10,8 @@ import { checkTls, type Credentials, deriveKey, type TcpTlsOptions } from './tls
 export interface TcpCodec {
   /** Encodes a message. The transport takes ownership of the returned bytes. */
   encode(message: TransportMessage): Uint8Array
+  /** Encodes a message as parts, which may share the payloads of its entries. If present, it is used in place of `encode`. */
+  encodeParts?(message: TransportMessage): readonly Uint8Array[]
   /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
   decode(bytes: Uint8Array): TransportMessage
 }

@@ -3,7 +3,7 @@ import type { NodeId, Term } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, type TransportError } from './errors.ts'
-import { FrameType } from './framing.ts'
+import { FrameType, type Payload, sizeOf } from './framing.ts'
 import type { PeerStats, TcpPeerStatus } from './status.ts'
 import { Stream } from './stream.ts'
 
@@ -79,12 +79,12 @@ export class Peer {
     const stream = isBulk ? this.#bulk : this.#control
     const payload = this.#encode(message, stream)
     if (payload === null) return
-    const target = payload.length > maxControlBytes ? this.#bulk : stream
+    const target = sizeOf(payload) > maxControlBytes ? this.#bulk : stream
     if (!target.send(FrameType.message, payload)) this.#stats.dropped++
   }
 
   request(request: Uint8Array, signal: AbortSignal | undefined, isUrgent: boolean): Promise<Uint8Array> {
-    return (isUrgent ? this.#control : this.#bulk).request(request, signal)
+    return (isUrgent ? this.#control : this.#bulk).request([request], signal)
   }
 
   isInTransit(signal: AbortSignal): boolean {
@@ -93,7 +93,7 @@ export class Peer {
 
   notify(request: Uint8Array, isUrgent: boolean): void {
     const stream = isUrgent ? this.#control : this.#bulk
-    if (!stream.send(FrameType.notification, request)) this.#stats.dropped++
+    if (!stream.send(FrameType.notification, [request])) this.#stats.dropped++
   }
 
   /** Drops all connections after an address change. */
@@ -161,7 +161,7 @@ export class Peer {
   }
 
   /** Returns the payload to send on `stream`. If there is none, reports the message as dropped. */
-  #encode(message: TransportMessage, stream: Stream): Uint8Array | null {
+  #encode(message: TransportMessage, stream: Stream): Payload | null {
     const payload = stream.isBackingOff ? null : this.#tryEncode(message)
     if (payload !== null) return payload
     this.#stats.dropped++
@@ -169,14 +169,15 @@ export class Peer {
     return null
   }
 
-  #tryEncode(message: TransportMessage): Uint8Array | null {
+  #tryEncode(message: TransportMessage): Payload | null {
     const { codec, maxMessageBytes, maxSnapshotBytes } = this.#context.options
     const isSnapshot = message.type === 'MsgSnap'
     const limit = isSnapshot ? maxSnapshotBytes : maxMessageBytes
     try {
-      const payload = codec.encode(message)
-      if (payload.length <= limit) return payload
-      const problem = `Cannot send a ${message.type} of ${payload.length} bytes; the limit is ${limit}`
+      const payload = codec.encodeParts?.(message) ?? [codec.encode(message)]
+      const size = sizeOf(payload)
+      if (size <= limit) return payload
+      const problem = `Cannot send a ${message.type} of ${size} bytes; the limit is ${limit}`
       const fix = isSnapshot
         ? 'Raise `maxSnapshotBytes` on all nodes'
         : 'Propose smaller entries, lower `maxSizePerMsg`, or raise `maxMessageBytes` on all nodes'

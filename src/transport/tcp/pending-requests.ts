@@ -1,6 +1,6 @@
 import type { NodeId } from '../../core/types.ts'
 import { abortError, requestError, type TransportError } from './errors.ts'
-import { ResponseStatus } from './framing.ts'
+import { type Payload, ResponseStatus } from './framing.ts'
 
 interface PendingRequest {
   readonly signal: AbortSignal | undefined
@@ -32,18 +32,17 @@ export class PendingRequests {
    * @param send - Queues the frame payload; returns `false` if it was dropped.
    */
   request(
-    request: Uint8Array,
+    request: Payload,
     signal: AbortSignal | undefined,
     lastPing: number,
-    send: (payload: Uint8Array) => boolean,
+    send: (payload: Payload) => boolean,
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(abortError(signal.reason))
       const id = this.#nextId()
-      const payload = Buffer.allocUnsafe(4 + request.length)
-      payload.writeUInt32LE(id, 0)
-      payload.set(request, 4)
-      if (!send(payload))
+      const prefix = Buffer.allocUnsafe(4)
+      prefix.writeUInt32LE(id, 0)
+      if (!send([prefix, ...request]))
         return reject(
           requestError(
             `Cannot send a request to node ${this.#peer}: it is unreachable or its queue is full`,

@@ -269,7 +269,7 @@ export class Listener {
           'Check the `describe` method of its transport handler',
         ),
       )
-    socket.write(Buffer.concat([reply, encodeHeader(FrameType.description, description), description]))
+    socket.write(Buffer.concat([reply, encodeHeader(FrameType.description, [description]), description]))
     // A dialer that does not read must not keep the connection open.
     socket.setTimeout(options.connectTimeoutMs, () => socket.destroy()).destroySoon()
   }
@@ -278,11 +278,17 @@ export class Listener {
     const context = this.#context
     const { adminHandler, name, options } = context
     if (adminHandler === null)
-      return this.#reject(socket, rejection('unsupported', `Node ${name} does not accept admin connections`, 'See its `admin` option'))
+      return this.#reject(
+        socket,
+        rejection('unsupported', `Node ${name} does not accept admin connections`, 'See its `admin` option'),
+      )
     if (this.#adminConnections >= maxAdminConnections)
       return this.#reject(socket, {
         status: 'busy',
-        error: connectionError(`Node ${name} already has ${maxAdminConnections} admin connections`, 'Retry later'),
+        error: connectionError(
+          `Node ${name} already has ${maxAdminConnections} admin connections`,
+          'Retry later',
+        ),
       })
     this.#adminConnections++
     socket.once('close', () => this.#adminConnections--).write(reply)
@@ -522,9 +528,8 @@ class MessageReceiver {
   #respond(request: Buffer, status: number, body: Uint8Array): void {
     // Drop the response if the peer is not reading.
     if (this.#connection.queuedBytes > this.#context.options.maxQueueBytes) return
-    this.#connection.send(
-      FrameType.response,
-      Buffer.concat([request.subarray(0, 4), Buffer.of(status), body]),
-    )
+    // The id is copied, because a view would keep the whole request in memory while the response is queued.
+    const prefix = Buffer.concat([request.subarray(0, 4), Buffer.of(status)])
+    this.#connection.send(FrameType.response, [prefix, body])
   }
 }

@@ -3,7 +3,7 @@ import { Connection } from './connection.ts'
 import type { TransportContext } from './context.ts'
 import { Backoff, dial, type DialResult } from './dial.ts'
 import { TransportError } from './errors.ts'
-import { FrameBatch, FrameType, headerSize, responseLimits } from './framing.ts'
+import { FrameBatch, FrameType, headerSize, type Payload, responseLimits, sizeOf } from './framing.ts'
 import type { StreamType } from './handshake.ts'
 import { PendingRequests } from './pending-requests.ts'
 import type { PeerStats } from './status.ts'
@@ -102,13 +102,14 @@ export class Stream {
   }
 
   /** Queues a frame. Returns `false` if it was dropped. */
-  send(type: FrameType, payload: Uint8Array): boolean {
+  send(type: FrameType, payload: Payload): boolean {
+    const size = sizeOf(payload)
     if (this.#state.name === 'idle') this.#dial()
     const state = this.#state
     // An empty queue accepts any frame. A payload may be as large as the limit of the queue, so with its header it
     // would be dropped at every attempt.
     const { queuedBytes } = this
-    const isFull = queuedBytes > 0 && queuedBytes + headerSize + payload.length > this.#maxQueueBytes
+    const isFull = queuedBytes > 0 && queuedBytes + headerSize + size > this.#maxQueueBytes
     if (state.name === 'backoff' || isFull) {
       this.reportDrop()
       return false
@@ -116,12 +117,12 @@ export class Stream {
     if (state.name === 'open') state.connection.send(type, payload)
     else if (state.name === 'dialing') state.batch.add(type, payload)
     this.#usedSinceDial = true
-    this.#stats.recordSent(payload.length)
+    this.#stats.recordSent(size)
     return true
   }
 
   /** Sends a request and resolves with the response. Rejects if the connection fails first. */
-  request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
+  request(request: Payload, signal: AbortSignal | undefined): Promise<Uint8Array> {
     const lastPing = this.#state.name === 'open' ? this.#state.connection.sentPings : 0
     return this.#requests.request(request, signal, lastPing, (payload) =>
       this.send(FrameType.request, payload),

@@ -102,6 +102,17 @@ describe('cache', () => {
     expect(calls).toEqual([])
   })
 
+  test('does not copy entries that together fill their buffer', async () => {
+    const storage = await openOn(new SimulatedFileSystem())
+    const { buffer } = new Uint8Array(mebibyte)
+    const entries = Array.from({ length: 64 }, (_, i) => {
+      const data = new Uint8Array(buffer, i * 16_384, 16_384)
+      return { type: 'EntryNormal', index: i + 1, term: 1, data } as const
+    })
+    await storage.write(batchOf({ entries }))
+    expect([...storage.entries(1, 65, Infinity)].every((entry, i) => entry === entries[i])).toBe(true)
+  })
+
   test('does not keep a large buffer alive for a small view of it', async () => {
     const disk = new SimulatedFileSystem()
     const storage = await openOn(disk)

@@ -37,7 +37,7 @@ const frames = fc.array(
 
 function encodeFrames(input: readonly Frame[]): Buffer {
   const batch = new FrameBatch()
-  for (const { type, payload } of input) batch.add(type, payload)
+  for (const { type, payload } of input) batch.add(type, [payload])
   const { bytes } = batch
   const stream = Buffer.concat(batch.take())
   expect(stream.length).toBe(bytes)
@@ -91,10 +91,10 @@ describe('frames', () => {
 
   test('does not overwrite the buffers of an earlier batch', () => {
     const batch = new FrameBatch()
-    batch.add(FrameType.message, Uint8Array.of(1))
+    batch.add(FrameType.message, [Uint8Array.of(1)])
     const first = batch.take()
     const before = Buffer.concat(first)
-    batch.add(FrameType.message, Uint8Array.of(2))
+    batch.add(FrameType.message, [Uint8Array.of(2)])
     const second = batch.take()
     expect(Buffer.concat(first)).toEqual(before)
     const found = read([...first, ...second].map((chunk) => Buffer.from(chunk)))

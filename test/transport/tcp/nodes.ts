@@ -93,7 +93,7 @@ export class RawClient {
 
 export function frame(type: FrameType, payload: Uint8Array): Buffer {
   const batch = new FrameBatch()
-  batch.add(type, payload)
+  batch.add(type, [payload])
   return Buffer.concat(batch.take())
 }
 
