@@ -99,6 +99,20 @@ export class Clients {
     for (let i = 0; i < count; i++) this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i) }))
   }
 
+  /** Proposes a command to one node, without retries. Returns whether it was applied. */
+  async proposeOnce(target: Target, value: unknown): Promise<boolean> {
+    const proposal = this.#newProposal({ client: { rng: this.#world.rng }, history: null }, value)
+    try {
+      await this.#attempt(proposal, target, () => target.node.propose(proposal.command))
+    } catch (error) {
+      if (!isCallFailure(error)) throw error
+      if (error instanceof RefusedError) this.#refused(target, proposal.command, error)
+      return false
+    }
+    this.#world.calls.succeeded++
+    return true
+  }
+
   /** Stops the clients, and waits for the calls in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true
@@ -136,12 +150,17 @@ export class Clients {
     this.#turns--
   }
 
-  async #propose(turn: Turn, value: unknown): Promise<unknown> {
+  #newProposal(turn: Turn, value: unknown): Proposal {
     const command = {
       id: this.#world.nextCommandId++,
       bytes: this.#service.app.codecs.command.encode(value).slice(),
     }
-    const proposal = { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
+    return { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
+  }
+
+  async #propose(turn: Turn, value: unknown): Promise<unknown> {
+    const proposal = this.#newProposal(turn, value)
+    const { command } = proposal
     const target = this.#pickTarget(turn)
     const choice = target.history === null ? -1 : turn.client.rng.below(8)
     let outcome: unknown

@@ -1,6 +1,6 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
-import type { HostLimits } from '../../host/limits.ts'
+import { defaultHostLimits, type HostLimits } from '../../host/limits.ts'
 import type { RaftHostOptions } from '../../host/options.ts'
 import type { RaftNodeOptions } from '../../node/api/options.ts'
 import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../env/faults.ts'
@@ -18,6 +18,7 @@ export type FaultKind =
   | 'cutAfterRequest'
   | 'filter'
   | 'clog'
+  | 'slowLink'
   | 'partition'
   | 'powerLoss'
   | 'powerLossInIo'
@@ -92,6 +93,7 @@ const commonSpecs = {
   cutAfterRequest: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
   filter: frequent,
   clog: frequent,
+  slowLink: occasional,
   partition: frequent,
 
   powerLoss: occasional,
@@ -194,6 +196,7 @@ const disruptiveKinds: readonly FaultKind[] = [
   'cutAfterRequest',
   'filter',
   'clog',
+  'slowLink',
   'partition',
   'powerLoss',
   'powerLossInIo',
@@ -230,6 +233,9 @@ export type MachineKind = 'sync' | 'async' | 'disk' | 'machines'
 
 export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk', 'machines']
 
+/** The resource that a run without faults exhausts. See `load.ts`. */
+export type LoadKind = 'slowApply' | 'slowLink' | 'stalledDisk' | 'manyGroups'
+
 type NodeSettings = Omit<
   RaftNodeOptions<never, never, never, never>,
   'id' | 'stateMachine' | 'storage' | 'transport' | 'codecs'
@@ -246,6 +252,9 @@ export interface Config extends NetworkConfig {
   readonly isNamed: boolean
   readonly faultPhaseMs: number
   readonly faults: Rates<FaultKind>
+  readonly load: LoadKind | null
+  /** The time that each command takes to apply. It blocks the process, except with the `async` machine. */
+  readonly applyMs: number
   /** A client's mean pause between two calls of the workload. */
   readonly thinkMs: number
   /** The mean duration of a write or a sync. */
@@ -279,6 +288,8 @@ export function randomConfig(
   const rng = new Rng(seed).fork('full stack')
   const specs: FaultSpecs<string> = groups === 0 ? nodeSpecs : hostSpecs
   const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
+  const isLoadRun =
+    isBuiltIn && (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
   // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
@@ -306,7 +317,7 @@ export function randomConfig(
   }
   const maxSizePerMsg = sizes.pick([isBusy ? 2_000 : 200, 2 ** 20])
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
-  return {
+  const config: Config = {
     seed,
     voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
     groups,
@@ -315,6 +326,8 @@ export function randomConfig(
     isNamed,
     faultPhaseMs: 10_000,
     faults,
+    load: null,
+    applyMs: 0,
     thinkMs: rng.pick(isBusy ? [groups === 0 ? 30 : 100] : [50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
@@ -374,5 +387,29 @@ export function randomConfig(
       maxConcurrentSnapshots: rng.pick([1, 4]),
       maxHostPendingBytes: rng.pick([4_000, 2 ** 28, 2 ** 28]),
     },
+  }
+  return isLoadRun ? withLoad(config, rng.fork('load')) : config
+}
+
+/** Replaces the faults with a load, and the settings with ones that are close to the defaults. */
+function withLoad(config: Config, rng: Rng): Config {
+  const kinds = ['slowApply', 'slowApply', 'slowLink', 'stalledDisk'] as const
+  const load = rng.pick<LoadKind>(config.groups === 0 ? kinds : [...kinds, 'manyGroups', 'manyGroups'])
+  const { leases } = config.node
+  return {
+    ...config,
+    voters: config.groups === 0 ? rng.pick([3, 3, 5]) : 3,
+    groups: load === 'manyGroups' ? 24 : config.groups,
+    isNamed: true,
+    faults: zeroRates(faultSpecs),
+    load,
+    applyMs: load === 'slowApply' ? rng.pick([20, 40]) : 0,
+    machineMs: 0.1,
+    segmentSize: 2 ** 18,
+    fifo: true,
+    maxMessageBytes: 2 ** 30,
+    limits: { ...defaultHostLimits, maxUnwrittenBytes: 50_000 },
+    node: { heartbeatIntervalMs: 100, electionTimeoutMs: 1_000, timeoutMs: 3_000, leases, autopilot: false },
+    host: { autopilot: false, quiesceAfterMs: 2_000 },
   }
 }

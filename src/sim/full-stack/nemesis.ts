@@ -96,6 +96,10 @@ export function startNemesis(
       for (const from of rng.below(2) === 0 ? deployment.all : [pickComputer(rng)])
         network.clog(from.number, number, ms * 1000)
     }),
+    slowLink: lasting('has a slow link', 10 * electionTimeoutMs, ({ number }, ms, rng) => {
+      deployment.wire.throttle(number, rng.pick([5, 20]))
+      world.after(ms, () => deployment.wire.throttles.delete(number))
+    }),
     powerLoss: kill('powerLoss', 'loses power'),
     crash: kill('crash', 'crashes'),
     restart(rng) {
@@ -149,6 +153,7 @@ export function endFaults({ world, wire, all }: Deployment): void {
   world.faults.stop()
   wire.network.heal()
   wire.filters.clear()
+  wire.throttles.clear()
   world.clocks.endFaults(all)
   world.applyStalls.clear()
   for (const { disk, process } of all) {

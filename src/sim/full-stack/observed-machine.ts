@@ -164,12 +164,14 @@ export class ObservedMachine {
     const entryContext = { index: this.systemState.index, ...context }
     commands.willApply(node, this.#position, command, entryContext)
     const isMigration = command.id < 0
+    const { applyMs, machine } = this.#world.config
+    const waits = applyMs > 0 && machine === 'async'
     this.#checkVersion('apply', { version: context.version - Number(isMigration) })
     const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
     const applied = (result: unknown): unknown => {
       commands.applied(this.#source, ++this.#position, { ...command, ...entryContext }, result, this.#machine)
       this.#world.trace(node, command.id)
-      if (this.#isSlow) this.#work(this.#world.faults.rate('slowApply'))
+      this.#work((waits ? 0 : applyMs) + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
       return result
     }
     const threw = (error: unknown): never => {
@@ -184,7 +186,12 @@ export class ObservedMachine {
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)
     }
     const apply = (): unknown => execute(this.#machine, this.#app, command, context)
-    return this.#write('apply', this.#isStalled ? () => this.#stall().then(apply) : apply, applied, threw)
+    return this.#write(
+      'apply',
+      this.#isStalled || waits ? () => this.#stall().then(apply) : apply,
+      applied,
+      threw,
+    )
   }
 
   get #isStalled(): boolean {
@@ -192,6 +199,8 @@ export class ObservedMachine {
   }
 
   async #stall(): Promise<void> {
+    if (!this.#isStalled)
+      return new Promise((resolve) => this.#owner.clock.setTimer(this.#world.config.applyMs, resolve))
     this.#world.cover('apply stalled')
     while (this.#isStalled) await this.#sleep(50)
   }

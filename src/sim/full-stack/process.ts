@@ -7,9 +7,9 @@ import {
   ShutdownTimeoutError,
   ShutOutError,
 } from '../../node/api/errors.ts'
-import type { Health } from '../../node/api/health.ts'
 import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
+import type { RaftNode } from '../../node/raft-node.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'
@@ -69,7 +69,9 @@ export abstract class Process implements DiskUser {
   }
 
   /** The node or the host, once it has started. */
-  abstract get service(): { stop(options: StopOptions): Promise<void>; health(): Health } | null
+  abstract get service():
+    | (Pick<RaftNode<unknown, unknown>, 'health' | 'revoke'> & { stop(options: StopOptions): Promise<void> })
+    | null
 
   /** The number of snapshot views that the state machines have returned, and that have not been released. */
   protected abstract get openViews(): number

@@ -16,10 +16,20 @@ interface Packet {
   readonly type: PacketType
   /** The number of the receiving computer. */
   readonly to: number
+  /** Whether it shares a connection with the entries, instead of one with the heartbeats. */
+  readonly isBulk: boolean
   /** Called for each copy that arrives. */
   readonly arrive: () => void
   /** Called for each copy that is lost. */
   readonly lost: () => void
+}
+
+/** The limited bandwidth of the traffic to one computer. */
+interface Throttle {
+  readonly bytesPerMs: number
+  /** The time at which each connection has sent its queue. As with TCP, a large packet delays only its own connection. */
+  readonly idleAt: Map<string, number>
+  bulkBytes: number
 }
 
 export const firstPort = 7000
@@ -41,6 +51,7 @@ export class Wire {
   readonly filters: Map<number, PacketType> = new Map()
   /** The names that any node has revoked. */
   readonly revoked: Set<string> = new Set()
+  readonly throttles: Map<number, Throttle> = new Map()
   dns: Dns | null = null
 
   constructor({ time, config, faults }: World) {
@@ -51,6 +62,12 @@ export class Wire {
       { shouldInject: (kind, ...rest) => kind !== 'misroute' && faults.shouldInject(kind, ...rest) },
       { arrive: (_, packet) => packet.arrive(), lost: (packet) => packet.lost() },
     )
+  }
+
+  throttle(computer: number, bytesPerMs: number): Throttle {
+    const throttle = { bytesPerMs, idleAt: new Map(), bulkBytes: 0 }
+    this.throttles.set(computer, throttle)
+    return throttle
   }
 }
 
@@ -91,6 +108,8 @@ export class SimulatedTransport implements Transport {
   readonly #configured = new Map<NodeId, string>()
   /** The addresses of the peers that have contacted this node, which TCP learns in its handshake. */
   readonly #advertised = new Map<NodeId, string>()
+  /** The signals of the requests that wait for a slow link. */
+  readonly #queued = new Set<AbortSignal | undefined>()
   #id: NodeId = 0
   /** `null` unless the transport is running. */
   handler: TransportHandler | null = null
@@ -148,29 +167,45 @@ export class SimulatedTransport implements Transport {
         peer.handler?.receive(copy)
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, bytes, { type, to: computerOf(address), lost, arrive })
+      this.#transmit(number, bytes, {
+        type,
+        to: computerOf(address),
+        isBulk: type === 'MsgApp',
+        lost,
+        arrive,
+      })
     }
   }
 
-  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     const bytes = request.slice()
-    return this.#exchange(this.#addressOf(to), to, bytes, signal, (handler) =>
+    return this.#exchange(this.#addressOf(to), to, bytes, !isUrgent, signal, (handler) =>
       handler.handleRequest?.(this.#id, bytes, this.#endpoint.name),
     )
   }
 
-  notify(to: NodeId, request: Uint8Array): void {
+  notify(to: NodeId, request: Uint8Array, isUrgent: boolean): void {
     const { number, name } = this.#endpoint
     const [address, bytes] = [this.#addressOf(to), request.slice()]
     const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
     const deliver = (peer: SimulatedTransport): void =>
       void peer.handler?.handleRequest?.(this.#id, bytes, name)
     const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-    this.#transmit(number, bytes, { type: 'request', to: computerOf(address), lost, arrive })
+    this.#transmit(number, bytes, {
+      type: 'request',
+      to: computerOf(address),
+      isBulk: !isUrgent,
+      lost,
+      arrive,
+    })
+  }
+
+  isInTransit(_: NodeId, signal: AbortSignal): boolean {
+    return this.#queued.has(signal)
   }
 
   discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#exchange(address, null, new Uint8Array(), signal, (handler) =>
+    return this.#exchange(address, null, new Uint8Array(), false, signal, (handler) =>
       Promise.resolve(handler.describe?.() as Uint8Array),
     )
   }
@@ -203,6 +238,7 @@ export class SimulatedTransport implements Transport {
     address: string,
     to: NodeId | null,
     request: Uint8Array,
+    isBulk: boolean,
     signal: AbortSignal | undefined,
     handle: (handler: TransportHandler) => Promise<Uint8Array> | undefined,
   ): Promise<Uint8Array> {
@@ -220,7 +256,7 @@ export class SimulatedTransport implements Transport {
       const lost = (): void => this.#maybeReport(() => fail('the connection was reset'))
       const respond = (response: Uint8Array): void => {
         const arrive = (): void => clock.dispatch(() => resolve(response))
-        this.#transmit(computer, response, { type: 'response', to: number, lost, arrive })
+        this.#transmit(computer, response, { type: 'response', to: number, isBulk: false, lost, arrive })
       }
       let isDelivered = false
       const deliver = (peer: SimulatedTransport): void => {
@@ -230,7 +266,7 @@ export class SimulatedTransport implements Transport {
         handle(peer.handler)?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, request, { type: 'request', to: computer, lost, arrive })
+      this.#transmit(number, request, { type: 'request', to: computer, isBulk, lost, arrive }, signal)
     })
   }
 
@@ -242,10 +278,25 @@ export class SimulatedTransport implements Transport {
     this.#world.after(ms, () => this.#wire.network.isolate(number, false))
   }
 
-  #transmit(from: number, bytes: Uint8Array, packet: Packet): void {
+  #transmit(from: number, bytes: Uint8Array, packet: Packet, signal?: AbortSignal): void {
     this.#world.trace(from, crc32(bytes))
     if (bytes.length > this.maxMessageBytes)
       this.#world.violated('BoundedResources', `node ${from} sent a ${packet.type} of ${bytes.length} bytes`)
+    const throttle = this.#wire.throttles.get(packet.to)
+    if (throttle === undefined) return this.#depart(from, packet)
+    const { now } = this.#world.time
+    const connection = `${from} ${packet.isBulk}`
+    const idleAt = Math.max(now, throttle.idleAt.get(connection) ?? 0) + bytes.length / throttle.bytesPerMs
+    throttle.idleAt.set(connection, idleAt)
+    if (packet.isBulk) throttle.bulkBytes += bytes.length
+    this.#queued.add(signal)
+    this.#world.after(idleAt - now, () => {
+      this.#queued.delete(signal)
+      this.#depart(from, packet)
+    })
+  }
+
+  #depart(from: number, packet: Packet): void {
     const { network, filters } = this.#wire
     if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
     else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))

@@ -42,6 +42,7 @@ export type Invariant =
   | 'RequestCompletion'
   | 'BoundedResources'
   | 'Liveness'
+  | 'Overload'
   | 'UnexpectedError'
 
 /** The number of calls of the workload by outcome. */

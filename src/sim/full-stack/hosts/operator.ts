@@ -30,10 +30,10 @@ export class Operator {
   pendingCalls = 0
 
   constructor(deployment: HostDeployment) {
-    const { groups, voters, faults } = deployment.world.config
+    const { groups, voters, faults, load } = deployment.world.config
     this.#deployment = deployment
     this.#world = deployment.world
-    this.minReplicas = voters >= 3 && faults.wipeHost + faults.revocation > 0 ? 3 : 1
+    this.minReplicas = voters >= 3 && (faults.wipeHost + faults.revocation > 0 || load !== null) ? 3 : 1
     this.names = new Map(Array.from({ length: groups + 2 }, (_, i) => [`group-${i + 1}`, 'unused']))
   }
 

@@ -3,6 +3,7 @@
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
 import { Copies, copyCoverage } from '../copies.ts'
+import { Load } from '../load.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
@@ -52,6 +53,7 @@ export const requiredCoverage: readonly string[] = [
   'quiesced leader restarted',
   'quiesced leader stopped',
   'quiesced leader turned off',
+  'recovered from load: manyGroups',
   'replica on a host that joined',
   'replica stopped',
   'restore of a group interrupted',
@@ -71,6 +73,8 @@ export function hostScenario(world: World, app: Application): Scenario {
   return {
     async run() {
       operator.start()
+      const { load } = world.config
+      if (load !== null) return new Load(deployment).run(load, () => groups.active)
       const copies = new Copies(deployment)
       copies.start()
       startMaintenance(deployment, operator)

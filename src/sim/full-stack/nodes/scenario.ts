@@ -3,6 +3,7 @@
 import type { Application } from '../application.ts'
 import { Clients } from '../clients.ts'
 import { Copies, copyCoverage } from '../copies.ts'
+import { Load } from '../load.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
@@ -67,6 +68,17 @@ export function nodeScenario(world: World, app: Application): Scenario {
   return {
     async run() {
       operator.start()
+      const { load } = world.config
+      const cluster = {
+        clients,
+        get running() {
+          return deployment.running
+        },
+        get leaders() {
+          return deployment.leaders
+        },
+      }
+      if (load !== null) return new Load(deployment).run(load, () => [cluster])
       const copies = new Copies(deployment)
       copies.start()
       clients.start()
