@@ -1163,6 +1163,20 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'if (this.version !== this.#storedVersion)',
     replace: 'if (this.version < this.#storedVersion)',
   },
+  {
+    id: 'N115',
+    description: 'a node submits every proposal at once, however long the state machine will need',
+    file: 'src/node/requests/proposals.ts',
+    find: 'const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))',
+    replace: 'const room = Infinity',
+  },
+  {
+    id: 'N116',
+    description: 'each heartbeat response makes the leader send the entries of its probe again',
+    file: `${raft}replication.ts`,
+    find: 'progress.hasSentProbe && raft.options.deviations.emptyRepeatedProbe',
+    replace: 'false',
+  },
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
@@ -1725,6 +1739,21 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/catalog.ts',
     find: '    this.#load.clear()\n',
     replace: '',
+  },
+  {
+    id: 'H80',
+    description: 'each active group sends its own heartbeats',
+    file: 'src/host/replica-ticker.ts',
+    find: 'const wasTicking = this.#isTicking',
+    replace: `if (lastIndex > this.#lastIndex) this.#heartbeatsUntil = now + this.#options.quiesceAfterMs
+    const wasTicking = this.#isTicking`,
+  },
+  {
+    id: 'H81',
+    description: 'the entries that wait for the disk of a host have no limit',
+    file: 'src/node/runtime/write-queue.ts',
+    find: 'this.#options.unwritten.bytes >= this.#options.limits.maxUnwrittenBytes',
+    replace: 'false',
   },
 ]
 

@@ -127,15 +127,15 @@ const commonSpecs = {
 
   /** Probability per query. The nodes then bootstrap by `expectedSize`. */
   dnsChange: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
-  powerLossInRepair: { unit: 'ppm', rates: [300_000, 700_000] },
+  powerLossInRepair: { unit: 'ppm', rates: [500_000, 900_000] },
   /** Once, after the fault phase. */
   missingVolume: { unit: 'degree', rates: [1] },
 
   burst: occasional,
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
 
-  /** The number of rollouts that would fit in the fault phase. */
-  upgrade: { unit: 'degree', rates: [3, 10, 30] },
+  /** The number of rollouts that would fit in the fault phase. A slow one mixes the releases for longer. */
+  upgrade: { unit: 'degree', rates: [30, 10, 3] },
   rollback: { unit: 'interval', rates: [4_000, 2_000, 1_000] },
 } as const
 
@@ -164,7 +164,7 @@ const hostSpecs = {
   ...commonSpecs,
   transfer: frequent,
   snapshot: frequent,
-  backup: occasional,
+  backup: frequent,
   newAddress: occasional,
   lateInitialMember: nodeSpecs.lateInitialMember,
   createGroup: frequent,
@@ -177,7 +177,7 @@ const hostSpecs = {
   removeHost: frequent,
   leaveHost: frequent,
   revocation: { unit: 'interval', rates: [8_000, 4_000] },
-  failedRestore: { unit: 'ppm', rates: [100_000, 400_000] },
+  failedRestore: { unit: 'ppm', rates: [200_000, 700_000] },
   balanceLeaders: frequent,
   drain: occasional,
   failedMachine: frequent,
@@ -220,9 +220,9 @@ const disruptiveKinds: readonly FaultKind[] = [
 const combinations: readonly (readonly FaultKind[])[] = [
   ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost'],
   ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
-  ['upgrade', 'rollback', 'backup', 'failedMachine', 'stalledApply'],
+  ['upgrade', 'burst', 'backup', 'failedMachine', 'stalledApply'],
   ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
-  ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk', 'burst'],
+  ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
 ]
 
 /** All fault kinds. */
@@ -294,7 +294,7 @@ export function randomConfig(
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
   const isBusy = sizes.below(40) === 0 && isBuiltIn
-  const combination = combinations[sizes.fork('combination').below(3 * combinations.length)]
+  const combination = combinations[sizes.fork('combination').below(4 * combinations.length)]
   const isCalm = isBusy || combination !== undefined
   for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
@@ -306,7 +306,7 @@ export function randomConfig(
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = rng.below(2) === 0 && faults.skew === 0
-  const heartbeatIntervalMs = rng.pick([50, 100, 100])
+  const heartbeatIntervalMs = rng.pick([50, 100, 100, 100, 100])
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const fifo = rng.below(3) > 0 || isBusy
   const policy = rng.fork('autopilot')

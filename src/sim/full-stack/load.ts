@@ -106,13 +106,19 @@ export class Load {
   /** Writes to all groups at once, repeatedly. The hosts have time for that, but not for heartbeats in every group. */
   async #overloadHosts(): Promise<void> {
     const clusters = this.#clusters
+    let messages = 0
     for (const { node, clock } of clusters.flatMap(({ running }) => running))
-      node.on('messageReceived', () => clock.advance(120 / clusters.length))
+      node.on('messageReceived', () => {
+        messages++
+        clock.advance(150 / clusters.length)
+      })
     await this.#offer(loadMs / 2, async () => {
       const results = await Promise.all(clusters.map((one) => this.#write(one, one.running[0] as Target)))
       const failed = results.filter((isApplied) => !isApplied).length
       this.#require(failed === 0, `the writes to ${failed} of ${clusters.length} groups failed`)
     })
+    // A write takes up to three round trips to each follower: for its entry, its commit index and a heartbeat.
+    this.#require(messages <= 16 * this.#succeeded, `${this.#succeeded} writes took ${messages} messages`)
   }
 
   /** A follower that was down receives its backlog over a slow link, while the leader serves reads. */

@@ -60,9 +60,10 @@ export class Healing {
     await this.#serveAll()
     await this.#delayFollower()
     await this.#replaceLeader()
-    await this.#cancelMove()
-    await this.#movePeers()
-    await this.#loseHost()
+    // These steps take several seconds each.
+    if (this.#rng.below(2) === 0) await this.#cancelMove()
+    if (this.#rng.below(2) === 0) await this.#movePeers()
+    if (this.#rng.below(2) === 0) await this.#loseHost()
     await this.#checkDiskUse()
     await this.#restoreGroup()
     await this.#balanceAndDrain()
