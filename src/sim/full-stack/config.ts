@@ -220,7 +220,7 @@ const disruptiveKinds: readonly FaultKind[] = [
 const combinations: readonly (readonly FaultKind[])[] = [
   ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost'],
   ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
-  ['upgrade', 'burst', 'backup', 'failedMachine', 'stalledApply'],
+  ['upgrade', 'backup', 'failedMachine', 'stalledApply'],
   ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
 ]

@@ -87,7 +87,18 @@ export class Copies {
     if (config.faults.clone + config.faults.oldDisk === 0) return
     const rng = root.fork('copy')
     const deadline = time.now + limitMs
-    await this.#inject(rng.pick(['a cold clone', 'a current clone']), rng, () => time.now >= deadline, true)
+    await this.#inject(
+      rng.pick([
+        'a cold clone',
+        'a current clone',
+        'a current clone',
+        'a rolled-back disk',
+        'a superseded original',
+      ]),
+      rng,
+      () => time.now >= deadline,
+      true,
+    )
   }
 
   async #inject(kind: Kind, rng: Rng, isOver: () => boolean, isHealed = false): Promise<void> {
@@ -108,7 +119,11 @@ export class Copies {
     // The member must have been running for long enough to know that it is the original.
     if (kind === 'a current clone') await world.sleep(4 * electionTimeoutMs)
     if (kind === 'a superseded original') computer.port++
-    if (kind === 'a cold clone' || kind === 'a superseded original' || (isInPlace && rng.below(2) === 0))
+    if (
+      kind === 'a cold clone' ||
+      kind === 'a superseded original' ||
+      (isInPlace && (isHealed || rng.below(2) === 0))
+    )
       computer.kill('crash')
     const files = computer.disk.files.durableCopy()
     const copied = metadataOf(computer.disk.wal)

@@ -7,6 +7,7 @@ import type { StateObserver } from '../../node/api/internals.ts'
 import { decodeEnvelope } from '../../node/state/envelope.ts'
 import type { SystemState } from '../../node/state/system-state.ts'
 import type { Application, Machine } from './application.ts'
+import type { Clients } from './clients.ts'
 import type { Computer } from './computer.ts'
 import { Database } from './database.ts'
 import { injectRepeatedly } from './nemesis.ts'
@@ -65,8 +66,8 @@ export class Rollout {
     return this.#sample(release).version ?? 1
   }
 
-  /** Starts the upgrade, at a pace that usually completes it before the faults end. */
-  start(all: readonly Computer[]): void {
+  /** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
+  start(all: readonly Computer[], clients: Pick<Clients, 'burst'>): void {
     const world = this.#world
     if (this.#previous === null) return
     const rng = world.rng.fork('rollout')
@@ -83,6 +84,7 @@ export class Rollout {
         this.#upgrade(computer.number)
         if (computer.process?.service && rng.below(2) === 0) world.spawn(computer.process.stop(true))
         else computer.kill('crash')
+        world.after(700, () => world.faults.isActive && clients.burst(8, rng.fork('burst', rng.next())))
       }
       world.after(1 + rng.exponential(meanMs), step)
     }

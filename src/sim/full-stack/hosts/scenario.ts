@@ -2,6 +2,7 @@
 
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
+import type { Clients } from '../clients.ts'
 import { Copies, copyCoverage } from '../copies.ts'
 import { Load } from '../load.ts'
 import { startNemesis } from '../nemesis.ts'
@@ -81,7 +82,7 @@ export function hostScenario(world: World, app: Application): Scenario {
       departures.start()
       for (let i = 0; i < world.config.clients; i++)
         world.spawn(runClient(groups, world.rng.fork('client', i)))
-      startNemesis(deployment, {
+      const allClients: Pick<Clients, 'burst' | 'probeAllNodes'> = {
         burst(count, rng) {
           const { active } = groups
           for (const [i, { clients }] of active.entries())
@@ -90,8 +91,9 @@ export function hostScenario(world: World, app: Application): Scenario {
         probeAllNodes(rng) {
           for (const { clients } of groups.active) clients.probeAllNodes(rng)
         },
-      })
-      deployment.rollout.start(deployment.all)
+      }
+      startNemesis(deployment, allClients)
+      deployment.rollout.start(deployment.all, allClients)
       await world.sleep(world.config.faultPhaseMs)
       await copies.stop()
       deployment.rollout.finish(deployment.all)

@@ -84,7 +84,7 @@ export function nodeScenario(world: World, app: Application): Scenario {
       clients.start()
       startCorruption(deployment)
       startNemesis(deployment, clients)
-      deployment.rollout.start(deployment.all)
+      deployment.rollout.start(deployment.all, clients)
       await world.sleep(world.config.faultPhaseMs)
       await copies.stop()
       deployment.rollout.finish(deployment.all)
