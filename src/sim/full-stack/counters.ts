@@ -19,8 +19,9 @@ interface Addition {
 
 const keys = 4
 
-export function builtInApplication({ seed, groups, machine: kind }: Config): Application {
-  if (kind === 'machines') return machinesApplication(seed)
+export function builtInApplication({ seed, groups, machine: kind, load }: Config): Application {
+  // A load consists of additions.
+  if (kind === 'machines' && load === null) return machinesApplication(seed)
   const hasVersions = seed % 11 > 2
   const release =
     (number: 1 | 2): Application['stateMachine'] =>
