@@ -75,8 +75,9 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       }
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
-        const names = (workload.variants ?? []).filter((name) => options.libraries.includes(name))
-        const all = [...libraries, ...names.map((name) => ({ name, ...variants[name] }))]
+        const all = [...libraries]
+        for (const name of workload.variants ?? [])
+          if (options.libraries.includes(name)) all.push({ name, ...variants[name] })
         report({ bench: 'node', part, workload, samples: await runTurns(all, workload, plan) })
       }
     }

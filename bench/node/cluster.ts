@@ -94,7 +94,10 @@ export class Cluster {
     if (this.groups === 1 && after.some((status, i) => status.leaders !== leaders[i]))
       throw new WorkerError(`${this.#name}: the leader changed during a turn`)
     const usage = after
-      .map((status, i) => ({ ...status, cpuMicros: status.cpuMicros - (before[i] as Status).cpuMicros }))
+      .map((status, i) => ({
+        leaders: status.leaders,
+        cpuMicros: status.cpuMicros - (before[i] as Status).cpuMicros,
+      }))
       .toSorted((a, b) => b.leaders - a.leaders)
     return { ...turn, cpuMicros: usage.map(({ cpuMicros }) => cpuMicros) }
   }

@@ -304,11 +304,7 @@ export class Snapshots {
     }
     const { index } = snapshot
     if (result.type === 'sent')
-      this.#logCompletion(
-        `sent the snapshot at index ${index} to node ${this.#parts.peers.nameOf(peer)}`,
-        { peer, index },
-        startedAt,
-      )
+      this.#logCompletion(`sent the snapshot at index ${index} to node ${peer}`, { peer, index }, startedAt)
     else if ('error' in result && isNeeded()) {
       await this.#sendFailed(snapshot, peer, result)
       // The core retries after the next heartbeat, but the cause is likely to last longer.
@@ -350,7 +346,7 @@ export class Snapshots {
     const { log } = this.#options
     const { core } = this.#parts
     const { index } = snapshot
-    const problem = `could not send the snapshot at index ${index} to node ${this.#parts.peers.nameOf(peer)}: ${withoutFix(error)}`
+    const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
     const fields = { peer, index, err: error }
     // A snapshot may have become unreadable only because a newer one has replaced it.
     const isDamaged = type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)
