@@ -105,7 +105,7 @@ describe('a follower that is restoring a snapshot', () => {
   clusterTest('accepts a bounded number of entries, and a later snapshot afterwards', async (cluster) => {
     const leader = await cluster.bootstrap(3, {
       snapshots: { trailingEntries: 0, maxRetainedBytes: 0 },
-      ...withInternals({ limits: { maxBacklogEntries: 20 } }),
+      ...withInternals({ limits: { maxBacklogCommands: 20 } }),
     })
     const finish = await holdInRestore(cluster, 3)
     const { lastIndex } = leader.status()

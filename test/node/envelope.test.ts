@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../src/node/state/envelope.ts'
+import { decodeEnvelopes, encodeEnvelope, type Envelope, packEntries } from '../../src/node/state/envelope.ts'
 
 const plain = { noNullPrototype: true }
 const id = fc.maxSafeNat()
@@ -30,16 +30,22 @@ const operation = fc.oneof(
 )
 const envelope: fc.Arbitrary<Envelope> = fc.record({ incarnation: id, proposal: id, operation })
 
-test('envelopes round-trip, although they share buffers', () => {
+test('envelopes round-trip, and are packed in order within the limits', () => {
   fc.assert(
-    fc.property(fc.array(envelope), (envelopes) => {
-      const encoded = envelopes.map((each) => encodeEnvelope(each))
-      expect(encoded.map((data) => decodeEnvelope(data))).toEqual(envelopes)
+    fc.property(fc.array(envelope), fc.nat(4), fc.nat(4000), (envelopes, maxCount, maxBytes) => {
+      const singles = envelopes.map((each) => encodeEnvelope(each))
+      const entries = packEntries(singles, maxCount, maxBytes)
+      expect(entries.flatMap((data) => decodeEnvelopes(data))).toEqual(envelopes)
+      for (const data of entries.filter((one) => !singles.includes(one)))
+        expect([decodeEnvelopes(data).length <= maxCount, data.length <= maxBytes]).toEqual([true, true])
     }),
     { numRuns: 30 },
   )
 })
 
-test.each([[[]], [[1, 1]], [[1, 1, 99]], [[1, 1, 1, 1]]])('rejects the malformed entry %j', (bytes) => {
-  expect(() => decodeEnvelope(Uint8Array.of(0, 0, 0, 0, 0, 0, ...bytes))).toThrow(RangeError)
-})
+test.each([[[]], [[0]], [[1, 1, 1, 99]], [[1, 1, 1, 0, 2, 7]], [[2, 1, 1, 2]], [[1, 1, 1, 2, 1, 2, 2]]])(
+  'rejects the malformed entry %j',
+  (bytes) => {
+    expect(() => decodeEnvelopes(Uint8Array.of(...new Uint8Array(12), ...bytes))).toThrow(RangeError)
+  },
+)

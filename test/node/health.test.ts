@@ -83,7 +83,7 @@ clusterTest('any member describes all members, also without a quorum', async (cl
   const learner = await cluster.join(5, 'learner')
   await cluster.sleep(400)
   cluster.crash(3)
-  await fill(leader, 7)
+  for (let i = 0; i < 7; i++) await leader.propose(i)
   await cluster.sleep(1000)
   const alive = { isAlive: true, health: 'ready', lagEntries: 0 }
   for (const id of cluster.ids)

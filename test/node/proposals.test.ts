@@ -2,7 +2,7 @@ import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
-import { decodeEnvelope } from '../../src/node/state/envelope.ts'
+import { decodeEnvelopes } from '../../src/node/state/envelope.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import {
   fill,
@@ -79,9 +79,11 @@ describe('a command that the codec cannot decode', () => {
   clusterTest("is refused alone if only the leader's codec rejects it", async (cluster) => {
     await cluster.bootstrap(3, { codecs })
     const follower = await cluster.restart(2, { codecs: {} })
+    // Once the node has measured a command, the next ones share an entry.
+    await follower.propose(0)
     const outcomes = await Promise.all([1, 'a', 2].map((command) => outcomeOf(follower.propose(command))))
     expect(outcomes).toEqual(['ok', 'undecodable-command', 'ok'])
-    expect(await cluster.converged()).toEqual([1, 2])
+    expect(await cluster.converged()).toEqual([0, 1, 2])
   })
 })
 
@@ -140,7 +142,7 @@ describe('forwarding', () => {
       expect(second.result).toBe(2)
       const [before, after] = [first, cluster.node(1).status().applied].map((index) => {
         const [entry] = cluster.host(1).storage.entries(index, index + 1, Infinity)
-        return decodeEnvelope((entry as { data: Uint8Array }).data)
+        return decodeEnvelopes((entry as { data: Uint8Array }).data)[0]
       })
       expect(after?.proposal).toBe(before?.proposal)
       expect(after?.incarnation).not.toBe(before?.incarnation)

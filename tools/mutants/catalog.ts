@@ -737,8 +737,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N30',
     description: 'a backlog is applied without yielding to the event loop',
     file: 'src/node/state/applier.ts',
-    find: '      if (now < sliceEnd) continue\n      if (!isAsync',
-    replace: '      if (now < Infinity) continue\n      if (!isAsync',
+    find: 'now = this.#clock.now()\n        }',
+    replace: '}',
   },
   {
     id: 'N31',
@@ -983,6 +983,21 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/state/idempotency-keys.ts',
     find: "if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''",
     replace: '',
+  },
+  {
+    id: 'N107',
+    description: 'a restored snapshot covers only as many proposals as it has entries of their submission',
+    file: 'src/node/requests/proposals.ts',
+    find: 'submission.proposals.slice(0, count)',
+    replace: 'submission.proposals.slice(0, entries)',
+  },
+  {
+    id: 'N108',
+    description: 'a batch ends within an entry',
+    file: 'src/node/state/applier.ts',
+    find: '          this.#observer?.executed(envelope, state)\n',
+    replace:
+      '          this.#observer?.executed(envelope, state)\n          if (batch.operations > maxOperations) return batch\n',
   },
   // Machines.
   {

@@ -5,7 +5,7 @@ import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
 import type { Faults } from '../../kv/api.ts'
 import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
-import { registerSlot, type Slot } from '../trace/log.ts'
+import { type Effect, registerSlot, type Slot } from '../trace/log.ts'
 
 export interface LiveSink {
   /** Appends a record with the current time. */
@@ -325,7 +325,7 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
   const bytes = json.data === null ? null : fromBase64(json.data.base64)
   const entry: Entry = { type: 'EntryNormal', index: json.index, term: json.term, data: bytes }
   if (bytes !== null && bytes.length > 0) {
-    const command = describeCommand(bytes) ?? { text: `${json.data?.length ?? 0} bytes` }
+    const command = describeEntry(bytes) ?? { text: `${json.data?.length ?? 0} bytes` }
     registerSlot(entry, { index: json.index, term: json.term, kind: 'command', ...command })
   }
   return entry
@@ -337,26 +337,43 @@ function registerNames(contextBase64: string): void {
   for (const [, id, name = ''] of names.matchAll(/"(\d+)":"([^"]+)"/g)) setNodeName(Number(id), name)
 }
 
-/** Describes a command of examples/kv that was proposed without a session. Returns `null` for other data. */
-function describeCommand(data: Uint8Array): Pick<Slot, 'text' | 'write'> | null {
-  // The entry starts with 12 bytes of time and the proposer's tag (docs/reference/wire-format.md).
-  const bytes = skipVarint(skipVarint(data.subarray(12)))
-  const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
-  if (kind !== 0 || type === undefined || type > 3 || condition === undefined) return null
+/**
+ * Describes the commands of examples/kv in an entry (docs/reference/wire-format.md), up to the first one that has a session or
+ * a key, or that the feed has cut off. Returns `null` if there is none.
+ */
+function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
+  // The entry starts with 12 bytes of time.
+  let offset = 12
+  const readVarint = (): number => {
+    const byte = data[offset++] ?? 0
+    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * readVarint()
+  }
+  const count = data[offset++] ?? 0
+  const commands = []
+  while (offset < data.length) {
+    const [, , kind, length = 0] = Array.from({ length: 4 }, readVarint)
+    const command = kind === 0 ? describeCommand(data.subarray(offset, (offset += length))) : null
+    if (command === null) break
+    commands.push(command)
+  }
+  if (commands[0] === undefined) return null
+  const text = count === 1 ? commands[0].text : `${count} commands`
+  return { text, writes: commands.flatMap(({ write }) => write ?? []) }
+}
+
+function describeCommand(bytes: Uint8Array): { text: string; write?: Effect } | null {
+  const [type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
+  if (type === undefined || type > 3 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow
-  const key = printableText(bytes.subarray(5, 5 + keyLength))
+  const key = printableText(bytes.subarray(4, 4 + keyLength))
   if (type === 2) return { text: 'address' }
   if (type === 3) return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
   // The feed does not report whether a condition held.
   if (condition !== 0)
     return { text: type === 1 ? `del ${key} if…` : `${key}=… if…`, write: { key, value: '?' } }
   if (type === 1) return { text: `del ${key}`, write: { key, value: null } }
-  const value = printableText(bytes.subarray(5 + keyLength))
+  const value = printableText(bytes.subarray(4 + keyLength))
   return { text: `${key}=${value}`, write: { key, value } }
-}
-
-function skipVarint(bytes: Uint8Array): Uint8Array {
-  return bytes.subarray(bytes.findIndex((byte) => byte < 0x80) + 1)
 }
 
 function printableText(bytes: Uint8Array): string {

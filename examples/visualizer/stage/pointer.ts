@@ -226,11 +226,12 @@ function entryTooltip({ id, log, commit, durable }: NodeView, index: number): st
   ]
 }
 
-function explainEntry({ kind, write }: Slot): string {
+function explainEntry({ kind, writes = [] }: Slot): string {
   if (kind === 'empty')
     return 'A new leader appends this entry to commit the earlier ones. It changes no value.'
   if (kind === 'change') return 'A membership change. It changes no value.'
-  return write === undefined ? 'A command.' : `Once committed, this command is applied to ${write.key}.`
+  const keys = writes.map(({ key }) => key).join(', ')
+  return writes.length === 0 ? 'A command.' : `Once committed, this command is applied to ${keys}.`
 }
 
 function isInside({ x, y }: Point, outline: readonly Point[]): boolean {

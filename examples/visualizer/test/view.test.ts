@@ -124,7 +124,7 @@ describe('values', () => {
       term: 1,
       kind: 'command' as const,
       text: '',
-      write,
+      writes: [write],
     }))
     return applyEntries(null, createLog(0, slots), 0, slots.length)
   }

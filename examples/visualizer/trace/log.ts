@@ -15,7 +15,7 @@ export interface Slot {
   readonly kind: 'command' | 'empty' | 'change'
   /** A short label. */
   readonly text: string
-  readonly write?: Effect
+  readonly writes?: readonly Effect[]
 }
 
 /** The effect of a command on the state machine. */
@@ -108,12 +108,12 @@ function makeSlot(entry: Entry): Slot {
   return { index, term, kind: 'command', ...describeCommand(command) }
 }
 
-function describeCommand({ kind, client, key, value, expected }: Command): Pick<Slot, 'text' | 'write'> {
+function describeCommand({ kind, client, key, value, expected }: Command): Pick<Slot, 'text' | 'writes'> {
   const [name, text] =
     client > interactiveClientBase ? [decodeKey(key), decodeValue(value)] : [`k${key}`, String(value)]
-  if (kind === 'append') return { text: `${name} add ${text}`, write: { key: name, value: `[…${text}]` } }
+  if (kind === 'append') return { text: `${name} add ${text}`, writes: [{ key: name, value: `[…${text}]` }] }
   const condition = kind === 'cas' ? ` if ${expected === 0 ? 'unset' : expected}` : ''
-  return { text: `${name}=${text}${condition}`, write: { key: name, value: text } }
+  return { text: `${name}=${text}${condition}`, writes: [{ key: name, value: text }] }
 }
 
 const changeWords = {

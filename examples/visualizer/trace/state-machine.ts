@@ -19,10 +19,8 @@ export function versionOf(state: State): number {
 /** Applies the writes among the entries after index `after`, up to index `last`. */
 export function applyEntries(state: State, log: LogView, after: number, last: number): State {
   let next = state
-  for (let index = Math.max(after, log.base) + 1; index <= Math.min(last, log.last); index++) {
-    const write = slotAt(log, index)?.write
-    if (write !== undefined) next = { ...write, index, previous: next }
-  }
+  for (let index = Math.max(after, log.base) + 1; index <= Math.min(last, log.last); index++)
+    for (const write of slotAt(log, index)?.writes ?? []) next = { ...write, index, previous: next }
   return next
 }
 

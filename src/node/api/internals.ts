@@ -15,19 +15,22 @@ export interface Limits {
 
   /** The time within which the commands that a node has submitted should be applied. Further ones wait in its queue. */
   readonly maxBacklogMs: number
-  /** The committed entries that may wait for the state machine, whatever they are expected to cost. */
-  readonly maxBacklogEntries: number
+  /** The committed commands that may wait for the state machine, whatever they are expected to cost. */
+  readonly maxBacklogCommands: number
   /** The small commands that a node may submit at once without a recent measurement, if they were cheap to apply before. */
   readonly minWindow: number
   readonly maxWindow: number
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
-  readonly maxApplyBatchEntries: number
+  readonly maxApplyBatchOperations: number
   /** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
   readonly maxAsyncBatchMs: number
   /** A backlog stays in the storage, from which the core reads this much at a time. */
   readonly maxCommittedBytesPerReady: number
-  readonly maxProposalBatchEntries: number
+  readonly maxProposalsPerBatch: number
   readonly maxProposalBatchBytes: number
+  /** Limit the commands that share an entry. The count must fit in a byte. A larger command has an entry of its own. */
+  readonly maxCommandsPerEntry: number
+  readonly maxSharedEntryBytes: number
   /** Applies to queries and to barriers separately. */
   readonly maxPendingReads: number
   readonly maxReadsPerSlice: number
@@ -53,14 +56,16 @@ export const defaultLimits: Limits = {
   keyRetentionMs: 24 * 60 * 60 * 1000,
   keyBlockBytes: 3500,
   maxBacklogMs: 1000,
-  maxBacklogEntries: 65_536,
+  maxBacklogCommands: 65_536,
   minWindow: 128,
   maxWindow: 1024,
-  maxApplyBatchEntries: 1024,
+  maxApplyBatchOperations: 1024,
   maxAsyncBatchMs: 50,
   maxCommittedBytesPerReady: 4 * MIB,
-  maxProposalBatchEntries: 1024,
+  maxProposalsPerBatch: 1024,
   maxProposalBatchBytes: 4 * MIB,
+  maxCommandsPerEntry: 64,
+  maxSharedEntryBytes: 16 * 1024,
   maxPendingReads: 250_000,
   maxReadsPerSlice: 1024,
   maxTimeoutsPerTurn: 250,
@@ -72,7 +77,9 @@ export const defaultLimits: Limits = {
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */
-export interface StateObserver<State = unknown> {
+export interface StateObserver<State = unknown, Envelope = unknown> {
+  /** Called after each operation of an entry. */
+  executed(envelope: Envelope, state: State): void
   applied(entry: Entry, state: State): void
   /** Called when a snapshot or a database has replaced the state. */
   loaded(state: State): void

@@ -58,7 +58,7 @@ export interface Codecs<Command, Result> {
 /** Controls automatic snapshots and log compaction (§7). */
 export interface SnapshotPolicy {
   /**
-   * Number of applied entries that triggers a snapshot. At least 1.
+   * Number of applied entries that triggers a snapshot. An entry with several commands counts once for each. At least 1.
    * @defaultValue 10_000
    */
   readonly everyEntries?: number | undefined

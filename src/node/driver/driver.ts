@@ -224,8 +224,8 @@ export class Driver {
     const durationMs = clock.now() - batch.startedAt
     backlog.applied(applier.revision - batch.previousRevision, durationMs)
     proposals.applied(completions, applier.term)
-    snapshots.recordApplied(entries.length, bytes)
     latencies.apply.record(durationMs)
+    snapshots.recordApplied(batch.operations, bytes)
     checksums.applied(batch)
     versions.update()
     events.enqueue('applied', { index: applier.index, revision: applier.revision })

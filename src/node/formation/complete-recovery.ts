@@ -5,7 +5,7 @@ import type { Entry, LogIndex } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'
-import { decodeEnvelope } from '../state/envelope.ts'
+import { decodeEnvelopes } from '../state/envelope.ts'
 
 /**
  * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that entry's target. The
@@ -38,7 +38,7 @@ export function skipTarget(log: LogReader): LogIndex | null {
   const [entry] = log.entries(last, last + 1, Infinity) as Entry[]
   if (entry?.type !== 'EntryNormal' || entry.data === null) return null
   try {
-    const { operation } = decodeEnvelope(entry.data)
+    const [{ operation }] = decodeEnvelopes(entry.data)
     return operation.type === 'skipTo' ? operation.index : null
   } catch {
     // The entry is empty, or the applier reports it as malformed.

@@ -6,15 +6,19 @@ import { overloadedError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
+import { operationCount } from '../state/envelope.ts'
 
 type Options = Config<'clock' | 'maxPendingBytes' | 'limits'>
 
 interface Parts {
   readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
-  readonly applier: Pick<Applier, 'index' | 'hasBacklog' | 'stalledMs' | 'commandsInProgress'>
+  readonly applier: Pick<
+    Applier,
+    'index' | 'hasBacklog' | 'revisionInProgress' | 'operationsPerEntry' | 'msPerCommandInProgress'
+  >
 }
 
-/** A follower with a backlog applies this many entries for each one that it accepts, so that the backlog shrinks. */
+/** A follower with a backlog applies this many commands for each one that it accepts, so that the backlog shrinks. */
 const drainRatio = 1.1
 
 export class Backlog {
@@ -22,8 +26,8 @@ export class Backlog {
   readonly #parts: Parts
   #commitIndex: LogIndex = 0
   #msPerCommand: number | null = null
-  /** A follower with a backlog accepts further entries once it has applied this index, or at this time. */
-  #resumeIndex: LogIndex = 0
+  /** A follower with a backlog accepts further entries once it has reached this revision, or at this time. */
+  #resumeRevision = 0
   #resumeAt = 0
 
   constructor(options: Options, parts: Parts) {
@@ -38,9 +42,8 @@ export class Backlog {
 
   /** The time that a command has recently taken to apply. */
   get msPerCommand(): number {
-    const { stalledMs, commandsInProgress } = this.#parts.applier
     // A fast leader commits thousands of entries during one asynchronous batch, so that batch counts before it ends.
-    return Math.max(this.#msPerCommand ?? 0, commandsInProgress === 0 ? 0 : stalledMs / commandsInProgress)
+    return Math.max(this.#msPerCommand ?? 0, this.#parts.applier.msPerCommandInProgress)
   }
 
   committed(index: LogIndex): void {
@@ -65,15 +68,16 @@ export class Backlog {
     const { backlog } = writes
     if (
       writes.isFull ||
-      unapplied + backlog.entries >= limits.maxBacklogEntries ||
+      unapplied + backlog.entries >= limits.maxBacklogCommands ||
       backlog.bytes >= maxPendingBytes
     )
       return false
     if (entries.length === 0 || unapplied === 0) return true
     const now = clock.now()
-    const isWaiting = applier.index < this.#resumeIndex && now < this.#resumeAt
+    const isWaiting = applier.revisionInProgress < this.#resumeRevision && now < this.#resumeAt
     if (isWaiting && commit <= prevLogIndex && this.#durationMs() > limits.maxBacklogMs / 2) return false
-    this.#resumeIndex = applier.index + drainRatio * entries.length
+    const commands = entries.reduce((sum, entry) => sum + operationCount(entry), 0)
+    this.#resumeRevision = applier.revisionInProgress + drainRatio * commands
     // The cluster stays writable if it depends on a follower whose state machine hangs.
     this.#resumeAt = now + 4 * limits.maxBacklogMs
     return true
@@ -84,18 +88,21 @@ export class Backlog {
    * @throws RefusedError if this leader is too far behind to append a follower's proposals
    */
   assertCanAppend(commands: number): void {
-    const { maxBacklogMs, maxBacklogEntries } = this.#options.limits
+    const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
     // The leader's own proposals alone keep the backlog near `maxBacklogMs`.
     const fits =
-      unapplied < maxBacklogEntries && (unapplied + commands) * this.msPerCommand <= 2 * maxBacklogMs
+      unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= 2 * maxBacklogMs
     if (unapplied === 0 || fits) return
-    throw overloadedError(`The leader has ${unapplied} committed entries to apply`, this.#durationMs() / 4)
+    throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.#durationMs() / 4)
   }
 
+  /** An estimate of the committed commands that this node has yet to apply. */
   get #unapplied(): number {
     const { applier } = this.#parts
-    return applier.hasBacklog ? this.#commitIndex - applier.index : 0
+    return applier.hasBacklog
+      ? Math.round((this.#commitIndex - applier.index) * applier.operationsPerEntry)
+      : 0
   }
 
   #durationMs(): number {

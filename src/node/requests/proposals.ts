@@ -37,7 +37,16 @@ import {
 } from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applied, Applier, Completion } from '../state/applier.ts'
-import { decodeEnvelope, encodeEnvelope, hasTime, type Operation, setTime } from '../state/envelope.ts'
+import {
+  decodeEnvelopes,
+  encodeEnvelope,
+  envelopeCount,
+  hasTime,
+  type Operation,
+  packEntries,
+  setTime,
+} from '../state/envelope.ts'
+import { timeSliceMs } from '../util/clock.ts'
 import { Admission } from './admission.ts'
 import type { Backlog } from './backlog.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
@@ -46,7 +55,8 @@ import { Window } from './window.ts'
 /** One attempt to append a batch of proposals at consecutive indexes. */
 interface Submission {
   readonly proposals: readonly Proposal[]
-  readonly entryCount: number
+  /** The number of proposals in each entry. */
+  readonly entrySizes: readonly number[]
   readonly leader: NodeId
   readonly term: Term
   readonly work: number
@@ -230,8 +240,8 @@ export class Proposals {
     }
     const proposals = this.#takeBatch()
     if (proposals.length === 0) return
-    const entries = toEntries(proposals)
-    const submission = this.#startSubmission(proposals, entries.length, leader, term)
+    const entries = this.#toEntries(proposals)
+    const submission = this.#startSubmission(proposals, entries, leader, term)
     if (leader !== id) void this.#forward(submission, entries)
     else {
       try {
@@ -256,9 +266,9 @@ export class Proposals {
     const { applier, backlog } = this.#parts
     if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
     const undecodable: [number, string][] = []
-    for (const [position, data] of entries.entries()) {
-      const { operation } = decodeEnvelope(data)
-      if (position === 0 && !isInternal(operation)) backlog.assertCanAppend(entries.length)
+    const envelopes = entries.flatMap(decodeEnvelopes)
+    for (const [position, { operation }] of envelopes.entries()) {
+      if (position === 0 && !isInternal(operation)) backlog.assertCanAppend(envelopes.length)
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
@@ -394,7 +404,7 @@ export class Proposals {
       if (proposals.length > 0 && bytes > maxBytes) return false
       work += proposal.work
       this.#queue.delete(proposal)
-      return proposals.push(proposal) < limits.maxProposalBatchEntries
+      return proposals.push(proposal) < limits.maxProposalsPerBatch
     })
     return proposals
   }
@@ -409,11 +419,32 @@ export class Proposals {
     return Math.min(minWindow, isMeasured ? Math.max(1, maxBacklogMs / 4 / msPerCommand) : initialWindow)
   }
 
-  #startSubmission(proposals: Proposal[], entryCount: number, leader: NodeId, term: Term): Submission {
+  /**
+   * Packs a batch into entries that take about a time slice each to apply, since neither reads nor results are served within
+   * an entry. Internal operations stay apart, because some of them are applied outside a transaction.
+   */
+  #toEntries(proposals: readonly Proposal[]): Uint8Array[] {
+    const { maxCommandsPerEntry, maxSharedEntryBytes } = this.#options.limits
+    const { isMeasured, msPerCommand } = this.#parts.backlog
+    const singles = proposals.map(({ data }) => data)
+    if (!isMeasured || proposals[0]?.lane === 'internal') return singles
+    return packEntries(
+      singles,
+      Math.min(maxCommandsPerEntry, timeSliceMs / msPerCommand),
+      maxSharedEntryBytes,
+    )
+  }
+
+  #startSubmission(
+    proposals: Proposal[],
+    entries: readonly Uint8Array[],
+    leader: NodeId,
+    term: Term,
+  ): Submission {
     const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
     const submission: Submission = {
       proposals,
-      entryCount,
+      entrySizes: entries.map(envelopeCount),
       leader,
       term,
       work,
@@ -432,9 +463,9 @@ export class Proposals {
   #advanceWindow(): void {
     const { applier, tasks } = this.#parts
     for (const submission of this.#submitted) {
-      const { index, entryCount, term, work, windowUsed, submittedAt } = submission
+      const { index, entrySizes, term, work, windowUsed, submittedAt } = submission
       if (index === null && term >= applier.term) continue
-      if (index !== null && index + entryCount - 1 > applier.index && term >= applier.term) return
+      if (index !== null && index + entrySizes.length - 1 > applier.index && term >= applier.term) return
       this.#window.record(windowUsed, this.#options.clock.now() - submittedAt)
       this.#leaveWindow(submission)
       if (this.#admission.completed(work)) this.#refuseLate()
@@ -471,7 +502,7 @@ export class Proposals {
       throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
     if (this.#parts.writes.isFull)
       throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
-    if (entries.some((data) => hasTime(decodeEnvelope(data).operation)))
+    if (entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation))))
       setTime(entries, timekeeper.stamp(term))
     const { index, dropped } = raw.proposeBatch(entries)
     if (index !== undefined) {
@@ -554,8 +585,9 @@ export class Proposals {
     if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + delayMs
   }
 
-  /** Handles the first `count` proposals of a submission, whose indexes are within a restored snapshot. */
-  #coveredBySnapshot(submission: Submission, count: number): void {
+  /** Handles the proposals in the first `entries` of a submission, whose indexes are within a restored snapshot. */
+  #coveredBySnapshot(submission: Submission, entries: number): void {
+    const count = submission.entrySizes.slice(0, entries).reduce((sum, size) => sum + size, 0)
     for (const proposal of submission.proposals.slice(0, count))
       if (proposal.submission === submission) this.#replacedBySnapshot(proposal)
   }
@@ -613,11 +645,6 @@ export class Proposals {
     if (outcome instanceof Error) proposal.reject(outcome)
     else proposal.resolve(outcome)
   }
-}
-
-/** Returns the entries for a batch of proposals. */
-function toEntries(proposals: readonly Proposal[]): Uint8Array[] {
-  return proposals.map(({ data }) => data)
 }
 
 /** Returns whether the node itself proposes the operation. There are few of these, and they are never refused. */

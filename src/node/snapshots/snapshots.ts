@@ -137,8 +137,8 @@ export class Snapshots {
 
   // Taking.
 
-  recordApplied(entries: number, bytes: number): void {
-    this.#snapshotter.recordApplied(entries, bytes)
+  recordApplied(operations: number, bytes: number): void {
+    this.#snapshotter.recordApplied(operations, bytes)
   }
 
   /** Makes a snapshot due, because a follower needs a newer one than the log has. */

@@ -61,8 +61,8 @@ export class Snapshotter {
   #copy: Snapshot | null = null
   #unreadableIndex: LogIndex | null = null
   #lastSize = 0
-  /** Entries and bytes applied since the last snapshot. */
-  #entries = 0
+  /** Operations and bytes applied since the last snapshot. Replaying an entry takes as long as its operations do. */
+  #operations = 0
   #bytes = 0
   /** All bytes applied so far. */
   #totalBytes = 0
@@ -91,9 +91,9 @@ export class Snapshotter {
   /** Whether a snapshot should be taken now. */
   get isDue(): boolean {
     const { everyEntries, everyBytes, minRatio } = this.#options.snapshots
-    const size = this.#bytes + this.#entries * entryOverhead
+    const size = this.#bytes + this.#operations * entryOverhead
     const isLarge =
-      (this.#entries >= everyEntries || this.#bytes >= everyBytes) &&
+      (this.#operations >= everyEntries || this.#bytes >= everyBytes) &&
       (this.#applier.database !== null || size >= minRatio * this.#lastSize)
     return (
       (isLarge || this.#isRequested) &&
@@ -140,10 +140,10 @@ export class Snapshotter {
     if (previous !== null) await this.discard(previous.data)
   }
 
-  recordApplied(entries: number, bytes: number): void {
-    this.#entries += entries
+  recordApplied(operations: number, bytes: number): void {
+    this.#operations += operations
     this.#bytes += bytes
-    this.#totalBytes += bytes + entries * entryOverhead
+    this.#totalBytes += bytes + operations * entryOverhead
     const sinceMark = this.#totalBytes - (this.#marks.at(-1)?.totalBytes ?? 0)
     if (sinceMark >= markResolution * this.#options.snapshots.maxRetainedBytes)
       this.#marks.push({ index: this.#applier.index, totalBytes: this.#totalBytes })
@@ -163,7 +163,7 @@ export class Snapshotter {
    */
   async take(): Promise<SnapshotResult> {
     const { index, membership } = this.#applier
-    const [entries, bytes] = [this.#entries, this.#bytes]
+    const [operations, bytes] = [this.#operations, this.#bytes]
     let data: SnapshotRef
     try {
       data = await this.#saveForLog()
@@ -183,7 +183,7 @@ export class Snapshotter {
       await this.discard(data)
       return code === 'ERR_SNAPSHOT_OUT_OF_DATE' ? { snapshot: null } : this.#failed(error)
     }
-    this.#entries = Math.max(0, this.#entries - entries)
+    this.#operations = Math.max(0, this.#operations - operations)
     this.#bytes = Math.max(0, this.#bytes - bytes)
     this.#isRequested = false
     this.#failures = 0
@@ -234,7 +234,7 @@ export class Snapshotter {
 
   /** Takes over a snapshot in the log that the applier's state already includes. */
   adopt(snapshot: Snapshot): void {
-    this.#entries = 0
+    this.#operations = 0
     this.#bytes = 0
     this.#marks = [{ index: snapshot.index, totalBytes: this.#totalBytes }]
     this.#stored.push(snapshot)

@@ -32,10 +32,11 @@ import { Database } from './database.ts'
 import {
   type ChecksumReport,
   type CommandOperation,
-  decodeEnvelope,
+  decodeEnvelopes,
   elapsedOf,
   type Envelope,
   hasTime,
+  operationCount,
   timestampOf,
 } from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
@@ -68,7 +69,7 @@ export interface AppliedTime extends ClusterTime {
   readonly at: number
 }
 
-/** The outcome of an entry that this node proposed. */
+/** The outcome of an operation that this node proposed. */
 export interface Completion {
   readonly proposal: number
   readonly outcome: Applied<unknown> | Error
@@ -77,6 +78,8 @@ export interface Completion {
 /** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
 export interface AppliedBatch {
   readonly entries: Entry[]
+  /** The sum of {@link operationCount} over the entries. */
+  operations: number
   bytes: number
   readonly startedAt: number
   /** The revision before the batch. */
@@ -108,7 +111,7 @@ export class Applier {
   readonly #identity: StoredIdentity
   readonly #supportedVersion: number
   readonly #limits: Limits
-  readonly #observer: StateObserver<SystemState> | undefined
+  readonly #observer: StateObserver<SystemState, Envelope> | undefined
   #state: SystemState
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
   #published: Pick<
@@ -120,12 +123,15 @@ export class Applier {
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
   readonly #queue: (readonly Entry[])[] = []
   #offset = 0
+  #queuedEntries = 0
+  #queuedOperations = 0
   #mode: 'idle' | 'applying' | 'capturing' | 'restoring' = 'idle'
   /** An asynchronous batch that has completed, but has not been returned. */
   #completed: AppliedBatch | null = null
   #runningQueries = 0
-  /** The time of the latest batch, or of the start of the backlog if that is later. */
+  /** The time of the latest batch or pause within one, or of the start of the backlog if that is later. */
   #progressAt = 0
+  #batchStartedAt = 0
 
   constructor(
     config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'>,
@@ -189,14 +195,25 @@ export class Applier {
     return this.#queue.length > 0 || this.#mode === 'applying'
   }
 
+  /** The average number of operations in the queued entries that are not applied yet. */
+  get operationsPerEntry(): number {
+    return this.#queuedEntries === 0 ? 1 : this.#queuedOperations / this.#queuedEntries
+  }
+
   /** The time for which committed entries have been waiting without any being applied, in milliseconds. */
   get stalledMs(): number {
     return this.hasBacklog ? this.#clock.now() - this.#progressAt : 0
   }
 
-  /** The number of commands that the batch in progress has started. */
-  get commandsInProgress(): number {
-    return this.#state.revision - this.#published.revision
+  /** The revision of the last command that has started. */
+  get revisionInProgress(): Revision {
+    return this.#state.revision
+  }
+
+  /** The time per command of the batch in progress so far, or 0 if it has started none. */
+  get msPerCommandInProgress(): number {
+    const commands = this.#state.revision - this.#published.revision
+    return commands === 0 ? 0 : (this.#clock.now() - this.#batchStartedAt) / commands
   }
 
   /** Whether a batch is in progress or the state is being captured or restored, so that none of these may start. */
@@ -221,11 +238,13 @@ export class Applier {
   enqueue(entries: readonly Entry[]): void {
     if (!this.hasBacklog) this.#progressAt = this.#clock.now()
     this.#queue.push(entries)
+    this.#queuedEntries += entries.length
+    for (const entry of entries) this.#queuedOperations += operationCount(entry)
   }
 
   /**
    * Applies queued entries for one time slice, but at least one. Returns `null` if that is not possible now. If the state
-   * machine is asynchronous, returns a promise, after which the next call returns the batch.
+   * machine is asynchronous or slow, returns a promise, after which the next call returns the batch.
    * @throws StateMachineError if an entry cannot be applied
    */
   applyBatch(): AppliedBatch | Promise<void> | null {
@@ -242,6 +261,8 @@ export class Applier {
       batch = result
     }
     this.#completed = null
+    this.#queuedEntries -= batch.entries.length
+    this.#queuedOperations -= batch.operations
     this.#progressAt = this.#clock.now()
     this.#publish(this.#state)
     return batch
@@ -436,12 +457,17 @@ export class Applier {
     }
   }
 
+  /**
+   * A batch ends only between entries. The applied index could not describe a state within an entry, so a snapshot or a
+   * transaction that ended there would make a restarted node skip the remaining commands, or apply the first ones again.
+   */
   *#applyEntries(): Steps<AppliedBatch> {
     const state = this.#state
     const { maxAsyncBatchMs } = this.#limits
-    const maxApplyBatchEntries = state.awaitsInitialState ? 1 : this.#limits.maxApplyBatchEntries
+    const maxOperations = state.awaitsInitialState ? 1 : this.#limits.maxApplyBatchOperations
     const batch: AppliedBatch = {
       entries: [],
+      operations: 0,
       bytes: 0,
       startedAt: this.#clock.now(),
       previousRevision: state.revision,
@@ -450,31 +476,37 @@ export class Applier {
       needsChecksum: false,
       checksumReports: [],
     }
-    let sliceEnd = batch.startedAt + timeSliceMs
+    let now = (this.#batchStartedAt = batch.startedAt)
+    let resumedAt = now
     let isAsync = false
     for (;;) {
       const entry = this.#dequeue()
       state.index = entry.index
       state.term = entry.term
       batch.entries.push(entry)
+      batch.operations += operationCount(entry)
       batch.bytes += payloadSize(entry)
       if (entry.type !== 'EntryNormal') batch.confChange = { entry, isSkipped: !this.#applyConfChange(entry) }
-      else if (entry.data !== null && entry.data.length > 0) {
-        const pending = this.#applyEnvelope(entry.data, batch)
-        if (pending !== undefined) {
-          isAsync = true
-          yield pending
+      else if (entry.data !== null && entry.data.length > 0)
+        for (const envelope of this.#beginEntry(entry.data)) {
+          // Promises alone never let timers and I/O run. A synchronous batch first gets the chance to end with its entry.
+          if (now - resumedAt >= (isAsync ? 1 : 2) * timeSliceMs) {
+            this.#progressAt = now
+            yield this.#nextTurn()
+            resumedAt = this.#clock.now()
+          }
+          const pending = this.#applyEnvelope(envelope, batch)
+          if (pending !== undefined) {
+            isAsync = true
+            yield pending
+          }
+          this.#observer?.executed(envelope, state)
+          now = this.#clock.now()
         }
-      }
       this.#observer?.applied(entry, state)
-      const now = this.#clock.now()
       const isLast = batch.confChange !== null || batch.needsChecksum || this.#queue.length === 0
-      if (isLast || batch.entries.length === maxApplyBatchEntries) return batch
-      if (now < sliceEnd) continue
-      if (!isAsync || now - batch.startedAt >= maxAsyncBatchMs) return batch
-      // Promises alone never let timers and I/O run.
-      yield this.#nextTurn()
-      sliceEnd = this.#clock.now() + timeSliceMs
+      const isFull = batch.operations >= maxOperations
+      if (isLast || isFull || now - batch.startedAt >= (isAsync ? maxAsyncBatchMs : timeSliceMs)) return batch
     }
   }
 
@@ -498,22 +530,28 @@ export class Applier {
     }
   }
 
-  /** Applies the entry at the state's index. Returns a promise if the state machine does. */
-  #applyEnvelope(data: Uint8Array, batch: AppliedBatch): Promise<void> | undefined {
+  /** Decodes the entry at the state's index, and advances the time to that of the entry. */
+  #beginEntry(data: Uint8Array): readonly Envelope[] {
     const state = this.#state
-    const { index, term } = state
-    let envelope: Envelope
+    let envelopes: readonly Envelope[]
     try {
-      envelope = decodeEnvelope(data)
+      envelopes = decodeEnvelopes(data)
     } catch (cause) {
-      throw new StateMachineError('apply', cause, { index, term })
+      throw new StateMachineError('apply', cause, { index: state.index, term: state.term })
     }
-    const { incarnation, operation } = envelope
-    if (hasTime(operation)) {
+    if (envelopes.some(({ operation }) => hasTime(operation))) {
       state.timestamp = Math.max(state.timestamp, timestampOf(data))
       state.elapsed = Math.max(state.elapsed, elapsedOf(data))
       this.#hasUnpublishedTime = true
     }
+    return envelopes
+  }
+
+  /** Returns a promise if the state machine does. */
+  #applyEnvelope(envelope: Envelope, batch: AppliedBatch): Promise<void> | undefined {
+    const state = this.#state
+    const { term } = state
+    const { incarnation, operation } = envelope
     const proposal = incarnation === this.#incarnation ? envelope.proposal : null
     let pending: Promise<void> | undefined
     let result: unknown
@@ -526,6 +564,7 @@ export class Applier {
       case 'skipTo':
         break
       case 'closeSession':
+        state.revision++
         state.sessions.close(operation.session)
         break
       case 'admit':

@@ -1,7 +1,7 @@
-/** The encoding of normal log entries (docs/reference/wire-format.md). */
+/** The encoding of normal log entries, each of which holds one or more envelopes (docs/reference/wire-format.md). */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterTime } from '../api/state-machine.ts'
 import { createAllocator } from '../util/slab.ts'
 
@@ -53,7 +53,7 @@ export type Operation =
   /** The snapshot from which all state machines of a new group start. Only the first one counts. */
   | { readonly type: 'initialState'; readonly state: Uint8Array }
 
-/** An operation with a tag by which the proposer recognizes the entry when it applies it. */
+/** An operation with a tag by which the proposer recognizes it when it applies it. */
 export interface Envelope {
   /** Random for each start of a node. */
   readonly incarnation: number
@@ -81,6 +81,9 @@ const kinds = {
 /** An entry starts with two big-endian times of fixed size, so that the leader can fill them in without a copy. */
 const timeSize = 6
 const noTime = /* @__PURE__ */ new Uint8Array(2 * timeSize)
+/** The times are followed by one byte with the number of envelopes, and then by the envelopes. */
+const countOffset = 2 * timeSize
+const envelopesOffset = countOffset + 1
 
 /**
  * Returns whether an operation sets the cluster's time. Only those that the state machine sees do, so that a member with a
@@ -90,7 +93,7 @@ export function hasTime({ type }: Operation): boolean {
   return type === 'command' || type === 'activateVersion'
 }
 
-/** Sets the time of encoded envelopes, rounded down to milliseconds. */
+/** Sets the time of entries, rounded down to milliseconds. */
 export function setTime(entries: readonly Uint8Array[], { timestamp, elapsed }: ClusterTime): void {
   const [first] = entries
   if (first === undefined) return
@@ -126,9 +129,10 @@ const allocate = /* @__PURE__ */ createAllocator()
 /** Reused for every header, which is copied out before `encodeEnvelope` returns. */
 const header = /* @__PURE__ */ new ByteWriter()
 
+/** Returns an entry with one envelope. */
 export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
   header.clear()
-  header.raw(noTime).uvarint(incarnation).uvarint(proposal)
+  header.raw(noTime).byte(1).uvarint(incarnation).uvarint(proposal)
   switch (operation.type) {
     case 'openSession':
       return header.byte(kinds.openSession).view().slice()
@@ -166,16 +170,70 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
 }
 
 function withPayload(payload: Uint8Array): Uint8Array {
+  header.uvarint(payload.length)
   const data = allocate(header.length + payload.length)
   data.set(header.view())
   data.set(payload, header.length)
   return data
 }
 
+/**
+ * Joins consecutive entries of one envelope each, because replicating an entry costs more than applying a small command.
+ * An entry that is not joined with another one is returned without a copy.
+ * @param maxCount - the most envelopes in an entry, at most 255
+ */
+export function packEntries(
+  singles: readonly Uint8Array[],
+  maxCount: number,
+  maxBytes: number,
+): Uint8Array[] {
+  const entries: Uint8Array[] = []
+  for (let start = 0, end = 1; start < singles.length; start = end++) {
+    const first = singles[start] as Uint8Array
+    let size = first.length
+    for (; end < singles.length && end + 1 - start <= maxCount; end++) {
+      const added = (singles[end] as Uint8Array).length - envelopesOffset
+      if (size + added > maxBytes) break
+      size += added
+    }
+    entries.push(end - start === 1 ? first : join(singles.slice(start, end), size))
+  }
+  return entries
+}
+
+function join(singles: readonly Uint8Array[], size: number): Uint8Array {
+  const data = allocate(size)
+  data[countOffset] = singles.length
+  let offset = envelopesOffset
+  for (const single of singles) {
+    data.set(single.subarray(envelopesOffset), offset)
+    offset += single.length - envelopesOffset
+  }
+  return data
+}
+
+/** Returns the number of envelopes in an entry, without decoding them. */
+export function envelopeCount(data: Uint8Array): number {
+  return data[countOffset] ?? 0
+}
+
+/** Returns the number of operations in an entry. A configuration change or an empty entry counts as one. */
+export function operationCount(entry: Entry): number {
+  return entry.type === 'EntryNormal' && entry.data !== null ? envelopeCount(entry.data) || 1 : 1
+}
+
 /** @throws RangeError if `data` is malformed or from a later version */
-export function decodeEnvelope(data: Uint8Array): Envelope {
+export function decodeEnvelopes(data: Uint8Array): [Envelope, ...Envelope[]] {
   const reader = new ByteReader(data, RangeError)
-  for (let i = 0; i < noTime.length; i++) reader.byte()
+  reader.offset = envelopesOffset
+  const envelopes: [Envelope] = [readEnvelope(reader)]
+  while (!reader.isAtEnd) envelopes.push(readEnvelope(reader))
+  if (envelopes.length !== envelopeCount(data))
+    throw new RangeError(`expected ${envelopeCount(data)} operations in the entry, got ${envelopes.length}`)
+  return envelopes
+}
+
+function readEnvelope(reader: ByteReader): Envelope {
   return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
 }
 
@@ -188,13 +246,13 @@ function readOperation(reader: ByteReader): Operation {
   }
   switch (kind) {
     case kinds.command:
-      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.rest(), version }
+      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.bytes(), version }
     case kinds.keyedCommand:
       return {
         type: 'command',
         requestId: null,
         idempotencyKey: reader.text(),
-        command: reader.rest(),
+        command: reader.bytes(),
         version,
       }
     case kinds.sessionCommand: {
@@ -203,7 +261,7 @@ function readOperation(reader: ByteReader): Operation {
         sequence: reader.uvarint(),
         acknowledged: reader.uvarint(),
       }
-      return { type: 'command', requestId, idempotencyKey: null, command: reader.rest(), version }
+      return { type: 'command', requestId, idempotencyKey: null, command: reader.bytes(), version }
     }
     case kinds.openSession:
       return { type: 'openSession' }
@@ -226,7 +284,7 @@ function readOperation(reader: ByteReader): Operation {
     case kinds.activateVersion:
       return { type: 'activateVersion', version: reader.uvarint(), confIndex: reader.uvarint() || null }
     case kinds.initialState:
-      return { type: 'initialState', state: reader.rest() }
+      return { type: 'initialState', state: reader.bytes() }
     default:
       throw new RangeError(`unknown entry kind ${kind}`)
   }

@@ -341,7 +341,7 @@ export function randomConfig(
     maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
     limits: {
       ...randomLimits(rng.fork('limits'), isBuiltIn),
-      ...(isBusy && { maxWindow: 64, maxBacklogEntries: 64 }),
+      ...(isBusy && { maxWindow: 64, maxBacklogCommands: 64 }),
     },
     node: {
       heartbeatIntervalMs,

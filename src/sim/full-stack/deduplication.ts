@@ -1,13 +1,14 @@
-/** A model of sessions and idempotency keys. It is never restored, and decides for each entry whether it must be executed. */
+/** A model of sessions and idempotency keys. It is never restored, and decides for each command whether it must be executed. */
 
 import { Buffer } from 'node:buffer'
 import type { LogIndex } from '../../core/types.ts'
 import type { Envelope, RequestId } from '../../node/state/envelope.ts'
 import type { World } from './world.ts'
 
-/** What the first replica to apply an entry did with it. */
+/** What the first replica to apply an operation did with it. */
 export interface Step extends Envelope {
   readonly index: LogIndex
+  readonly revision: number
   /** The id of the client's command, if the entry has one. */
   readonly commandId: number
   readonly wasExecuted: boolean

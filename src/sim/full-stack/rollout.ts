@@ -4,7 +4,7 @@ import { memberIds } from '../../core/conf-state.ts'
 import type { Entry, NodeId } from '../../core/types.ts'
 import { RefusedError, VersionError } from '../../node/api/errors.ts'
 import type { StateObserver } from '../../node/api/internals.ts'
-import { decodeEnvelope } from '../../node/state/envelope.ts'
+import { decodeEnvelopes } from '../../node/state/envelope.ts'
 import type { SystemState } from '../../node/state/system-state.ts'
 import type { Application, Machine } from './application.ts'
 import type { Clients } from './clients.ts'
@@ -124,6 +124,7 @@ export class Rollout {
     this.#computers.set(id, (this.#computers.get(id) ?? new Set<number>()).add(computer))
     let version = 1
     return {
+      executed: (envelope, state) => observer.executed(envelope, state),
       loaded(state) {
         version = state.version
         observer.loaded(state)
@@ -141,7 +142,7 @@ export class Rollout {
     const position = `${entry.index}/${entry.term}`
     if (entry.type !== 'EntryNormal' || this.#activations.has(position)) return
     this.#activations.add(position)
-    const { operation } = decodeEnvelope(entry.data as Uint8Array)
+    const [{ operation }] = decodeEnvelopes(entry.data as Uint8Array)
     // The first version of a cluster is agreed among its initial members.
     if (operation.type !== 'activateVersion' || operation.confIndex === null) return
     this.#world.cover('version activated during faults')

@@ -32,5 +32,6 @@ export const commonCoverage: readonly string[] = [
   'result evicted',
   'retry applied after the eviction of its key',
   'session evicted',
+  'several commands in one entry',
   'system state reloaded',
 ]

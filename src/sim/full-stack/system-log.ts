@@ -8,7 +8,7 @@
 import { Buffer } from 'node:buffer'
 import type { Entry, EntryId, LogIndex } from '../../core/types.ts'
 import type { StateObserver } from '../../node/api/internals.ts'
-import { decodeEnvelope } from '../../node/state/envelope.ts'
+import { type Envelope, operationCount } from '../../node/state/envelope.ts'
 import type { SystemState } from '../../node/state/system-state.ts'
 import type { CommandLog } from './command-log.ts'
 import { Deduplication, type Step } from './deduplication.ts'
@@ -40,8 +40,6 @@ export class SystemLog {
   readonly #states = new Map<LogIndex, Observation>()
   readonly #steps: (Step & EntryId)[] = []
   #nextComparedIndex: LogIndex = 0
-  /** The highest index that any replica has applied. */
-  #applied: LogIndex = 0
 
   constructor(world: World, commands: CommandLog) {
     this.deduplication = new Deduplication(world)
@@ -59,10 +57,7 @@ export class SystemLog {
   applied(label: string, entry: Entry, state: SystemState): void {
     const { index } = entry
     this.#world.clocks.configured(state.membership.confState)
-    const isFirst = index > this.#applied
-    this.#applied = Math.max(this.#applied, index)
-    if (isFirst && entry.type === 'EntryNormal' && entry.data !== null && entry.data.length > 0)
-      this.#checkDeduplication(entry.data, state)
+    if (operationCount(entry) > 1) this.#world.cover('several commands in one entry')
     if (this.#states.has(index) || index >= this.#nextComparedIndex) this.#compare(label, state)
   }
 
@@ -92,9 +87,10 @@ export class SystemLog {
     )
   }
 
-  #checkDeduplication(data: Uint8Array, state: SystemState): void {
-    const { index, term } = state
-    const envelope = decodeEnvelope(data)
+  /** Checks the deduplication of an operation on the first replica that has applied it. */
+  executed(envelope: Envelope, state: SystemState): void {
+    const { index, term, revision } = state
+    if (revision <= (this.#steps.at(-1)?.revision ?? 0)) return
     const { operation } = envelope
     const isCommand = operation.type === 'command'
     if (isCommand && (operation.version ?? 1) > state.version)
@@ -109,8 +105,9 @@ export class SystemLog {
       ...envelope,
       index,
       term,
+      revision,
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
-      wasExecuted: this.#commands.lastRevision === state.revision,
+      wasExecuted: this.#commands.lastRevision === revision,
       time: state.elapsed,
       keyBytes: keySizes.at(-1) ?? 0,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
@@ -127,7 +124,6 @@ export class SystemLog {
 
   #step(step: Step & EntryId): void {
     this.#steps.push(step)
-    this.#applied = step.index
     this.deduplication.step(step)
   }
 }
@@ -137,8 +133,9 @@ export function observeState(
   label: string,
   machine: ObservedMachine,
   log: () => SystemLog | undefined,
-): StateObserver<SystemState> {
+): StateObserver<SystemState, Envelope> {
   return {
+    executed: (envelope, state) => log()?.executed(envelope, state),
     applied: (entry, state) => log()?.applied(label, entry, state),
     loaded: (state) => {
       machine.systemState = state

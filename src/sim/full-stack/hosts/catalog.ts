@@ -9,6 +9,7 @@ import type { StateObserver } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/cluster-record.ts'
 import { readMetadata } from '../../../node/cluster/metadata.ts'
 import { emptyMembership } from '../../../node/state/membership.ts'
+import type { Envelope } from '../../../node/state/envelope.ts'
 import type { SystemState } from '../../../node/state/system-state.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Application } from '../application.ts'
@@ -51,20 +52,20 @@ export class CatalogHistory extends History {
     return this.#reference.groups
   }
 
-  /** @param apply - repeats what the entry has done to `catalog`, if it has a command */
+  /** @param commands - the commands of the entry, which `catalog` has applied */
   applied(
     label: string,
     { index, membership }: SystemState,
     catalog: Catalog,
-    apply: ((reference: Catalog) => void) | null,
+    commands: readonly CatalogCommand[],
   ): void {
     if (!this.#expected.has(index)) {
       this.#membership = membership
-      apply?.(this.#reference)
-      if (apply !== null) this.#latest = this.#expect()
+      for (const command of commands) this.#reference.apply(command)
+      if (commands.length > 0) this.#latest = this.#expect()
       this.#expected.set(index, this.#latest)
     }
-    if (apply !== null) this.compare(label, index, catalog)
+    if (commands.length > 0) this.compare(label, index, catalog)
   }
 
   compare(label: string, index: LogIndex, catalog: Catalog): void {
@@ -118,8 +119,8 @@ export class ObservedCatalog implements StateObserver<SystemState> {
   readonly #label: string
   readonly #catalog: Catalog
   readonly #log: AsyncStorage
-  /** Repeats the command of the entry that is being applied. */
-  #repeat: ((reference: Catalog) => void) | null = null
+  /** The commands of the entry that is being applied. */
+  readonly #commands: CatalogCommand[] = []
 
   constructor(owner: Catalogs, host: number, id: NodeId, catalog: Catalog, log: AsyncStorage) {
     this.id = id
@@ -129,10 +130,9 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     this.#log = log
     owner.hostIds.set(host, [...new Set([...(owner.hostIds.get(host) ?? []), id])])
     const apply = catalog.apply.bind(catalog)
-    catalog.apply = (...args: [CatalogCommand]) => {
-      const copy = structuredClone(args)
-      this.#repeat = (reference) => reference.apply(...copy)
-      return apply(...args)
+    catalog.apply = (command) => {
+      this.#commands.push(structuredClone(command))
+      return apply(command)
     }
   }
 
@@ -144,12 +144,15 @@ export class ObservedCatalog implements StateObserver<SystemState> {
     this.history?.logs.started(this.id, image, core.appliedConfig, core.log.applied)
   }
 
+  executed(envelope: Envelope, state: SystemState): void {
+    this.#storedHistory?.system.executed(envelope, state)
+  }
+
   applied(entry: Entry, state: SystemState): void {
     const history = this.#storedHistory as CatalogHistory
     history.system.applied(this.#label, entry, state)
-    history.applied(this.#label, state, this.#catalog, this.#repeat)
+    history.applied(this.#label, state, this.#catalog, this.#commands.splice(0))
     this.#checkPlacement(state)
-    this.#repeat = null
     const { confIndex, confState, evicted } = state.membership
     if (confIndex === entry.index) history.configured(this.id, confIndex, confState, [...evicted.keys()])
   }
