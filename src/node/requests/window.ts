@@ -4,6 +4,11 @@ import type { Config } from '../runtime/config.ts'
 
 /** The work in progress is at most this multiple of an amount that has recently completed in time. */
 const maxGrowth = 4
+/**
+ * Replaces `maxGrowth` once the target has been exceeded, like TCP's congestion avoidance. A slow follower accepts a batch at
+ * once whenever it has caught up. After a few such rounds, fast growth would hand it many times the target again.
+ */
+const congestedGrowth = 1.5
 /** `maxWindow` applies per this much of the lowest latency, so that a long round trip does not limit the throughput. */
 const latencyPerMaxWindowMs = 20
 
@@ -15,6 +20,7 @@ export class Window {
   #size = 0
   #measuredAt = 0
   #minLatencyMs = Infinity
+  #growth = maxGrowth
 
   constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
     this.#options = options
@@ -39,10 +45,11 @@ export class Window {
     this.#measuredAt = clock.now()
     this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
     const ratio = this.#targetMs / latencyMs
+    if (ratio < 1) this.#growth = congestedGrowth
     this.#size = Math.min(
       // The latency may show the effect of a larger window only one round later, so growing by the full ratio oscillates.
       used * Math.min(ratio, Math.sqrt(ratio)),
-      maxGrowth * Math.max(used, this.used),
+      this.#growth * Math.max(used, this.used),
       limits.maxWindow * Math.max(1, this.#minLatencyMs / latencyPerMaxWindowMs),
     )
   }
@@ -50,6 +57,7 @@ export class Window {
   /** Forgets all measurements. */
   reset(): void {
     this.#size = 0
+    this.#growth = maxGrowth
     this.#minLatencyMs = Infinity
   }
 }
