@@ -171,7 +171,15 @@ export class Admin {
       )
       await this.changeAsLeader({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
-    await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
+    try {
+      await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
+    } catch (error) {
+      // The response to an earlier request may have been lost, and the node may have been promoted since. It would take
+      // the refusal to demote it for a mistake in its configuration, and stop.
+      const member = findMember(applier.membership, name)
+      const hasJoined = member?.id === id && member.role === 'voter'
+      if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+    }
   }
 
   /**

@@ -4,7 +4,11 @@ import { expect, test } from 'vitest'
 import type { SimulatedNode } from '../../../src/sim/full-stack/clients.ts'
 import { type MachineKind, randomConfig } from '../../../src/sim/full-stack/config.ts'
 import { builtInApplication } from '../../../src/sim/full-stack/counters.ts'
-import { type NodeComputer, NodeDeployment } from '../../../src/sim/full-stack/nodes/deployment.ts'
+import {
+  type NodeComputer,
+  NodeDeployment,
+  type NodeProcess,
+} from '../../../src/sim/full-stack/nodes/deployment.ts'
 import { Operator } from '../../../src/sim/full-stack/nodes/operator.ts'
 import { World } from '../../../src/sim/full-stack/world.ts'
 
@@ -70,6 +74,22 @@ test('a node that has moved finds a leader that joined while it was down', () =>
     turnOn(moved)
     await ready(moved)
     await until(() => nodeOf(other).members()[0]?.address === moved.address)
+  }))
+
+test('a node whose response to its join is lost starts although it has been promoted since', () =>
+  runScript(async ({ deployment, until, ready }, first) => {
+    const joiner = deployment.add(null)
+    joiner.start()
+    const { transport } = joiner.process as NodeProcess
+    const request = transport.request.bind(transport)
+    transport.request = async (...join) => {
+      transport.request = request
+      await request(...join)
+      await until(() => nodeOf(first).members().length === 4)
+      await nodeOf(first).changeMembership({ promote: joiner.name as string })
+      throw new Error('the connection was reset')
+    }
+    await ready(joiner)
   }))
 
 test('a cluster is recovered from a node that was added after the latest snapshot', () =>
