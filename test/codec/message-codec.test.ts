@@ -64,10 +64,10 @@ test('encodeParts shares large payloads, and the concatenation decodes to the sa
     (size, i) =>
       ({ type: 'EntryNormal', term: 200, index: i + 1, data: new Uint8Array(size).fill(i) }) as const,
   )
-  const message = { ...everyMessage(1, 2, 1).find((each) => each.type === 'MsgApp')!, entries }
-  const parts = new MessageCodec().encodeParts(message)
+  const append = { ...everyMessage(1, 2, 1).find((each) => each.type === 'MsgApp')!, entries }
+  const parts = new MessageCodec().encodeParts(append)
   expect(entries.map(({ data }) => parts.includes(data))).toEqual([true, false, false, true, false])
-  expect(decodeMessage(Buffer.concat(parts))).toEqual(message)
+  expect(decodeMessage(Buffer.concat(parts))).toEqual(append)
 })
 
 describe('buffer pooling', () => {

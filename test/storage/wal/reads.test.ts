@@ -110,7 +110,8 @@ describe('cache', () => {
       return { type: 'EntryNormal', index: i + 1, term: 1, data } as const
     })
     await storage.write(batchOf({ entries }))
-    expect([...storage.entries(1, 65, Infinity)].every((entry, i) => entry === entries[i])).toBe(true)
+    const cached = storage.entries(1, 65, Infinity)
+    expect(entries.every((entry, i) => entry === cached[i])).toBe(true)
   })
 
   test('does not keep a large buffer alive for a small view of it', async () => {
