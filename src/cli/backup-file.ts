@@ -9,7 +9,7 @@ import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync, syncDirectory } from '../storage/fs/steps.ts'
 import type { Invocation, Outcome } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
-import { formatBytes, type Terminal, wrap } from './terminal.ts'
+import { formatBytes, type Progress, type Terminal, wrap } from './terminal.ts'
 
 export function describeBackup({ clusterId, index, version, bytes, createdAt }: BackupInfo): string {
   return `${formatBytes(bytes)} from cluster ${clusterId} at index ${index}, application version ${version}, taken at ${new Date(createdAt).toISOString()}`
@@ -22,7 +22,8 @@ export async function saveBackup(
   { values, terminal }: Invocation,
 ): Promise<Outcome> {
   if (existsSync(file)) {
-    if (!statSync(file).isFile()) throw usageError(`Cannot save the backup to ${file}: it is not a regular file`)
+    if (!statSync(file).isFile())
+      throw usageError(`Cannot save the backup to ${file}: it is not a regular file`)
     await terminal.confirm(`${file} exists, and will be replaced.`, values.yes === true)
   }
   const partial = `${file}.partial-${process.pid}`
@@ -35,14 +36,17 @@ export async function saveBackup(
       }
       await handle.sync()
     }
-    const info = await terminal
-      .showProgress('Saving', async (progress) => {
+    const verify = async (progress: Progress): Promise<BackupInfo> => {
+      try {
         const backup = await decodeBackup(copy())
         progress.total = backup.info.bytes
         for await (const { length } of backup.data) progress.done += length
         return backup.info
-      })
-      .finally(() => handle.close())
+      } finally {
+        await handle.close()
+      }
+    }
+    const info = await terminal.showProgress('Saving', verify)
     await rename(partial, file)
     await runAsync(nodeFileSystem, syncDirectory(dirname(file)))
     return { json: { file, ...info }, lines: wrap(`Saved and verified ${file}: ${describeBackup(info)}.`) }
@@ -50,7 +54,9 @@ export async function saveBackup(
     const { code, errno = 0 } = error as NodeJS.ErrnoException
     // The message of a system error has the temporary name.
     const reason = getSystemErrorMap().get(errno)?.[1]
-    throw reason === undefined ? error : new CommandError(String(code), `Cannot save the backup to ${file}: ${reason}`)
+    throw reason === undefined
+      ? error
+      : new CommandError(String(code), `Cannot save the backup to ${file}: ${reason}`)
   } finally {
     await rm(partial, { force: true }).catch(() => {})
   }
@@ -66,7 +72,9 @@ export function readBackup(
   return terminal.showProgress(label, (progress) => {
     progress.total = statSync(file).size
     async function* chunks(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of createReadStream(file, { signal: terminal.signal }) as AsyncIterable<Buffer>) {
+      for await (const chunk of createReadStream(file, {
+        signal: terminal.signal,
+      }) as AsyncIterable<Buffer>) {
         progress.done += chunk.length
         yield chunk
       }

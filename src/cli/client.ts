@@ -1,7 +1,13 @@
 /** Connects to the members of a running cluster. */
 
 import { readFileSync } from 'node:fs'
-import type { AdminRequest, AdminRequests, AdminResponse, AdminType, MemberView } from '../server/admin-protocol.ts'
+import type {
+  AdminRequest,
+  AdminRequests,
+  AdminResponse,
+  AdminType,
+  MemberView,
+} from '../server/admin-protocol.ts'
 import { isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
@@ -22,11 +28,16 @@ export interface ConnectionOptions {
 /** A member's view, with the address at which the command has reached it. */
 export type Reached = MemberView & { readonly endpoint: string }
 
+interface Failure {
+  readonly endpoint: string
+  readonly error: CommandError
+}
+
 export interface Survey {
   /** One view per member, the most reliable first. */
   readonly views: readonly [Reached, ...Reached[]]
   /** The given endpoints that did not respond. */
-  readonly failures: readonly { readonly endpoint: string; readonly error: CommandError }[]
+  readonly failures: readonly Failure[]
 }
 
 /** A member sends a keepalive each second, unless its event loop is blocked. */
@@ -65,7 +76,8 @@ export class Client {
 
     const [ca, cert, key] = [read('ca'), read('cert'), read('key')]
     const tls = ca === undefined || cert === undefined || key === undefined ? undefined : { ca, cert, key }
-    if (tls === undefined && (ca ?? cert ?? key) !== undefined) throw usageError('Pass all of --ca, --cert and --key')
+    if (tls === undefined && (ca ?? cert ?? key) !== undefined)
+      throw usageError('Pass all of --ca, --cert and --key')
     const secret = read('secret-file')?.replace(/\r?\n$/, '') ?? (env['QUORATE_SECRET'] || undefined)
     this.#context = new TransportContext(
       resolveTcpOptions({
@@ -102,7 +114,10 @@ export class Client {
   }
 
   /** Sends a request that has no download. */
-  async call<Type extends AdminType>(endpoint: string, request: AdminRequest<Type>): Promise<AdminRequests[Type]['result']> {
+  async call<Type extends AdminType>(
+    endpoint: string,
+    request: AdminRequest<Type>,
+  ): Promise<AdminRequests[Type]['result']> {
     return (await this.stream(endpoint, request).next()).value as AdminRequests[Type]['result']
   }
 
@@ -122,7 +137,7 @@ export class Client {
    */
   async survey(): Promise<Survey> {
     const views = new Map<string, Reached>()
-    const failures: Survey['failures'][number][] = []
+    const failures: Failure[] = []
     const asked = new Set<string>()
     const visit = async (endpoints: readonly string[]): Promise<void> => {
       const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
@@ -136,7 +151,9 @@ export class Client {
           // A member may respond at several addresses.
           const key = `${view.clusterId} ${view.name}`
           if (!views.has(key)) views.set(key, view)
-          await visit(view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))))
+          await visit(
+            view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))),
+          )
         }),
       )
     }
@@ -144,7 +161,8 @@ export class Client {
     const [best, ...others] = [...views.values()].sort(byReliability)
     if (best === undefined) {
       // A member that has rejected the credentials says more than one that is down.
-      const { error } = failures.find(({ error: { code } }) => code !== 'ERR_TRANSPORT_CONNECTION') ?? (failures[0] as Survey['failures'][number])
+      const isDown = ({ error }: Failure): number => Number(error.code === 'ERR_TRANSPORT_CONNECTION')
+      const [{ error }] = failures.toSorted((a, b) => isDown(a) - isDown(b)) as [Failure]
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
     this.#known = best.members.flatMap(({ address }) => address ?? [])

@@ -28,7 +28,11 @@ export const clusterCommands: Commands = {
         })
         if (terminal.signal.aborted as boolean) break
         if (values.json === true) terminal.print([JSON.stringify(json)])
-        else terminal.redraw([style('dim', `${new Date().toLocaleTimeString('en-GB')}  Press Ctrl-C to quit`), ...lines])
+        else
+          terminal.redraw([
+            style('dim', `${new Date().toLocaleTimeString('en-GB')}  Press Ctrl-C to quit`),
+            ...lines,
+          ])
         await setTimeout(1000, null, { signal: terminal.signal }).catch(() => {})
       }
       return null
@@ -39,7 +43,8 @@ export const clusterCommands: Commands = {
     args: [],
     options: connectionOptions,
     summary: 'Check that the endpoints can serve requests',
-    details: 'Asks only the given endpoints, and exits with 0 if all of them are ready. Use it as a readiness probe.',
+    details:
+      'Asks only the given endpoints, and exits with 0 if all of them are ready. Use it as a readiness probe.',
     example: 'health --endpoints 127.0.0.1:7100',
     async run({ values, terminal }) {
       const client = new Client(values, terminal)
@@ -49,12 +54,19 @@ export const clusterCommands: Commands = {
           if (!(view instanceof CommandError)) return { endpoint, name: view.name, health: view.health }
           // Wrong credentials say nothing about the member.
           if (view.code === 'ERR_TRANSPORT_HANDSHAKE') throw view
-          return { endpoint, health: view.code === 'ERR_REFUSED' ? 'starting' : 'unreachable', error: view.message }
+          return {
+            endpoint,
+            health: view.code === 'ERR_REFUSED' ? 'starting' : 'unreachable',
+            error: view.message,
+          }
         }),
       )
       return {
         json: results,
-        lines: results.map(({ endpoint, name, health, error }) => `${name ?? endpoint} is ${health}${error === undefined ? '' : `: ${error}`}`),
+        lines: results.map(
+          ({ endpoint, name, health, error }) =>
+            `${name ?? endpoint} is ${health}${error === undefined ? '' : `: ${error}`}`,
+        ),
         isFailure: results.some(({ health }) => health !== 'ready'),
       }
     },
@@ -68,9 +80,20 @@ export const clusterCommands: Commands = {
     example: 'member list --json',
     async run(invocation) {
       const { members, leader } = (await connect(invocation)).views[0]
-      const rows = members.map(({ name, role, address, id }) => [name, name === leader ? 'leader' : role, address ?? '-', String(id)])
+      const rows = members.map(({ name, role, address, id }) => [
+        name,
+        name === leader ? 'leader' : role,
+        address ?? '-',
+        String(id),
+      ])
       return {
-        json: members.map(({ id, name, role, address }) => ({ id, name, role, address, isLeader: name === leader })),
+        json: members.map(({ id, name, role, address }) => ({
+          id,
+          name,
+          role,
+          address,
+          isLeader: name === leader,
+        })),
         lines: table([['NAME', 'ROLE', 'ADDRESS', 'ID'], ...rows]),
       }
     },
@@ -88,7 +111,8 @@ export const clusterCommands: Commands = {
       const { client, views } = await connect(invocation)
       const { role } = findMember(views[0], name)
       const voters = views[0].members.filter((member) => member.role === 'voter').length - 1
-      const effect = role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
+      const effect =
+        role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
       await invocation.terminal.confirm(
         `${name} will be removed, and can return only with an empty directory.${effect}`,
         invocation.values.yes === true,
@@ -122,7 +146,8 @@ export const clusterCommands: Commands = {
     args: ['[NAME]'],
     options: ['group', ...connectionOptions],
     summary: 'Make another voter the leader',
-    details: 'Without a name, the first voter that is ready takes over. For hosts, pass --group, or see `drain` and `balance`.',
+    details:
+      'Without a name, the first voter that is ready takes over. For hosts, pass --group, or see `drain` and `balance`.',
     example: 'transfer-leader app-1',
     async run(invocation) {
       const name = invocation.args.at(0)
@@ -147,7 +172,10 @@ export const clusterCommands: Commands = {
       const { client, views } = await connect(invocation)
       const endpoint = isLocal ? firstEndpoint(client) : views[0].endpoint
       if (!isLocal && views[0].leader === null && views[0].health === 'no-quorum')
-        throw new CommandError('ERR_REFUSED', 'Cannot take a consistent backup without a quorum. Pass --local to save what one member has')
+        throw new CommandError(
+          'ERR_REFUSED',
+          'Cannot take a consistent backup without a quorum. Pass --local to save what one member has',
+        )
       return saveBackup(invocation.args[0], client.stream(endpoint, { type: 'backup', isLocal }), invocation)
     },
   },
@@ -189,7 +217,11 @@ async function status(client: Client): Promise<Outcome> {
  * Returns the endpoint of another member than the one that is about to be removed. If that one leads, it is first asked to
  * hand over, because its removal would leave the cluster without a leader for an election timeout (thesis §4.2.2).
  */
-async function handOver(client: Client, views: readonly [Reached, ...Reached[]], name: string): Promise<string> {
+async function handOver(
+  client: Client,
+  views: readonly [Reached, ...Reached[]],
+  name: string,
+): Promise<string> {
   const { endpoint } = views.find((view) => view.name !== name && view.leader !== null) ?? views[0]
   if (views[0].leader === name && views[0].groups === null)
     await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})

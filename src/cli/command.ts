@@ -27,7 +27,15 @@ type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all'
 
 export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
 
-export const connectionOptions: readonly OptionName[] = ['endpoints', 'cluster', 'secret-file', 'ca', 'cert', 'key', 'timeout']
+export const connectionOptions: readonly OptionName[] = [
+  'endpoints',
+  'cluster',
+  'secret-file',
+  'ca',
+  'cert',
+  'key',
+  'timeout',
+]
 
 export const options: Readonly<Record<OptionName, Option>> = {
   endpoints: { value: 'HOST:PORT,...', help: 'Raft addresses of any members (127.0.0.1:7100)' },

@@ -12,12 +12,17 @@ type Views = Survey['views']
 export async function connect({ values, terminal }: Invocation): Promise<{ client: Client; views: Views }> {
   const client = new Client(values, terminal)
   const { views } = await client.survey()
-  const isGiven = ({ endpoint, clusterId }: Reached): boolean => clusterId !== null && client.endpoints.includes(endpoint)
+  const isGiven = ({ endpoint, clusterId }: Reached): boolean =>
+    clusterId !== null && client.endpoints.includes(endpoint)
   // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one is meant.
   const [given = views[0], ...others] = views.filter(isGiven)
   const [conflict] = otherClusters([given, ...others])
   if (conflict !== undefined)
-    throw new CommandError('ERR_INVALID_ARGUMENT', `${conflict.problem} Check --endpoints`, exitCodes.cannotRun)
+    throw new CommandError(
+      'ERR_INVALID_ARGUMENT',
+      `${conflict.problem} Check --endpoints`,
+      exitCodes.cannotRun,
+    )
   return { client, views: views.filter(({ clusterId }) => clusterId === given.clusterId) as unknown as Views }
 }
 
@@ -26,7 +31,10 @@ export function findMember({ members }: Reached, name: string): MemberStatus {
   const member = members.find((candidate) => candidate.name === name)
   if (member !== undefined) return member
   const names = members.map((candidate) => candidate.name).join(', ')
-  throw new CommandError('ERR_REFUSED', `No member is named ${name}. The members are ${names || 'not known yet'}`)
+  throw new CommandError(
+    'ERR_REFUSED',
+    `No member is named ${name}. The members are ${names || 'not known yet'}`,
+  )
 }
 
 /** Returns the endpoint of one of the named members, preferably of one that is ready. */
@@ -34,14 +42,18 @@ export function reach(views: Views, names: readonly string[]): string {
   const named = views.filter(({ name }) => names.includes(name))
   const view = named.find(({ health }) => health === 'ready') ?? named[0]
   if (view !== undefined) return view.endpoint
-  throw new CommandError('ERR_TRANSPORT_CONNECTION', `Cannot reach ${names.join(' or ')}. If the members' addresses do not work from here, pass one that does in --endpoints`)
+  throw new CommandError(
+    'ERR_TRANSPORT_CONNECTION',
+    `Cannot reach ${names.join(' or ')}. If the members' addresses do not work from here, pass one that does in --endpoints`,
+  )
 }
 
 /** Returns the endpoint of a host that has a replica of the group. */
 export async function reachReplica(client: Client, views: Views, group: string): Promise<string> {
   const groups = await client.call(views[0].endpoint, { type: 'listGroups' })
   const hosts = groups.find(({ name }) => name === group)?.hosts
-  if (hosts === undefined) throw new CommandError('ERR_GROUP', `No group is named ${group}. See \`quorate group list\``)
+  if (hosts === undefined)
+    throw new CommandError('ERR_GROUP', `No group is named ${group}. See \`quorate group list\``)
   return reach(views, hosts)
 }
 

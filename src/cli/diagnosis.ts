@@ -22,20 +22,42 @@ export interface Diagnosis {
 }
 
 const healthFindings: Readonly<Partial<Record<Health, Finding>>> = {
-  starting: { problem: 'is starting or catching up', nextStep: 'Wait until it is ready. If that takes long, check its log.' },
+  starting: {
+    problem: 'is starting or catching up',
+    nextStep: 'Wait until it is ready. If that takes long, check its log.',
+  },
   electing: { problem: 'has just lost contact with the leader', nextStep: 'Check again in a few seconds.' },
   'no-quorum': { problem: 'cannot reach the leader', nextStep: 'Check its network and its log.' },
-  'disk-stalled': { problem: 'is waiting for a write to its disk', nextStep: 'Check that disk, or replace the machine.' },
-  'apply-stalled': { problem: 'is waiting for its state machine', nextStep: 'Check what `apply` waits for, or restart it.' },
-  'network-stalled': { problem: 'hears the leader, but gets no responses', nextStep: 'Check its outbound connections.' },
+  'disk-stalled': {
+    problem: 'is waiting for a write to its disk',
+    nextStep: 'Check that disk, or replace the machine.',
+  },
+  'apply-stalled': {
+    problem: 'is waiting for its state machine',
+    nextStep: 'Check what `apply` waits for, or restart it.',
+  },
+  'network-stalled': {
+    problem: 'hears the leader, but gets no responses',
+    nextStep: 'Check its outbound connections.',
+  },
   lagging: { problem: 'is far behind the others', nextStep: 'Check its CPU, disk and network.' },
   stopped: { problem: 'is stopping', nextStep: 'Start it again.' },
 }
 
 const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated']>, Finding>> = {
-  'no-quorum': { problem: 'without a quorum', nextStep: 'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local`, and create it again from that.' },
-  'no-spare-host': { problem: 'with a missing replica and no host for another', nextStep: 'Start the missing host, or add one.' },
-  waiting: { problem: 'with a missing replica', nextStep: 'Start the missing host or a new one, or use `quorate group move`.' },
+  'no-quorum': {
+    problem: 'without a quorum',
+    nextStep:
+      'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local`, and create it again from that.',
+  },
+  'no-spare-host': {
+    problem: 'with a missing replica and no host for another',
+    nextStep: 'Start the missing host, or add one.',
+  },
+  waiting: {
+    problem: 'with a missing replica',
+    nextStep: 'Start the missing host or a new one, or use `quorate group move`.',
+  },
   copying: { problem: 'being copied to a new replica', nextStep: 'Wait until that is complete.' },
 }
 
@@ -45,17 +67,24 @@ export function diagnose({ views }: Pick<Survey, 'views'>): Diagnosis {
   const members = best.members.map((member) => {
     const view = own.find(({ name }) => name === member.name)
     const self = view?.members.find(({ id }) => id === member.id)
-    return view === undefined || self === undefined ? member : { ...self, role: member.role, health: view.health }
+    return view === undefined || self === undefined
+      ? member
+      : { ...self, role: member.role, health: view.health }
   })
   const findings = [
     ...otherClusters(views),
-    ...(best.leader === null ? withoutLeader(best, members) : members.flatMap((member) => ofMember(best, member))),
+    ...(best.leader === null
+      ? withoutLeader(best, members)
+      : members.flatMap((member) => ofMember(best, member))),
     ...ofGroups(own),
     ...ofVersions(best),
   ]
   for (const { name, health } of own)
     if (health === 'removed')
-      findings.push({ problem: `${name} has been removed, but is still running.`, nextStep: 'Stop it. To add it again, start it with an empty directory.' })
+      findings.push({
+        problem: `${name} has been removed, but is still running.`,
+        nextStep: 'Stop it. To add it again, start it with an empty directory.',
+      })
   if (best.leader === null) return { verdict: 'unavailable', members, findings }
   return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings }
 }
@@ -70,20 +99,27 @@ export function otherClusters(views: Survey['views']): Finding[] {
   return [
     {
       problem: `The members that responded belong to different clusters: ${list}.`,
-      nextStep: 'Check --endpoints. If a member has created a cluster by mistake, or is left over from before a restore or recovery, stop it.',
+      nextStep:
+        'Check --endpoints. If a member has created a cluster by mistake, or is left over from before a restore or recovery, stop it.',
     },
   ]
 }
 
 function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding[] {
   if (members.length === 0)
-    return [{ problem: `${best.name} has not bootstrapped or joined a cluster.`, nextStep: 'Start the other members. If they are running, its log says what it waits for.' }]
+    return [
+      {
+        problem: `${best.name} has not bootstrapped or joined a cluster.`,
+        nextStep: 'Start the other members. If they are running, its log says what it waits for.',
+      },
+    ]
   const voters = members.filter(({ role }) => role === 'voter')
   const down = voters.filter(({ isAlive }) => !isAlive).map(({ name }) => name)
   if (2 * down.length >= voters.length) {
-    const recovery = best.groups === null
-      ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
-      : 'save each group with `quorate group backup GROUP FILE --local`, and restore them in a new cluster'
+    const recovery =
+      best.groups === null
+        ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
+        : 'save each group with `quorate group backup GROUP FILE --local`, and restore them in a new cluster'
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,
@@ -91,9 +127,13 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
       },
     ]
   }
-  if (best.health !== 'no-quorum') return [{ problem: 'The members have no leader yet.', nextStep: 'Check again in a few seconds.' }]
+  if (best.health !== 'no-quorum')
+    return [{ problem: 'The members have no leader yet.', nextStep: 'Check again in a few seconds.' }]
   return [
-    { problem: 'A majority of the voters is running, but they have not elected a leader.', nextStep: 'Check the network between them, their disks and their logs.' },
+    {
+      problem: 'A majority of the voters is running, but they have not elected a leader.',
+      nextStep: 'Check the network between them, their disks and their logs.',
+    },
   ]
 }
 
@@ -110,7 +150,10 @@ function ofMember(best: Reached, { name, role, health, silenceMs, clockOffsetMs 
   }
   const findings: Finding[] = []
   if (health !== 'ready' && health !== 'removed') {
-    const { problem, nextStep } = healthFindings[health] ?? { problem: `is ${health}`, nextStep: 'Check its log.' }
+    const { problem, nextStep } = healthFindings[health] ?? {
+      problem: `is ${health}`,
+      nextStep: 'Check its log.',
+    }
     findings.push({ problem: `${name} ${problem}.`, nextStep })
   }
   if (clockOffsetMs !== null && Math.abs(clockOffsetMs) > maxClockErrorMs)
@@ -122,11 +165,16 @@ function ofMember(best: Reached, { name, role, health, silenceMs, clockOffsetMs 
 }
 
 function ofGroups(views: readonly Reached[]): Finding[] {
-  const list = (names: readonly string[]): string => `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
+  const list = (names: readonly string[]): string =>
+    `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
   const degraded = views.flatMap(({ groups }) => groups?.degraded ?? [])
   const findings = Object.entries(groupFindings).flatMap(([state, { problem, nextStep }]) => {
-    const names = [...new Set(degraded.filter((group) => group.underReplicated === state).map(({ name }) => name))]
-    return names.length === 0 ? [] : { problem: `${plural(names.length, 'group')} ${problem}: ${list(names)}.`, nextStep }
+    const names = [
+      ...new Set(degraded.filter((group) => group.underReplicated === state).map(({ name }) => name)),
+    ]
+    return names.length === 0
+      ? []
+      : { problem: `${plural(names.length, 'group')} ${problem}: ${list(names)}.`, nextStep }
   })
   for (const { name, groups } of views) {
     const stale = groups?.degraded.filter((group) => group.underReplicated === null) ?? []
@@ -143,6 +191,16 @@ function ofVersions({ version, blockedBy, members }: Reached): Finding[] {
   const newest = Math.max(version, ...members.map((member) => member.version ?? 1))
   if (newest === version) return []
   if (blockedBy.length === 0)
-    return [{ problem: `All members run version ${newest}, but version ${version} is in effect.`, nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.' }]
-  return [{ problem: `Version ${newest} cannot be activated until these members run it: ${blockedBy.join(', ')}.`, nextStep: 'Upgrade, start or remove them.' }]
+    return [
+      {
+        problem: `All members run version ${newest}, but version ${version} is in effect.`,
+        nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
+      },
+    ]
+  return [
+    {
+      problem: `Version ${newest} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
+      nextStep: 'Upgrade, start or remove them.',
+    },
+  ]
 }

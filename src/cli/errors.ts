@@ -48,7 +48,12 @@ export function fromFailure({ code, reason = '', message }: AdminFailure, exitCo
 export function toCommandError(error: unknown): CommandError {
   if (error instanceof CommandError) return error
   const { code = 'ERR_INVARIANT', message } = error as NodeJS.ErrnoException
-  const isFailure = ['ERR_BACKUP', 'ERR_WAL_CORRUPT', 'ERR_WAL_FULL', 'ERR_TRANSPORT_REQUEST_FAILED'].includes(code)
+  const isFailure = [
+    'ERR_BACKUP',
+    'ERR_WAL_CORRUPT',
+    'ERR_WAL_FULL',
+    'ERR_TRANSPORT_REQUEST_FAILED',
+  ].includes(code)
   const exitCode = isFailure ? exitCodes.failure : exitCodes.cannotRun
   const keepsAdvice = !isRaftError(error) || code === 'ERR_WAL_VERSION'
   return fromFailure({ code, message: keepsAdvice ? message : withoutFix(error) }, exitCode)

@@ -11,6 +11,13 @@ function optionLines(names: readonly OptionName[]): string[] {
   return names.flatMap((name) => wrap(options[name].help, `  ${flag(name).padEnd(27)}`))
 }
 
+function sectionLines(title: string, commands: Commands): string[] {
+  const lines = Object.entries(commands).flatMap(([name, { summary }]) =>
+    wrap(summary, `  ${name.padEnd(17)}`),
+  )
+  return ['', style('bold', title), ...lines]
+}
+
 export function usageOf(name: string, { args, requiredOptions = [] }: Command): string {
   return ['quorate', name, ...args, ...requiredOptions.map(flag)].join(' ')
 }
@@ -20,11 +27,7 @@ export function generalHelp(sections: Readonly<Record<string, Commands>>): strin
     'Usage: quorate COMMAND [OPTIONS]',
     '',
     'Shows and operates the cluster of any service that embeds quorate.',
-    ...Object.entries(sections).flatMap(([title, commands]) => [
-      '',
-      style('bold', title),
-      ...Object.entries(commands).flatMap(([name, { summary }]) => wrap(summary, `  ${name.padEnd(17)}`)),
-    ]),
+    ...Object.entries(sections).flatMap(([title, commands]) => sectionLines(title, commands)),
     '',
     style('bold', 'Connection'),
     ...optionLines(connectionOptions),
@@ -33,7 +36,9 @@ export function generalHelp(sections: Readonly<Record<string, Commands>>): strin
       'Each of these can be set in the environment, as in QUORATE_ENDPOINTS. The secret itself can be in QUORATE_SECRET. All commands accept --json. NO_COLOR turns colors off.',
     ),
     '',
-    ...wrap('The exit code is 0 for success, 1 if the command failed or found a problem, and 2 if it could not run.'),
+    ...wrap(
+      'The exit code is 0 for success, 1 if the command failed or found a problem, and 2 if it could not run.',
+    ),
     '',
     'Run `quorate COMMAND --help` for an example, and `quorate --version`.',
   ]

@@ -36,7 +36,8 @@ export const hostCommands: Commands = {
     options: ['from', 'to', ...connectionOptions],
     requiredOptions: ['from', 'to'],
     summary: 'Move a replica to another host',
-    details: 'The group stays available. Once the move has begun, it continues even if the command is interrupted.',
+    details:
+      'The group stays available. Once the move has begun, it continues even if the command is interrupted.',
     example: 'group move tenant-42 --from app-0 --to app-3',
     async run(invocation) {
       const [group] = invocation.args
@@ -68,7 +69,8 @@ export const hostCommands: Commands = {
     args: ['HOST'],
     options: connectionOptions,
     summary: "Transfer a host's leaderships to the others",
-    details: 'The host keeps serving requests, and accepts no transfer until it is restarted. Exits with 1 if it still leads a group.',
+    details:
+      'The host keeps serving requests, and accepts no transfer until it is restarted. Exits with 1 if it still leads a group.',
     example: 'drain app-0',
     async run(invocation) {
       const [host] = invocation.args

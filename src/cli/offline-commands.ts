@@ -29,7 +29,10 @@ export const offlineCommands: Commands = {
         return { json: inspection, lines: inspection.lines, isFailure: !inspection.isIntact }
       }
       const info = await readBackup(path, 'Verifying', terminal, verifyBackup)
-      return { json: { isIntact: true, ...info }, lines: wrap(`INTACT: a backup of ${describeBackup(info)}.`) }
+      return {
+        json: { isIntact: true, ...info },
+        lines: wrap(`INTACT: a backup of ${describeBackup(info)}.`),
+      }
     },
   },
 
@@ -38,7 +41,8 @@ export const offlineCommands: Commands = {
     options: ['name', 'cluster', 'yes'],
     requiredOptions: ['name'],
     summary: 'Create the first member of a new cluster from a backup',
-    details: "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it.",
+    details:
+      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it.",
     example: 'restore app.backup data/app-0 --name app-0',
     async run({ args: [file, directory], values, terminal }) {
       const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values
@@ -54,14 +58,21 @@ export const offlineCommands: Commands = {
         values.yes === true,
       )
       try {
-        await readBackup(file, 'Restoring', terminal, (backup) => restoreBackup({ name, cluster, directory, backup }))
+        await readBackup(file, 'Restoring', terminal, (backup) =>
+          restoreBackup({ name, cluster, directory, backup }),
+        )
       } catch (error) {
         // The log did not exist before, and is incomplete, unless another process has created it in the meantime.
-        if (['ERR_BACKUP', 'ERR_WAL_FULL', 'ABORT_ERR'].includes(String((error as NodeJS.ErrnoException).code)))
+        if (
+          ['ERR_BACKUP', 'ERR_WAL_FULL', 'ABORT_ERR'].includes(String((error as NodeJS.ErrnoException).code))
+        )
           await rm(log, { recursive: true, force: true })
         throw error
       }
-      return { json: { name, cluster, ...info }, lines: [...wrap(`Restored ${describeBackup(info)}.`), ...nextSteps(name)] }
+      return {
+        json: { name, cluster, ...info },
+        lines: [...wrap(`Restored ${describeBackup(info)}.`), ...nextSteps(name)],
+      }
     },
   },
 
@@ -76,11 +87,17 @@ export const offlineCommands: Commands = {
       if (!existsSync(path)) throw usageError(`${path} does not exist`)
       const { identity, isShared, isIntact } = inspectDirectory(path, {})
       if (isShared)
-        throw usageError(`${path} belongs to a host. Start it, and save each group with \`quorate group backup --local\``)
+        throw usageError(
+          `${path} belongs to a host. Start it, and save each group with \`quorate group backup --local\``,
+        )
       if (identity === null || !isIntact)
-        throw new CommandError('ERR_WAL_CORRUPT', `The log in ${path} is damaged. See \`quorate inspect ${path}\``)
-      const name = String(identity.node)
-      const directory = basename(resolve(path)) === 'raft' && !existsSync(join(path, 'raft')) ? dirname(resolve(path)) : path
+        throw new CommandError(
+          'ERR_WAL_CORRUPT',
+          `The log in ${path} is damaged. See \`quorate inspect ${path}\``,
+        )
+      const name = identity.node
+      const directory =
+        basename(resolve(path)) === 'raft' && !existsSync(join(path, 'raft')) ? dirname(resolve(path)) : path
       const member = { name, cluster: identity.cluster, directory }
       const { lastIndex, lastTerm, confState } = await inspectLog(member)
       await terminal.confirm(
@@ -101,5 +118,8 @@ function inspectDirectory(path: string, options: InspectOptions): Inspection {
 }
 
 function nextSteps(name: string): string[] {
-  return wrap(`Start ${name} with its usual options. Once it is running, start the other members with empty directories, and they join it.`, 'Next: ')
+  return wrap(
+    `Start ${name} with its usual options. Once it is running, start the other members with empty directories, and they join it.`,
+    'Next: ',
+  )
 }

@@ -47,7 +47,9 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   if (name === undefined || command === undefined) {
     const related = Object.keys(commands).filter((key) => key.startsWith(`${words[0]} `))
     if (words.length > 0 && !(wantsHelp && related.length > 0))
-      throw usageError(`There is no command "${words.slice(0, 2).join(' ')}". ${related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`'}`)
+      throw usageError(
+        `There is no command "${words.slice(0, 2).join(' ')}". ${related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`'}`,
+      )
     terminal.print(generalHelp(sections))
     return wantsHelp ? exitCodes.success : exitCodes.cannotRun
   }
@@ -58,7 +60,8 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   const args = words.slice(name.split(' ').length)
   // Scripts may pass --yes to every command.
   const foreign = Object.keys(given).find((option) => !['json', 'yes', ...command.options].includes(option))
-  if (foreign !== undefined) throw usageError(`${name} has no option --${foreign}. See \`quorate ${name} --help\``)
+  if (foreign !== undefined)
+    throw usageError(`${name} has no option --${foreign}. See \`quorate ${name} --help\``)
   const isComplete =
     args.length >= command.args.filter((arg) => !arg.startsWith('[')).length &&
     (command.requiredOptions ?? []).every((option) => given[option] !== undefined)
@@ -69,7 +72,10 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   return outcome?.isFailure === true ? exitCodes.failure : exitCodes.success
 }
 
-function parse(argv: readonly string[]): { values: Values & { help?: boolean; version?: boolean }; positionals: string[] } {
+function parse(argv: readonly string[]): {
+  values: Values & { help?: boolean; version?: boolean }
+  positionals: string[]
+} {
   // Other users of the machine can read the arguments of a process.
   if (argv.some((arg) => /^--secret(=|$)/.test(arg)))
     throw usageError('The secret must not be an argument. Set QUORATE_SECRET, or pass --secret-file')

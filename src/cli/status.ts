@@ -10,7 +10,10 @@ const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red' } as c
 /** The other columns take the rest of the line. */
 const maxNameLength = 26
 
-export function formatStatus({ views, failures }: Survey, { verdict, members, findings }: Diagnosis): string[] {
+export function formatStatus(
+  { views, failures }: Survey,
+  { verdict, members, findings }: Diagnosis,
+): string[] {
   const [{ clusterId, leader, failureTolerance, version, groups }] = views
   const summary =
     leader === null
@@ -18,19 +21,35 @@ export function formatStatus({ views, failures }: Survey, { verdict, members, fi
       : `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`
   const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
   if (members.length > 0) {
-    const facts = [`Cluster ${clusterId}`, `application version ${version}`, ...(groups === null ? [] : [plural(groups.count, 'group')])]
+    const facts = [
+      `Cluster ${clusterId}`,
+      `application version ${version}`,
+      ...(groups === null ? [] : [plural(groups.count, 'group')]),
+    ]
     const rows = members.map((member) => formatMember(member, leader))
-    lines.push(style('dim', facts.join(', ')), '', ...table([['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK'], ...rows]))
+    lines.push(
+      style('dim', facts.join(', ')),
+      '',
+      ...table([['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK'], ...rows]),
+    )
   }
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
     lines.push('', style('bold', 'What each member that responded believes'))
     for (const view of views) {
-      const heard = view.members.filter(({ name, isAlive }) => isAlive && name !== view.name).map(({ name }) => name)
+      const heard = view.members
+        .filter(({ name, isAlive }) => isAlive && name !== view.name)
+        .map(({ name }) => name)
       const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
-      lines.push(...wrap(`${view.name}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`, '- '))
+      lines.push(
+        ...wrap(
+          `${view.name}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`,
+          '- ',
+        ),
+      )
     }
   }
-  for (const { problem, nextStep } of findings) lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
+  for (const { problem, nextStep } of findings)
+    lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
   for (const { endpoint, error } of failures)
     if (!members.some(({ address, isAlive }) => address === endpoint && !isAlive))
       lines.push('', ...wrap(error.message).map((line) => style('dim', line)))
@@ -44,7 +63,9 @@ function formatMember(member: MemberStatus, leader: string | null): string[] {
     name.length > maxNameLength ? `${name.slice(0, half)}..${name.slice(-half)}` : name,
     name === leader ? 'leader' : role,
     String(version ?? '-'),
-    health === null ? style('red', `down ${formatDuration(silenceMs)}`) : style(health === 'ready' ? 'green' : 'yellow', health),
+    health === null
+      ? style('red', `down ${formatDuration(silenceMs)}`)
+      : style(health === 'ready' ? 'green' : 'yellow', health),
     lagEntries === null ? '-' : new Intl.NumberFormat('en', { notation: 'compact' }).format(lagEntries),
     diskLatencyMs === null ? '-' : formatDuration(diskLatencyMs),
   ]

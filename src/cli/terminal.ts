@@ -14,7 +14,13 @@ export interface Io {
 
 export type Style = 'bold' | 'dim' | 'green' | 'yellow' | 'red'
 
-export const columns = 80
+export interface Progress {
+  done: number
+  /** `null` while it is unknown. */
+  total: number | null
+}
+
+const columns = 80
 
 export class Terminal {
   readonly io: Io
@@ -53,16 +59,18 @@ export class Terminal {
     // Without `terminal`, Ctrl-C remains a signal.
     const prompt = createInterface({ input: stdin, output: stderr, terminal: false })
     const ended = new Promise<string>((resolve) => prompt.once('close', () => resolve('')))
-    const answer = await Promise.race([prompt.question('Continue? [y/N] ', { signal: this.signal }), ended]).finally(
-      () => prompt.close(),
-    )
-    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError('ERR_REFUSED', 'Canceled; nothing has changed')
+    const answer = await Promise.race([
+      prompt.question('Continue? [y/N] ', { signal: this.signal }),
+      ended,
+    ]).finally(() => prompt.close())
+    if (!/^y(es)?$/i.test(answer.trim()))
+      throw new CommandError('ERR_REFUSED', 'Canceled; nothing has changed')
   }
 
   /** Runs `work`, and shows its progress on a terminal. Without a total, the bar only shows that the command is running. */
-  async showProgress<T>(label: string, work: (progress: { done: number; total: number | null }) => Promise<T>): Promise<T> {
+  async showProgress<T>(label: string, work: (progress: Progress) => Promise<T>): Promise<T> {
     const { stderr } = this.io
-    const progress = { done: 0, total: null as number | null }
+    const progress: Progress = { done: 0, total: null }
     if (stderr.isTTY !== true) return work(progress)
     const width = 24
     const start = performance.now()
@@ -70,7 +78,8 @@ export class Terminal {
     const timer = setInterval(() => {
       const { done, total } = progress
       const share = Math.min(1, done / Math.max(1, total ?? 1))
-      const bar = total === null ? `${' '.repeat(frame++ % (width - 2))}===` : '='.repeat(Math.round(share * width))
+      const bar =
+        total === null ? `${' '.repeat(frame++ % (width - 2))}===` : '='.repeat(Math.round(share * width))
       const amount = total === null ? '' : `${Math.floor(100 * share)}% of ${formatBytes(total)}, `
       const line = `${label} [${bar.padEnd(width)}] ${amount}${formatDuration(performance.now() - start)}`
       stderr.write(`\r${line.slice(0, columns - 1)}\u001B[K`)
@@ -105,7 +114,8 @@ export function wrap(text: string, prefix = ''): string[] {
   for (const word of text.match(/(?:`[^`]*`|\S)+/g) ?? []) {
     const last = lines.at(-1)
     if (last === undefined) lines.push(prefix + word)
-    else if (stripVTControlCharacters(`${last} ${word}`).length <= columns) lines[lines.length - 1] = `${last} ${word}`
+    else if (stripVTControlCharacters(`${last} ${word}`).length <= columns)
+      lines[lines.length - 1] = `${last} ${word}`
     else lines.push(' '.repeat(prefix.length) + word)
   }
   return lines

@@ -261,9 +261,10 @@ export class GroupAdmin {
     const members = membersOf(this.#member.applier.membership)
     const names = members.map(({ name }) => name).sort()
     const index = names.indexOf(this.#name)
-    const unfit = members.filter(({ id }) => isUnfit(this.#member.reports, id)).map(({ name }) => name)
-    const isDown = (host: string): number =>
-      Number(unfit.includes(host) || !this.#multiplexer.isReachable(host))
+    const unfit = new Set(
+      members.filter(({ id }) => isUnfit(this.#member.reports, id)).map(({ name }) => name),
+    )
+    const isDown = (host: string): number => Number(unfit.has(host) || !this.#multiplexer.isReachable(host))
     return [...names.slice(index), ...names.slice(0, index)]
       .sort((a, b) => isDown(a) - isDown(b))
       .slice(0, defaultReplicas)

@@ -1,13 +1,13 @@
 /** Serves the `quorate` command. Each request is one call of the public API, which also validates the arguments. */
 
-import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { argumentError, describeValue, isRaftError, OptionsError } from '../core/errors.ts'
 import { RaftHost } from '../host/raft-host.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
-import type { AdminFailure, AdminRequest, AdminRequests, AdminResponse, AdminType } from './admin-protocol.ts'
+import type { AdminRequest, AdminRequests, AdminResponse, AdminType } from './admin-protocol.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
 type Host = RaftHost<never, unknown, never, unknown>
@@ -34,7 +34,9 @@ const handlers: Handlers = {
       health: member.health(),
       ...member.clusterStatus(),
       groups:
-        member instanceof RaftHost ? { count: member.groups().length, degraded: member.degradedGroups() } : null,
+        member instanceof RaftHost
+          ? { count: member.groups().length, degraded: member.degradedGroups() }
+          : null,
     }),
   },
   removeMember: {
@@ -70,7 +72,8 @@ const handlers: Handlers = {
   listGroups: { kind: 'query', run: (member) => hostOf(member).groups() },
   moveReplica: {
     kind: 'change',
-    run: (member, { group, from, to }, options) => hostOf(member).moveReplica(group, { from, to, ...options }),
+    run: (member, { group, from, to }, options) =>
+      hostOf(member).moveReplica(group, { from, to, ...options }),
   },
   drain: { kind: 'change', run: (member, _, options) => hostOf(member).drain(options) },
   balance: { kind: 'change', run: (member, _, options) => hostOf(member).balanceLeaders(options) },
@@ -78,10 +81,18 @@ const handlers: Handlers = {
 
 function hostOf(member: AdministeredMember): Host {
   if (member instanceof RaftHost) return member
-  throw argumentError(`${member.name} is a single node, and this command is for hosts of groups`, '', undefined)
+  throw argumentError(
+    `${member.name} is a single node, and this command is for hosts of groups`,
+    '',
+    undefined,
+  )
 }
 
-async function nodeOf(member: AdministeredMember, group: string | undefined, options: CallOptions): Promise<Node> {
+async function nodeOf(
+  member: AdministeredMember,
+  group: string | undefined,
+  options: CallOptions,
+): Promise<Node> {
   if (group !== undefined) return hostOf(member).group(group, options)
   if (!(member instanceof RaftHost)) return member
   throw argumentError(`${member.name} is a host, so this command needs a group`, '', undefined)
@@ -105,7 +116,9 @@ export class AdminService {
 
   /** `null` if the transport must refuse admin connections. */
   get handler(): AdminHandler | null {
-    return this.#access === false ? null : async (call) => Buffer.from(JSON.stringify(await this.#serve(call)))
+    return this.#access === false
+      ? null
+      : async (call) => Buffer.from(JSON.stringify(await this.#serve(call)))
   }
 
   async #serve({ request, caller, signal, send }: AdminCall): Promise<AdminResponse<AdminType>> {
@@ -117,7 +130,11 @@ export class AdminService {
       if (handler.kind !== 'query')
         action = `${type} ${JSON.stringify(args)} from ${caller} at ${new Date().toISOString()}`
       if (handler.kind === 'change' && this.#access === 'read-only')
-        throw argumentError(`${this.#name} accepts no changes, because its \`admin\` option is "read-only"`, '', type)
+        throw argumentError(
+          `${this.#name} accepts no changes, because its \`admin\` option is "read-only"`,
+          '',
+          type,
+        )
       if (this.member === null)
         throw new RefusedError('no-leader', `${this.#name} is still loading its data or joining its cluster`)
       // The default logger omits `info`.
@@ -128,20 +145,22 @@ export class AdminService {
     } catch (err) {
       const message = withoutFix(err)
       if (action !== null) this.#log('warn', `admin request failed: ${action}: ${message}`, { caller, err })
-      const { code = 'ERR_STATE_MACHINE', reason } = (err ?? {}) as Partial<AdminFailure>
-      return { error: { code: String(code), reason: typeof reason === 'string' ? reason : undefined, message } }
+      // Any other error comes from the state machine's `snapshot`.
+      const code = isRaftError(err) ? err.code : 'ERR_STATE_MACHINE'
+      const reason = isRaftError(err) && 'reason' in err ? String(err.reason) : undefined
+      return { error: { code, reason, message } }
     }
   }
 }
 
 function parse(bytes: Uint8Array): AdminRequest<AdminType> {
-  let request: { readonly type?: unknown } | null = null
+  let request: unknown
   try {
-    request = JSON.parse(new TextDecoder().decode(bytes)) as typeof request
+    request = JSON.parse(new TextDecoder().decode(bytes))
   } catch {
     // Reported below.
   }
-  const { type } = request ?? ({} as Record<string, unknown>)
-  if (typeof type === 'string' && Object.hasOwn(handlers, type)) return request as unknown as AdminRequest<AdminType>
+  const { type } = (request ?? {}) as { readonly type?: unknown }
+  if (typeof type === 'string' && Object.hasOwn(handlers, type)) return request as AdminRequest<AdminType>
   throw argumentError(`This release of quorate has no admin request of type ${describeValue(type)}`, '', type)
 }

@@ -153,7 +153,12 @@ interface Network {
   readonly watchTls?: (signal: AbortSignal) => void
 }
 
-async function createNetwork(options: MemberOptions, cluster: string, log: Log, admin: AdminService): Promise<Network> {
+async function createNetwork(
+  options: MemberOptions,
+  cluster: string,
+  log: Log,
+  admin: AdminService,
+): Promise<Network> {
   const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
   if (custom !== undefined && typeof custom !== 'function') {
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)

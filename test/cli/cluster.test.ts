@@ -15,7 +15,11 @@ const at =
   (line: string, options: CommandOptions = {}) =>
     runCommand(line.split(' '), {
       ...options,
-      env: { QUORATE_ENDPOINTS: members.map(({ address }) => address).join(), QUORATE_TIMEOUT: '30', ...options.env },
+      env: {
+        QUORATE_ENDPOINTS: members.map(({ address }) => address).join(),
+        QUORATE_TIMEOUT: '30',
+        ...options.env,
+      },
     })
 
 const flat = (text: string): string => text.replaceAll(/\s+/g, ' ')
@@ -40,14 +44,23 @@ test('status names the next step as members fail, and works without a quorum', a
 
   await nodes[2].stop()
   const degraded = await untilStatus(run, 'start a new member, and then run `quorate member remove c`')
-  expect(degraded).toMatchObject({ code: 1, out: expect.stringMatching(/^DEGRADED: .* no failure/) as string })
-  expect(await run('member remove b --yes')).toMatchObject({ code: 1, error: expect.stringContaining('Nothing has changed') as string })
+  expect(degraded).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/^DEGRADED: .* no failure/) as string,
+  })
+  expect(await run('member remove b --yes')).toMatchObject({
+    code: 1,
+    error: expect.stringContaining('Nothing has changed') as string,
+  })
   expect(await at(members[0], members[2])('health')).toMatchObject({ code: 1 })
 
   await nodes[1].stop({ transfer: false })
   const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters do not respond (b, c)')
   expect(flat(out)).toMatch(/^UNAVAILABLE.* a: no leader in term \d+; hears from nobody .*quorate recover/)
-  expect(JSON.parse((await run('status --json')).out)).toMatchObject({ verdict: 'unavailable', failureTolerance: -1 })
+  expect(JSON.parse((await run('status --json')).out)).toMatchObject({
+    verdict: 'unavailable',
+    failureTolerance: -1,
+  })
   expect((await run('member list')).out).toContain(members[2].address)
 })
 
@@ -55,12 +68,16 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
   const { members, nodes } = await bootstrapCluster()
   const run = at(members[0])
   await untilStatus(run, 'HEALTHY')
-  for (const name of ['b', 'a']) expect((await run(`transfer-leader ${name}`)).out).toBe(`${name} is the leader.\n`)
+  for (const name of ['b', 'a'])
+    expect((await run(`transfer-leader ${name}`)).out).toBe(`${name} is the leader.\n`)
   expect(await run('member remove x --yes')).toMatchObject({
     code: 1,
     error: 'quorate: No member is named x. The members are a, b, c\n',
   })
-  expect(await run('member remove a')).toMatchObject({ code: 2, error: expect.stringContaining('--yes') as string })
+  expect(await run('member remove a')).toMatchObject({
+    code: 2,
+    error: expect.stringContaining('--yes') as string,
+  })
   expect(await run('member remove a', { typed: 'n\n' })).toMatchObject({ code: 1 })
   expect(nodes[1].members()).toHaveLength(3)
   expect(await run('member remove a', { typed: 'y\n' })).toMatchObject({ code: 0 })
@@ -99,13 +116,26 @@ test('saves, verifies and restores a backup, and recovers a directory only once 
   const file = join(folder, 'app.backup')
   expect((await run(`backup ${file}`)).out).toContain('16.0 MiB')
   expect(statSync(file).mode & 0o777).toBe(0o600)
-  expect(await run(`backup ${file}`)).toMatchObject({ code: 2, error: expect.stringContaining('will be replaced') as string })
-  expect(await run(`inspect ${file}`)).toMatchObject({ code: 0, out: expect.stringMatching(/^INTACT/) as string })
+  expect(await run(`backup ${file}`)).toMatchObject({
+    code: 2,
+    error: expect.stringContaining('will be replaced') as string,
+  })
+  expect(await run(`inspect ${file}`)).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/^INTACT/) as string,
+  })
   await node.propose(1)
 
   const { directory } = member
-  for (const line of [`inspect ${directory}`, `recover ${directory} -y`, `restore ${file} ${directory} --name a -y`])
-    expect(await run(line)).toMatchObject({ code: 2, error: expect.stringMatching(/locked .* Stop the member/) as string })
+  for (const line of [
+    `inspect ${directory}`,
+    `recover ${directory} -y`,
+    `restore ${file} ${directory} --name a -y`,
+  ])
+    expect(await run(line)).toMatchObject({
+      code: 2,
+      error: expect.stringMatching(/locked .* Stop the member/) as string,
+    })
   await node.stop()
   expect((await run(`restore ${file} ${directory} --name a -y`)).error).toContain('already has a log')
   expect((await run(`recover ${directory}`)).error).toContain('will be lost')
@@ -113,14 +143,19 @@ test('saves, verifies and restores a backup, and recovers a directory only once 
   expect(await (await member.open()).read(null)).toBe(8)
 
   const restored = await Member.create('z')
-  expect((await run(`restore ${file} ${restored.directory} --name z`)).error).toMatch(/Every write after .* will be lost/)
+  expect((await run(`restore ${file} ${restored.directory} --name z`)).error).toMatch(
+    /Every write after .* will be lost/,
+  )
   expect(readdirSync(restored.directory)).toEqual([])
   expect(await run(`restore ${file} ${restored.directory} --name z -y`)).toMatchObject({ code: 0 })
   expect(await (await restored.open()).read(null)).toBe(7)
 
   expect((await at(member, restored)('transfer-leader')).error).toContain('belong to different clusters')
   truncateSync(file, 1000)
-  expect(await run(`inspect ${file}`)).toMatchObject({ code: 1, error: expect.stringContaining('truncated') as string })
+  expect(await run(`inspect ${file}`)).toMatchObject({
+    code: 1,
+    error: expect.stringContaining('truncated') as string,
+  })
 })
 
 test.each([
@@ -170,8 +205,17 @@ test.each([
   const http = await freeAddress()
   server.listen(Number(http.split(':')[1]), '127.0.0.1')
   onTestFinished(() => void server.close())
-  const result = await quorate(...line.replace('CLOSED', await freeAddress()).replace('HTTP', http).split(' '))
-  expect(result).toMatchObject({ code: 2, out: '', error: expect.stringMatching(/^quorate: .*\n$/) as string })
+  const result = await quorate(
+    ...line
+      .replace('CLOSED', await freeAddress())
+      .replace('HTTP', http)
+      .split(' '),
+  )
+  expect(result).toMatchObject({
+    code: 2,
+    out: '',
+    error: expect.stringMatching(/^quorate: .*\n$/) as string,
+  })
   expect(result.error).toContain(expected)
   expect(result.error).not.toContain('hunter2')
 })
@@ -181,7 +225,11 @@ test('has help with an example for each command, in 80 columns', async () => {
   expect(widest(general.out)).toBeLessThanOrEqual(80)
   for (const name of Object.keys(commands)) {
     const { code, out } = await quorate(...name.split(' '), '--help')
-    expect([code, general.out.includes(name), out.includes(`Example\n  quorate ${name}`)]).toEqual([0, true, true])
+    expect([code, general.out.includes(name), out.includes(`Example\n  quorate ${name}`)]).toEqual([
+      0,
+      true,
+      true,
+    ])
     expect(widest(out)).toBeLessThanOrEqual(80)
   }
 })

@@ -11,7 +11,13 @@ import { temporaryDirectory } from '../support/temporary.ts'
 test('lists, moves, saves, drains and balances groups, through a host that has no replica of them', async () => {
   const members = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
   const open = async (name: string) => {
-    const options = { members, stateMachine: counter, heartbeatIntervalMs: 30, electionTimeoutMs: 300, timeoutMs: 30_000 }
+    const options = {
+      members,
+      stateMachine: counter,
+      heartbeatIntervalMs: 30,
+      electionTimeoutMs: 300,
+      timeoutMs: 30_000,
+    }
     const host = await openHost({ ...options, name, directory: temporaryDirectory(), logger: false })
     onTestFinished(() => host.stop({ transfer: false }))
     return host
@@ -30,13 +36,19 @@ test('lists, moves, saves, drains and balances groups, through a host that has n
   expect(await (await c.group('copy')).read(null)).toBe(5)
 
   expect((await run('transfer-leader b --group g')).out).toBe('b is the leader.\n')
-  await vi.waitFor(async () => expect(JSON.parse((await run('balance --json')).out)).toEqual({ a: 1, b: 1, c: 1 }), 30_000)
+  await vi.waitFor(
+    async () => expect(JSON.parse((await run('balance --json')).out)).toEqual({ a: 1, b: 1, c: 1 }),
+    30_000,
+  )
   expect(await run('drain a')).toMatchObject({ code: 0, out: 'a leads no group.\n' })
   expect(await run('drain c')).toMatchObject({ code: 1, out: expect.stringContaining('copy') as string })
   expect((await run('member remove b --yes')).error).toContain('quorate group move')
   expect((await run('group move g --from b --to c')).out).toBe('g is on a, c.\n')
 
   await b.stop({ transfer: false })
-  await vi.waitFor(async () => expect((await run('status')).out).toContain('1 group without a quorum: h.'), 30_000)
+  await vi.waitFor(
+    async () => expect((await run('status')).out).toContain('1 group without a quorum: h.'),
+    30_000,
+  )
   expect((await run('group list')).out).toMatch(/^g +a,c +ok\nh +a,b +no-quorum, missing b$/m)
 })

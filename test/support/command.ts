@@ -16,7 +16,10 @@ export interface CommandResult {
   readonly error: string
 }
 
-export async function runCommand(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+export async function runCommand(
+  args: readonly string[],
+  options: CommandOptions = {},
+): Promise<CommandResult> {
   const { env = {}, typed, signal = new AbortController().signal } = options
   const stream = () => Object.assign(new PassThrough({ encoding: 'utf8' }), { isTTY: typed !== undefined })
   const [stdin, stdout, stderr] = [stream(), stream(), stream()]

@@ -9,13 +9,18 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export async function checkCommand(project: string): Promise<void> {
   const cwd = join(project, 'operations')
-  const installed = (path: string): string => readFileSync(join(project, 'node_modules/quorate', path), 'utf8')
+  const installed = (path: string): string =>
+    readFileSync(join(project, 'node_modules/quorate', path), 'utf8')
   mkdirSync(cwd)
-  writeFileSync(join(cwd, 'counter.mjs'), /^\/\/ counter\.mjs\n[^]*?(?=^```)/m.exec(installed('README.md'))?.[0] ?? '')
+  writeFileSync(
+    join(cwd, 'counter.mjs'),
+    /^\/\/ counter\.mjs\n[^]*?(?=^```)/m.exec(installed('README.md'))?.[0] ?? '',
+  )
 
   const members = new Map<number, ChildProcess>()
   const start = (...numbers: number[]): void => {
-    for (const n of numbers) members.set(n, spawn(process.execPath, ['counter.mjs', String(n)], { cwd, stdio: 'ignore' }))
+    for (const n of numbers)
+      members.set(n, spawn(process.execPath, ['counter.mjs', String(n)], { cwd, stdio: 'ignore' }))
   }
   const kill = async (...numbers: number[]): Promise<void> => {
     const running = numbers.flatMap((n) => members.get(n) ?? []).filter((member) => member.kill('SIGKILL'))
@@ -52,15 +57,19 @@ export async function checkCommand(project: string): Promise<void> {
     assert.match(await shell('quorate transfer-leader app-3'), /^0 app-3 is the leader/)
 
     const before = await count('POST')
-    let isSaving = true as boolean
-    const saved = shell('quorate backup app.backup').finally(() => (isSaving = false))
-    do await count('POST')
-    while (isSaving)
+    const saved = shell('quorate backup app.backup')
+    while (typeof (await Promise.race([saved, count('POST')])) === 'number');
     assert.match(await saved, /^0 Saved and verified/)
     assert.match(await shell('quorate inspect app.backup'), /^0 INTACT/)
     // A file size limit stands in for a full disk.
-    assert.match(await shell('ulimit -f 0; quorate backup full.backup'), /^1 quorate: Cannot save the backup to full.backup: /)
-    assert.deepEqual(readdirSync(cwd).filter((name) => name.includes('backup')), ['app.backup'])
+    assert.match(
+      await shell('ulimit -f 0; quorate backup full.backup'),
+      /^1 quorate: Cannot save the backup to full.backup: /,
+    )
+    assert.deepEqual(
+      readdirSync(cwd).filter((name) => name.includes('backup')),
+      ['app.backup'],
+    )
     const total = await count('GET')
 
     await kill(1, 3)

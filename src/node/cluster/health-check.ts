@@ -12,7 +12,9 @@ import type { Applier } from '../state/applier.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth' | 'diskLatencyMs'>
+type Options = Config<
+  'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth' | 'diskLatencyMs'
+>
 
 interface Parts {
   readonly lifecycle: Lifecycle

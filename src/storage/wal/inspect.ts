@@ -236,7 +236,10 @@ function* tryRecovery(
     else {
       const [{ state, extents } = index.createLog('')] = index.logs.values()
       const { lastIndex, compacted } = state
-      lastEntry = { index: lastIndex, term: lastIndex > compacted.index ? extents.term(lastIndex) : compacted.term }
+      lastEntry = {
+        index: lastIndex,
+        term: lastIndex > compacted.index ? extents.term(lastIndex) : compacted.term,
+      }
       lines.push(describeState(state))
       if (options.records === true) lines.push(describeMetadata(state.metadata))
       lines.push(`last entry: term ${lastEntry.term}, index ${lastEntry.index}`)

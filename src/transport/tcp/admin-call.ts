@@ -8,9 +8,8 @@ export interface AdminCall {
   /** Aborted when the connection closes. */
   readonly signal: AbortSignal
   /** Sends a part of a download, and waits until the dialer has made room for more. */
-  send(data: Uint8Array): Promise<void>
+  readonly send: (data: Uint8Array) => Promise<void>
 }
 
 /** Returns the response to a request. It must not reject. */
 export type AdminHandler = (call: AdminCall) => Promise<Uint8Array>
-

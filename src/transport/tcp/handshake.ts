@@ -23,7 +23,13 @@ import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
-import { administratorNames, certificateNames, operatorUri, sameCredentialsFix, validateCertificateName } from './tls.ts'
+import {
+  administratorNames,
+  certificateNames,
+  operatorUri,
+  sameCredentialsFix,
+  validateCertificateName,
+} from './tls.ts'
 
 interface VersionRange {
   readonly min: number
@@ -328,7 +334,10 @@ export function validateHello(
     )
   const misrouted = hasNoId ? null : validateRoute(context, hello)
   if (misrouted !== null) return misrouted
-  const error = hello.stream === 'admin' ? validateOperator(context, altNames) : validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
+  const error =
+    hello.stream === 'admin'
+      ? validateOperator(context, altNames)
+      : validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
   return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
 }
 
@@ -384,7 +393,10 @@ export function validateIdentity(
 }
 
 /** Returns an error unless the dialer's certificate, if certificates are in use, names an operator or a member that is not revoked. */
-function validateOperator({ options, registry }: TransportContext, altNames: string | null): TransportError | null {
+function validateOperator(
+  { options, registry }: TransportContext,
+  altNames: string | null,
+): TransportError | null {
   if (altNames === null) return null
   const names = administratorNames(altNames, options.cluster)
   const revoked = names.find((name) => registry.isRevoked(name))
