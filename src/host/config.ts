@@ -45,6 +45,7 @@ export function hostConfig(
   },
 ): HostConfig {
   const config = standalone(options)
+  const pacer = new Pacer(config.scheduler, options.limits)
   const pendingBytes = new Budget(() => limits.maxPendingBytes)
   return {
     ...config,
@@ -52,12 +53,12 @@ export function hostConfig(
     quiesceAfterMs: limits.quiesceAfterMs,
     stalledMoveTimeoutMs: limits.stalledMoveTimeoutMs,
     limits: options.limits,
-    pacer: new Pacer(config.scheduler, options.limits),
+    pacer,
     probePacer: new Pacer(config.scheduler, {
       ...options.limits,
       maxResumesPerTick: options.limits.maxProbesPerTick,
     }),
-    wakeQueue: new WakeQueue(config, options.limits.maxWakingReplicas),
+    wakeQueue: new WakeQueue(config, pacer, options.limits.maxWakingReplicas),
     pendingBytes,
     seeds: [],
     expectedSize: null,

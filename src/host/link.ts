@@ -97,7 +97,7 @@ export class Link {
   #sequence: number
   #peerSequence = 0
   /** The sequence numbers that the next urgent batch acknowledges. */
-  #acks: number[] = []
+  readonly #acks: number[] = []
   /** Timeouts count ticks rather than time, so that a pause of this process is not mistaken for a failure of the peer. */
   #ticks = 0
   #keepaliveAt = 0

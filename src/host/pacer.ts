@@ -23,6 +23,10 @@ export class Pacer {
     this.#scheduler = scheduler
   }
 
+  get isOverloaded(): boolean {
+    return this.#scheduler.isLate || this.#ticking.size >= this.#limits.maxTickingReplicas
+  }
+
   /** The number of replicas that may be resumed or created in this tick. */
   get allowance(): number {
     const { minResumesPerTick, maxResumesPerTick, maxTickingReplicas } = this.#limits

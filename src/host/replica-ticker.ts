@@ -126,7 +126,8 @@ export class ReplicaTicker extends HostTicker {
     if (this.#isQuiesced) {
       const isWaking = this.#isWaiting && wakeQueue.stopWaiting(this.#resume)
       if (isWaking) this.#wakingUntil = clock.now() + electionTimeoutMs / 2
-      this.#isQuiesced = this.#isWaiting = false
+      this.#isQuiesced = false
+      this.#isWaiting = false
       this.#contactAt = clock.now()
       this.#contactPeersAt = -Infinity
       pacer.remove(this.#resume)
@@ -158,8 +159,9 @@ export class ReplicaTicker extends HostTicker {
     const isSettled =
       core.leader === id ? this.#lead(now, work, status) : this.#isLeaderCovered() || this.#isAlone(now, work)
     this.#idleSince ??= now
-    if (isSettled && !work.needsLeader && now - this.#idleSince >= quiesceAfterMs) this.#quiesce()
-    if (this.#isQuiesced || lifecycle.isRemoved || core.leader === id) return []
+    const isIdle = isSettled && !work.needsLeader && now - this.#idleSince >= quiesceAfterMs
+    if (isIdle) this.#quiesce()
+    if (isIdle || lifecycle.isRemoved || core.leader === id) return []
     const leader = peers.activeLeader
     if (leader !== null) return isInDoubt ? this.#contact([leader]) : []
     if (now < this.#contactPeersAt) return []

@@ -8,21 +8,24 @@
 import { Admission } from '../node/requests/admission.ts'
 import type { Config } from '../node/runtime/config.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
+import type { Pacer } from './pacer.ts'
 
 export class WakeQueue {
-  readonly #limit: number
+  readonly #maxWaking: number
+  readonly #pacer: Pacer
   readonly #admission: Admission
   readonly #waking = new Set<() => void>()
   readonly #waiting = new Set<() => void>()
 
-  constructor(options: Config<'clock' | 'tickMs' | 'limits' | 'scheduler'>, limit: number) {
+  constructor(options: Config<'clock' | 'tickMs' | 'limits' | 'scheduler'>, pacer: Pacer, maxWaking: number) {
     const when = (condition: () => boolean): Promise<void> =>
       new Promise((resolve) =>
         options.scheduler.add(function poll() {
           if (condition()) resolve(options.scheduler.remove(poll))
         }),
       )
-    this.#limit = limit
+    this.#maxWaking = maxWaking
+    this.#pacer = pacer
     this.#admission = new Admission(options, { when })
   }
 
@@ -48,6 +51,11 @@ export class WakeQueue {
     if (!this.#waking.delete(resume)) return
     this.#admission.completed(1)
     this.#advance()
+  }
+
+  /** A replica gives up its place after a while, finished or not. A slow host must therefore offer fewer, or all would wake. */
+  get #limit(): number {
+    return this.#pacer.isOverloaded ? this.#maxWaking / 8 : this.#maxWaking
   }
 
   #advance(): void {

@@ -34,7 +34,7 @@ function createLink(canNotify = false) {
     link.sendBulk({ from, bytes: new Uint8Array(size).fill(from), fail: () => void state.failed.push(from) })
   /** Advances time. The peer sends and answers keepalives, unless it is told not to. */
   const tick = async (count: number, { sends = true, responds = true } = {}): Promise<void> => {
-    for (; count > 0; count--) {
+    for (let i = 0; i < count; i++) {
       link.tick()
       if (sends) link.receive(header(5, 0))
       const keepalive = batches.at(-1)?.senders.length === 0 ? batches.pop() : undefined

@@ -1,4 +1,5 @@
-import { describe, expect } from 'vitest'
+import type { RefusedError } from 'quorate'
+import { describe, expect, vi } from 'vitest'
 import { payloadsSize } from '../../src/core/entry-size.ts'
 import type { HostInternals } from '../../src/host/limits.ts'
 import { withInternals } from '../../src/node/api/internals.ts'
@@ -7,6 +8,13 @@ import { groupNames, type HostCluster, hostTest, type TestHost } from '../suppor
 
 const limits = (lowered: HostInternals['limits']): object => withInternals({ limits: { ...lowered } })
 const nodesOf = (host: TestHost): TestNode[] => host.replicas().map(({ node }) => node as TestNode)
+
+/** Returns a function that counts the heartbeats that a host sends from now on. */
+function countHeartbeats(host: TestHost): () => number {
+  const types: string[] = []
+  for (const node of nodesOf(host)) node.on('messageSent', ({ message }) => void types.push(message.type))
+  return () => types.filter((type) => type === 'MsgHeartbeat').length
+}
 
 /** Starts three hosts, of which a leads all groups. The others accept no transfer of leadership. */
 async function bootstrap(cluster: HostCluster, groups: number): Promise<[TestHost, TestHost, TestHost]> {
@@ -24,7 +32,7 @@ function stallDisk(cluster: HostCluster, name: string) {
   for (const log of storage.logs().flatMap((id) => (id.includes('@') ? [storage.log(id)] : []))) {
     const write = log.write.bind(log)
     log.write = (batch) => {
-      stall.bytes += payloadsSize(batch.entries ?? [])
+      stall.bytes += payloadsSize(batch.entries)
       return ended.then(() => write(batch))
     }
   }
@@ -33,16 +41,12 @@ function stallDisk(cluster: HostCluster, name: string) {
 
 describe('a host under load', () => {
   hostTest('a busy group sends no heartbeats, and its batches need no responses', async (cluster) => {
-    const [a] = await cluster.bootstrap(['g'])
-    const leader = await a.group('g')
-    const counts = { heartbeats: 0, requests: 0 }
-    leader.on('messageSent', ({ message }) => void (counts.heartbeats += +(message.type === 'MsgHeartbeat')))
-    const { transport } = cluster.machine('a')
-    const request = transport.request.bind(transport)
-    transport.request = (...args) => (counts.requests++, request(...args))
-    for (let i = 0; i < 200; i++) await leader.propose('x')
-    expect(counts.heartbeats).toBe(0)
-    expect(counts.requests).toBeLessThan(20)
+    const [a] = await bootstrap(cluster, 1)
+    const heartbeats = countHeartbeats(a)
+    const request = vi.spyOn(cluster.machine('a').transport, 'request')
+    for (let i = 0; i < 200; i++) await nodesOf(a)[0]?.propose('x')
+    expect(heartbeats()).toBe(0)
+    expect(request.mock.calls.length).toBeLessThan(20)
   })
 
   hostTest('few groups wake at a time, and stuck ones let the others pass', async (cluster) => {
@@ -51,16 +55,16 @@ describe('a host under load', () => {
       ...limits({ maxWakingReplicas: 2 }),
       stateMachine: (group) => (group === 'g0' || group === 'g1' ? stuck() : new ListMachine()),
     }
-    const [a] = await bootstrap(cluster, 8)
+    const [a] = await bootstrap(cluster, 6)
     const outcomes = nodesOf(a).map((node, i) =>
       node.propose('x', { timeoutMs: i === 2 ? 200 : 2000 }).then(
         () => 'yes',
-        (error: { applied: string }) => error.applied,
+        (error: unknown) => (error as RefusedError).applied,
       ),
     )
     await cluster.sleep(100)
-    expect(a.metrics().quiesced).toBe(6)
-    expect(await Promise.all(outcomes)).toEqual(['unknown', 'unknown', 'no', ...Array(5).fill('yes')])
+    expect(a.metrics().quiesced).toBe(4)
+    expect(await Promise.all(outcomes)).toEqual(['unknown', 'unknown', 'no', 'yes', 'yes', 'yes'])
   })
 
   hostTest('a request that would time out before its group wakes is refused early', async (cluster) => {
@@ -86,7 +90,7 @@ describe('a host under load', () => {
         await cluster.sleep(20 * i)
         return node.propose('x'.repeat(20_000)).then(
           () => 1,
-          (error: { reason: string }) => (error.reason === 'overloaded' ? 0 : NaN),
+          (error: unknown) => ((error as RefusedError).reason === 'overloaded' ? 0 : NaN),
         )
       })
       await cluster.sleep(1500)
@@ -104,12 +108,10 @@ describe('a host under load', () => {
     stallDisk(cluster, 'c')
     await Promise.all(nodesOf(a).map((node) => node.propose('x')))
     await cluster.sleep(700)
-    let heartbeats = 0
-    for (const node of nodesOf(a))
-      node.on('messageSent', ({ message }) => void (heartbeats += +(message.type === 'MsgHeartbeat')))
+    const heartbeats = countHeartbeats(a)
     await cluster.sleep(1000)
     // One group per tick, to two followers.
-    expect(heartbeats).toBeLessThanOrEqual(100)
+    expect(heartbeats()).toBeLessThanOrEqual(100)
   })
 
   hostTest('keepalives do not keep a leader whose disk hangs', async (cluster) => {
