@@ -194,20 +194,26 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * const { result, revision } = await node.propose({ type: 'debit', amount: 5 }, { idempotencyKey: 'order-1042' })
    * ```
    */
-  async propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
-    const context = this.#begin(options, proposeOptions)
-    const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
-    const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
-    const refusal = this.#node.proposals.refusal(context)
-    if (refusal !== null) return refusal
-    const operation = {
-      type: 'command',
-      requestId,
-      idempotencyKey,
-      command: encodeCommand(this.#node.config, command),
-      version: this.#prepareVersion(command),
-    } as const
-    return (await this.#node.proposals.propose(operation, context)) as Applied<Result>
+  propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
+    // An async method would allocate a second promise and a frame for each command.
+    try {
+      const { config, proposals } = this.#node
+      const context = this.#begin(options, proposeOptions)
+      const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
+      const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
+      const refusal = proposals.refusal(context)
+      if (refusal !== null) return refusal
+      const operation = {
+        type: 'command',
+        requestId,
+        idempotencyKey,
+        command: encodeCommand(config, command),
+        version: this.#prepareVersion(command),
+      } as const
+      return proposals.propose(operation, context) as Promise<Applied<Result>>
+    } catch (error) {
+      return Promise.reject(error as Error)
+    }
   }
 
   /** Opens a client session, which applies each command exactly once (thesis §6.3). */
@@ -248,9 +254,13 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * const possiblyStale = await node.read('balance', { consistency: 'local' })
    * ```
    */
-  async read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
-    const context = this.#begin(options, readOptions)
-    return (await this.#node.reads.query(readTarget(options), context, query)) as QueryResult
+  read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
+    try {
+      const context = this.#begin(options, readOptions)
+      return this.#node.reads.query(readTarget(options), context, query) as Promise<QueryResult>
+    } catch (error) {
+      return Promise.reject(error as Error)
+    }
   }
 
   /** Waits until this node has applied every write that completed before the call. Returns the revision of its state. */
@@ -532,6 +542,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
 const noOptions = {}
 const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId']
+const consistencies = ['linearizable', 'lease', 'local']
 const readOptions = ['signal', 'timeoutMs', 'consistency']
 
 function checkRequestId(requestId: RequestId): RequestId {
@@ -551,7 +562,7 @@ function checkIdempotencyKey({ idempotencyKey: key, requestId }: ProposeOptions)
 }
 
 function readTarget({ consistency = 'linearizable' }: ReadOptions): ReadTarget {
-  if (!['linearizable', 'lease', 'local'].includes(consistency))
+  if (!consistencies.includes(consistency))
     throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
   return consistency === 'local' ? 0 : consistency
 }

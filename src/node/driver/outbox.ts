@@ -35,7 +35,7 @@ export class Outbox {
         this.#delayed.delete(to)
       } else if (type === 'MsgHeartbeat') {
         // Overdue ticks produce several heartbeats, which would add to the overload that has delayed them.
-        if (messages.findLast((later) => later.type === type && later.to === to) !== message) continue
+        if (lastHeartbeat(messages, to) !== message) continue
         this.#dropIfRedundant(message)
       } else if (type === 'MsgReadIndexResp') {
         // The follower cannot serve the read until it knows that the read index is committed.
@@ -67,4 +67,8 @@ export class Outbox {
     this.#delayed.clear()
     return messages
   }
+}
+
+function lastHeartbeat(messages: readonly PeerMessage[], to: NodeId): PeerMessage | undefined {
+  return messages.findLast((message) => message.type === 'MsgHeartbeat' && message.to === to)
 }

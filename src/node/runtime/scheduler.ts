@@ -14,6 +14,7 @@ export class Scheduler {
   readonly #preciseTimers = new Set<() => void>()
   #budgetMs = timeSliceMs
   #isLate = false
+  #postponed = 0
   #heartbeatAt = -Infinity
   #deferred: (() => void)[] = []
   #timer: { readonly dueAt: number; readonly cancel: () => void } | null = null
@@ -36,6 +37,11 @@ export class Scheduler {
   /** Whether time is left for commands and queries in this turn of the event loop. All nodes share it. */
   get hasBudget(): boolean {
     return this.#budgetMs > 0
+  }
+
+  /** The number of passes for which no time was left in the latest turn. */
+  get postponed(): number {
+    return this.#postponed
   }
 
   spend(ms: number): void {
@@ -66,6 +72,7 @@ export class Scheduler {
     this.#budgetMs = timeSliceMs + extraBudgetMs * (callbacks.length - 1)
     let next = 0
     while (next < callbacks.length && this.hasBudget) detached(callbacks[next++] as () => void)
+    this.#postponed = callbacks.length - next
     if (next === callbacks.length) return
     if (this.#deferred.length === 0) this.#clock.defer(this.#runDeferred)
     // The remaining callbacks precede those of the nodes that have used up the budget.
