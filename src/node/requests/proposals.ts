@@ -90,6 +90,7 @@ type Options = Config<
   | 'latencies'
   | 'tickMs'
   | 'electionTimeoutMs'
+  | 'scheduler'
   | 'timeoutMs'
   | 'maxPendingBytes'
   | 'maxMessageBytes'
@@ -322,7 +323,10 @@ export class Proposals {
       if (outcome instanceof RefusedError) this.#refuse(proposal, outcome)
       else this.#settle(proposal, outcome)
     }
+    // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
+    const work = (completions.length * this.#window.used) / this.#submittedCommands
     this.#advanceWindow()
+    if (work > 0 && this.#admission.completed(work)) this.#refuseLate()
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term
     for (const proposal of this.#pending.values()) {
@@ -414,9 +418,11 @@ export class Proposals {
    * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
    */
   #minWindow(): number {
-    const { minWindow, maxBacklogMs } = this.#options.limits
+    const { limits, scheduler } = this.#options
     const { isMeasured, msPerCommand } = this.#parts.backlog
-    return Math.min(minWindow, isMeasured ? Math.max(1, maxBacklogMs / 4 / msPerCommand) : initialWindow)
+    const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
+    // Nodes that share a process take turns to apply their entries.
+    return Math.max(1, Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
   }
 
   /**
@@ -463,12 +469,11 @@ export class Proposals {
   #advanceWindow(): void {
     const { applier, tasks } = this.#parts
     for (const submission of this.#submitted) {
-      const { index, entrySizes, term, work, windowUsed, submittedAt } = submission
+      const { index, entrySizes, term, windowUsed, submittedAt } = submission
       if (index === null && term >= applier.term) continue
       if (index !== null && index + entrySizes.length - 1 > applier.index && term >= applier.term) return
       this.#window.record(windowUsed, this.#options.clock.now() - submittedAt)
       this.#leaveWindow(submission)
-      if (this.#admission.completed(work)) this.#refuseLate()
       if (this.#queue.size > 0) tasks.wake()
     }
   }
