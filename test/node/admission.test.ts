@@ -1,7 +1,8 @@
 import type { NodeId, ProposeOptions } from 'quorate'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import { clusterTest, type NodeOptions, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { clusterTest, ListMachine, type NodeOptions, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { groupNames, hostTest } from '../support/host-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf, stallDisk } from './helpers.ts'
 
 /** A fifth of the default times, so that fewer requests overload the cluster. */
@@ -156,4 +157,18 @@ clusterTest('one slow follower does not delay the cluster', async (cluster) => {
   const start = cluster.time.now
   for (const _ of range(30)) await fill(leader, 10)
   expect(cluster.time.now - start).toBeLessThan(200)
+})
+
+hostTest('the overloaded groups of a host share its time for applying', async (cluster) => {
+  let costMs = 0
+  const apply = () => cluster.machine('a').clock.advance(costMs)
+  cluster.options = withInternals({ limits: { maxBacklogMs: 200 } })
+  const stateMachine = () => Object.assign(new ListMachine(), { apply })
+  const [host] = await Promise.all([cluster.start('a', { stateMachine }), cluster.start('b'), cluster.start('c')])
+  await Promise.all(groupNames(10).map((group) => host.createGroup(group)))
+  const groups = await Promise.all(groupNames(10).map((group) => host.group(group)))
+  costMs = 5
+  const writes = Promise.all(groups.map((group) => fill(group, 60)))
+  await cluster.sleep(1500)
+  await Promise.all([writes, ...groups.map((group) => group.barrier({ timeoutMs: 400 }))])
 })

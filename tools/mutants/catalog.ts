@@ -971,6 +971,13 @@ export const fullStackMutants: readonly Mutant[] = [
       "        resume()\n        source = await callStateMachine('serialize', () => captured.serialize())\n        view = captured\n",
   },
   {
+    id: 'N100',
+    description: 'a proposal that is refused in the queue is still submitted',
+    file: 'src/node/requests/proposals.ts',
+    find: '    this.#queue.delete(proposal)\n    this.#parts.tasks',
+    replace: '    this.#parts.tasks',
+  },
+  {
     id: 'N105',
     description: 'a restored cluster repeats the revisions that followed the backup',
     file: 'src/node/state/snapshot-format.ts',

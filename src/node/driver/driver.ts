@@ -89,10 +89,11 @@ export class Driver {
     loop.wake()
   }
 
-  #receive(message: TransportMessage): void {
+  #receive(received: TransportMessage): void {
     const { filter, backlog, ticker, peers } = this.#parts
-    if (!filter.accepts(message)) return
-    if (message.type === 'MsgApp' && !backlog.accepts(message)) return
+    if (!filter.accepts(received)) return
+    const message = received.type === 'MsgApp' ? backlog.admit(received) : received
+    if (message === null) return
     const isAccepted = ticker.beforeStep(message)
     peers.recordMessage(message.from)
     if (!isAccepted) return

@@ -8,13 +8,13 @@ import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { operationCount } from '../state/envelope.ts'
 
-type Options = Config<'clock' | 'maxPendingBytes' | 'limits'>
+type Options = Config<'maxPendingBytes' | 'limits'>
 
 interface Parts {
   readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
   readonly applier: Pick<
     Applier,
-    'index' | 'hasBacklog' | 'revisionInProgress' | 'operationsPerEntry' | 'msPerCommandInProgress'
+    'index' | 'hasBacklog' | 'stalledMs' | 'revisionInProgress' | 'operationsPerEntry' | 'msPerCommandInProgress'
   >
 }
 
@@ -26,9 +26,8 @@ export class Backlog {
   readonly #parts: Parts
   #commitIndex: LogIndex = 0
   #msPerCommand: number | null = null
-  /** A follower with a backlog accepts further entries once it has reached this revision, or at this time. */
+  /** A follower with a backlog accepts further entries once it has reached this revision. */
   #resumeRevision = 0
-  #resumeAt = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -55,14 +54,15 @@ export class Backlog {
   }
 
   /**
-   * Returns whether a follower takes these entries. The leader resends them otherwise.
+   * Returns the message with the entries that a follower takes now, or `null` to drop it. The leader resends the rest.
    *
    * If a majority applied more slowly than the leader commits, its backlog would grow for as long as the load lasts, and
    * so would the delay of its reads and of the next failover. A follower with a backlog therefore accepts uncommitted
    * entries only as fast as it applies. A slow minority does not delay the cluster, because the others commit without it.
    */
-  accepts({ entries, prevLogIndex, commit }: MsgApp): boolean {
-    const { clock, maxPendingBytes, limits } = this.#options
+  admit(message: MsgApp): MsgApp | null {
+    const { entries, commit } = message
+    const { maxPendingBytes, limits } = this.#options
     const { writes, applier } = this.#parts
     const unapplied = this.#unapplied
     const { backlog } = writes
@@ -71,16 +71,21 @@ export class Backlog {
       unapplied + backlog.entries >= limits.maxBacklogCommands ||
       backlog.bytes >= maxPendingBytes
     )
-      return false
-    if (entries.length === 0 || unapplied === 0) return true
-    const now = clock.now()
-    const isWaiting = applier.revisionInProgress < this.#resumeRevision && now < this.#resumeAt
-    if (isWaiting && commit <= prevLogIndex && this.#durationMs() > limits.maxBacklogMs / 2) return false
-    const commands = entries.reduce((sum, entry) => sum + operationCount(entry), 0)
-    this.#resumeRevision = applier.revisionInProgress + drainRatio * commands
+      return null
     // The cluster stays writable if it depends on a follower whose state machine hangs.
-    this.#resumeAt = now + 4 * limits.maxBacklogMs
-    return true
+    if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
+    const isWaiting = applier.revisionInProgress < this.#resumeRevision && this.#durationMs() > limits.maxBacklogMs / 2
+    const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
+    let count = 0
+    let commands = 0
+    for (const entry of entries) {
+      if (commands >= maxCommands && entry.index > commit) break
+      commands += operationCount(entry)
+      count++
+    }
+    if (count === 0) return null
+    this.#resumeRevision = applier.revisionInProgress + drainRatio * commands
+    return count === entries.length ? message : { ...message, entries: entries.slice(0, count) }
   }
 
   /**

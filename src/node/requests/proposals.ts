@@ -135,6 +135,8 @@ export class Proposals {
   readonly #window: Window
   readonly #admission: Admission
   #submittedCommands = 0
+  /** The applied part of the oldest of those submissions. */
+  #appliedWork = 0
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
@@ -172,7 +174,7 @@ export class Proposals {
    */
   refusal(context: RequestContext, waiting = 0): Promise<never> | null {
     if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
-    const ahead = this.#window.used + this.#queue.workAhead(this.#laneOf(context), waiting)
+    const ahead = this.#unappliedWork + this.#queue.workAhead(this.#laneOf(context), waiting)
     return this.#parts.ticker.refusal(context) ?? this.#admission.check(context, ahead)
   }
 
@@ -324,7 +326,8 @@ export class Proposals {
       else this.#settle(proposal, outcome)
     }
     // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
-    const work = (completions.length * this.#window.used) / this.#submittedCommands
+    const work = (completions.length * this.#window.used) / Math.max(1, this.#submittedCommands)
+    this.#appliedWork += work
     this.#advanceWindow()
     if (work > 0 && this.#admission.completed(work)) this.#refuseLate()
     if (term <= this.#appliedTerm) return
@@ -356,6 +359,10 @@ export class Proposals {
     const { lifecycle, core, applier } = this.#parts
     if (!lifecycle.isRemoved || core.leader === this.#options.id || applier.hasBacklog) return
     for (const proposal of this.#pending.values()) this.#cancel(proposal, removal)
+  }
+
+  get #unappliedWork(): number {
+    return Math.max(0, this.#window.used - this.#appliedWork)
   }
 
   #laneOf({ timeoutMs }: RequestContext): Lane {
@@ -398,7 +405,7 @@ export class Proposals {
           this.#admission.saturated()
           return false
         }
-        const error = this.#admission.errorAtStart(proposal.context, this.#window.used + work)
+        const error = this.#admission.errorAtStart(proposal.context, this.#unappliedWork + work)
         if (error !== null) {
           this.#refuse(proposal, error)
           return true
@@ -481,12 +488,13 @@ export class Proposals {
   #leaveWindow(submission: Submission): void {
     if (!this.#submitted.delete(submission)) return
     this.#window.used -= submission.work
+    this.#appliedWork = 0
     this.#submittedCommands -= submission.proposals.length
   }
 
   /** Refuses the queued proposals that a new estimate shows to be too late, such as the end of a burst. */
   #refuseLate(): void {
-    let ahead = this.#window.used
+    let ahead = this.#unappliedWork
     this.#queue.visit((proposal) => {
       const error = proposal.lane === 'internal' ? null : this.#admission.errorIfLate(proposal.context, ahead)
       if (error === null) ahead += proposal.work
