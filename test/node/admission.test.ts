@@ -1,7 +1,13 @@
 import type { NodeId, ProposeOptions } from 'quorate'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import { clusterTest, ListMachine, type NodeOptions, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import {
+  clusterTest,
+  ListMachine,
+  type NodeOptions,
+  type TestCluster,
+  type TestNode,
+} from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf, stallDisk } from './helpers.ts'
 
@@ -164,7 +170,11 @@ hostTest('the overloaded groups of a host share its time for applying', async (c
   const apply = () => cluster.machine('a').clock.advance(costMs)
   cluster.options = withInternals({ limits: { maxBacklogMs: 200 } })
   const stateMachine = () => Object.assign(new ListMachine(), { apply })
-  const [host] = await Promise.all([cluster.start('a', { stateMachine }), cluster.start('b'), cluster.start('c')])
+  const [host] = await Promise.all([
+    cluster.start('a', { stateMachine }),
+    cluster.start('b'),
+    cluster.start('c'),
+  ])
   await Promise.all(groupNames(10).map((group) => host.createGroup(group)))
   const groups = await Promise.all(groupNames(10).map((group) => host.group(group)))
   costMs = 5

@@ -14,7 +14,12 @@ interface Parts {
   readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
   readonly applier: Pick<
     Applier,
-    'index' | 'hasBacklog' | 'stalledMs' | 'revisionInProgress' | 'operationsPerEntry' | 'msPerCommandInProgress'
+    | 'index'
+    | 'hasBacklog'
+    | 'stalledMs'
+    | 'revisionInProgress'
+    | 'operationsPerEntry'
+    | 'msPerCommandInProgress'
   >
 }
 
@@ -74,7 +79,8 @@ export class Backlog {
       return null
     // The cluster stays writable if it depends on a follower whose state machine hangs.
     if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
-    const isWaiting = applier.revisionInProgress < this.#resumeRevision && this.#durationMs() > limits.maxBacklogMs / 2
+    const isWaiting =
+      applier.revisionInProgress < this.#resumeRevision && this.#durationMs() > limits.maxBacklogMs / 2
     const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
     let count = 0
     let commands = 0
