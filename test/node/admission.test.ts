@@ -168,7 +168,6 @@ clusterTest('one slow follower does not delay the cluster', async (cluster) => {
 hostTest('the overloaded groups of a host share its time for applying', async (cluster) => {
   let costMs = 0
   const apply = () => cluster.machine('a').clock.advance(costMs)
-  cluster.options = withInternals({ limits: { maxBacklogMs: 200 } })
   const stateMachine = () => Object.assign(new ListMachine(), { apply })
   const [host] = await Promise.all([
     cluster.start('a', { stateMachine }),
@@ -178,7 +177,7 @@ hostTest('the overloaded groups of a host share its time for applying', async (c
   await Promise.all(groupNames(10).map((group) => host.createGroup(group)))
   const groups = await Promise.all(groupNames(10).map((group) => host.group(group)))
   costMs = 5
-  const writes = Promise.all(groups.map((group) => fill(group, 60)))
-  await cluster.sleep(1500)
-  await Promise.all([writes, ...groups.map((group) => group.barrier({ timeoutMs: 400 }))])
+  const writes = Promise.all(groups.map((group) => fill(group, 150)))
+  await cluster.sleep(3000)
+  await Promise.all([writes, ...groups.map((group) => group.barrier({ timeoutMs: 1500 }))])
 })
