@@ -1,4 +1,4 @@
-import type { NodeId, ProposeOptions } from 'quorate'
+import type { NodeId, ProposeOptions, RefusedError } from 'quorate'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import {
@@ -124,7 +124,8 @@ clusterTest('the end of a burst is refused early, with a hint, and is never appl
   const proposals = range(500).map((i) => node.propose(i))
   const outcomes = Promise.all(proposals.map(outcomeOf))
   const error = await rejectionOf(proposals[499]!)
-  expect(error).toMatchObject({ reason: 'overloaded', applied: 'no', retryAfterMs: expect.any(Number) })
+  expect(error).toMatchObject({ reason: 'overloaded', applied: 'no' })
+  expect((error as RefusedError).retryAfterMs).toBeGreaterThan(0)
   expect(cluster.time.now - start).toBeLessThan(timeoutMs / 2)
   const ends = await outcomes
   await node.barrier()

@@ -106,7 +106,7 @@ export class Admission {
    * the overload would never end and the node would lose its leadership. The delay grows with the number of refused
    * requests, so that thousands of such callers still leave most of the time to the others.
    */
-  refuse(error: RefusedError): Promise<never> {
+  refuse(refusal: RefusedError): Promise<never> {
     const { clock, tickMs } = this.#options
     this.#refused++
     if (this.#refusal !== null) return this.#refusal
@@ -117,7 +117,7 @@ export class Admission {
       .then(() => {
         this.#refusal = null
         this.#refused = 0
-        throw error
+        throw refusal
       }))
   }
 
