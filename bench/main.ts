@@ -5,6 +5,7 @@ import { UnavailableError } from '../test/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
 import { coreLibraryNames } from './core/libraries.ts'
 import { groupsBenchmark, type GroupsOptions, groupsPartNames } from './groups.bench.ts'
+import { machinesBenchmark } from './machines.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
 import { libraryNames } from './node/libraries.ts'
 import { workloadNames } from './node/throughput.ts'
@@ -84,6 +85,11 @@ program
   .option('--quick', 'use fewer and shorter turns')
   .addHelpText('after', '\nExits with 1 on failure or a missed target, and with 2 if it cannot run.')
   .action((options: CoreOptions) => run(coreBenchmark(options)))
+program
+  .command('machines')
+  .description('a map compared with a hand-written state machine; the cost of watchers and of a large snapshot')
+  .addHelpText('after', advisoryHelp)
+  .action(() => run(machinesBenchmark()))
 
 try {
   await program.parseAsync()

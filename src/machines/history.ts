@@ -20,7 +20,7 @@ export interface HistoryOptions {
   readonly maxBytes?: number | undefined
 }
 
-export interface StoredEvent {
+interface StoredEvent {
   readonly key: string
   /** The encoded event, which later commands cannot change. */
   readonly text: string
@@ -28,6 +28,15 @@ export interface StoredEvent {
   readonly revision: number
   readonly timestamp: number
 }
+
+export interface StoredEvents {
+  readonly keys: readonly string[]
+  readonly texts: readonly string[]
+  readonly revisions: readonly number[]
+  readonly timestamps: readonly number[]
+}
+
+export const noEvents: StoredEvents = { keys: [], texts: [], revisions: [], timestamps: [] }
 
 export class History {
   readonly #limits: { readonly maxEvents: number; readonly maxBytes: number }
@@ -51,8 +60,15 @@ export class History {
     return this.#last + 1 - (this.#events.length - this.#start)
   }
 
-  get events(): readonly StoredEvent[] {
-    return this.#events.slice(this.#start) as StoredEvent[]
+  /** Returns the retained events by column. A snapshot takes several times as long for an object as for its values. */
+  save(): StoredEvents {
+    const events = this.#events.slice(this.#start) as StoredEvent[]
+    return {
+      keys: events.map(({ key }) => key),
+      texts: events.map(({ text }) => text),
+      revisions: events.map(({ revision }) => revision),
+      timestamps: events.map(({ timestamp }) => timestamp),
+    }
   }
 
   /** Returns an event, if it is retained. */
@@ -77,12 +93,13 @@ export class History {
   }
 
   /** Replaces the history with events that end at the sequence number `last`. */
-  restore(last: number, events: readonly StoredEvent[]): void {
+  restore(last: number, { keys, texts, revisions, timestamps }: StoredEvents): void {
     this.#events = []
     this.#start = 0
     this.#bytes = 0
-    this.#last = last - events.length
-    for (const event of events) this.append(event)
+    this.#last = last - keys.length
+    for (const [i, key] of keys.entries())
+      this.append({ key, text: texts[i], revision: revisions[i], timestamp: timestamps[i] } as StoredEvent)
   }
 
   /**

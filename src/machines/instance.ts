@@ -7,16 +7,20 @@ import { CommandRejectedError } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import { isThenable } from '../node/util/async.ts'
 import type { CommandContext, QueryContext, ResolvedMachine } from './definition.ts'
-import { History, type StoredEvent } from './history.ts'
+import { History, noEvents, type StoredEvents } from './history.ts'
 import { clearTimer, createTimers, setTimer, takeDueTimer, type TimerOptions, type Timers } from './timers.ts'
 import { WaitingWatchers } from './watchers.ts'
 
-/** The part of a snapshot that belongs to one machine. */
-export interface StoredMachine {
+/** The data of a machine that is equal on all replicas. They may retain different numbers of events. */
+export interface ReplicatedData {
   readonly state: unknown
   readonly timers: Timers
   readonly lastEvent: number
-  readonly events: readonly StoredEvent[]
+}
+
+/** The part of a snapshot that belongs to one machine. */
+export interface StoredMachine extends ReplicatedData {
+  readonly events: StoredEvents
 }
 
 /** The callbacks through which an instance reaches its node. */
@@ -99,10 +103,9 @@ export class Instance {
     return isObject(result) || typeof result === 'function' ? parseValue(stringifyValue(result)) : result
   }
 
-  /** Returns the live data. */
-  save(): StoredMachine {
-    const { last, events } = this.history
-    return { state: this.#state, timers: this.#timers, lastEvent: last, events }
+  /** It is live, and not a copy. */
+  get data(): ReplicatedData {
+    return { state: this.#state, timers: this.#timers, lastEvent: this.history.last }
   }
 
   /** @param stored - `undefined` if the snapshot is from before the machine was added */
@@ -110,7 +113,7 @@ export class Instance {
     const next = this.history.last + 1
     this.#state = stored === undefined ? this.machine.state() : stored.state
     this.#timers = stored?.timers ?? createTimers()
-    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? [])
+    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? noEvents)
     this.waiting.restored(next)
     this.#owner.timersChanged()
   }

@@ -9,7 +9,7 @@ import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import type { Machines } from './definition.ts'
-import { Instance, type InstanceOwner, type StoredMachine } from './instance.ts'
+import { Instance, type InstanceOwner, type ReplicatedData, type StoredMachine } from './instance.ts'
 import { createMember } from './member.ts'
 import { deserialize, serialize } from './serialize.ts'
 import { TimeSlice } from './time-slice.ts'
@@ -97,7 +97,9 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
 
   /** The node reads the chunks in time slices, and applies no command until it has read the last one. */
   snapshot({ version }: VersionContext): Iterable<Uint8Array> {
-    return serialize(new Map(this.#activeAt(version).map((instance) => [instance.name, instance.save()])))
+    const stored = new Map<string, StoredMachine>()
+    for (const { name, data, history } of this.#activeAt(version)) stored.set(name, { ...data, events: history.save() })
+    return serialize(stored)
   }
 
   async restoreFrom(chunks: AsyncIterable<Uint8Array>, { version }: VersionContext): Promise<void> {
@@ -121,11 +123,8 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     return crc.toString(16)
   }
 
-  /** Returns the live data that is equal on all replicas. It omits the events, of which they may retain different numbers. */
-  replicatedData(version: number = this.version): ReadonlyMap<string, StoredMachine> {
-    return new Map(
-      this.#activeAt(version).map((instance) => [instance.name, { ...instance.save(), events: [] }]),
-    )
+  replicatedData(version: number = this.version): ReadonlyMap<string, ReplicatedData> {
+    return new Map(this.#activeAt(version).map(({ name, data }) => [name, data]))
   }
 
   #activeAt(version: number): Instance[] {
