@@ -4,7 +4,7 @@ import type { TestUserConfig } from 'vitest/node'
 import { compiledSources } from './test/support/vitest/compiled-sources.ts'
 
 const folders = '{test,tools,examples}'
-const serviceFolders = '{examples/{kv,locks,sharded-kv,sqlite,test},test/docs}'
+const serviceFolders = '{examples/{cron,feature-flags,kv,locks,sharded-kv,sqlite,test},test/docs}'
 
 // Tests import the package by name, resolved through `paths` in tsconfig.json.
 const resolve = { tsconfigPaths: true }

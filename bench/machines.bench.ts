@@ -47,12 +47,12 @@ function handWritten() {
 /** All nodes share this process, so a rate is the number of writes per second of its CPU time. */
 async function measureWrites(root: string): Promise<Target[]> {
   const nodes: { stop(options: { transfer: false }): Promise<void> }[] = []
-  async function startLeader<Node extends Awaited<ReturnType<typeof openNode<never, unknown, never, unknown>>>>(
-    cluster: string,
-    open: (member: Member) => Promise<Node>,
-  ): Promise<Node> {
+  async function startLeader<
+    Node extends Awaited<ReturnType<typeof openNode<never, unknown, never, unknown>>>,
+  >(cluster: string, open: (member: Member) => Promise<Node>): Promise<Node> {
     const members = Object.fromEntries((await freeAddresses(3)).map((address, i) => [`n${i}`, address]))
-    const start = (name: string) => open({ name, members, directory: join(root, cluster, name), logger: false })
+    const start = (name: string) =>
+      open({ name, members, directory: join(root, cluster, name), logger: false })
     const started = await Promise.all(Object.keys(members).map(start))
     nodes.push(...started)
     const leader = await started[0]?.waitForLeader()
@@ -60,7 +60,9 @@ async function measureWrites(root: string): Promise<Target[]> {
   }
   try {
     const plain = await startLeader('plain', (member) => openNode({ ...member, stateMachine: handWritten() }))
-    const typed = await startLeader('typed', (member) => openNode({ ...member, machines: { values: map<string>() } }))
+    const typed = await startLeader('typed', (member) =>
+      openNode({ ...member, machines: { values: map<string>() } }),
+    )
     const { values } = typed.machines
     const rates = { plain: [] as number[], map: [] as number[], watched: [] as number[] }
     // The first turn warms up.
@@ -82,7 +84,11 @@ async function measureWrites(root: string): Promise<Target[]> {
       logProgress(`${name}: ${Math.round(median(list))} writes per CPU second`)
     return [
       atLeast('map set / hand-written', medianRatio(rates.map, rates.plain), 0.8),
-      atLeast('map set with 1,000 watchers of other keys / without', medianRatio(rates.watched, rates.map), 0.8),
+      atLeast(
+        'map set with 1,000 watchers of other keys / without',
+        medianRatio(rates.watched, rates.map),
+        0.8,
+      ),
     ]
   } finally {
     await Promise.all(nodes.map((node) => node.stop({ transfer: false })))

@@ -87,7 +87,9 @@ program
   .action((options: CoreOptions) => run(coreBenchmark(options)))
 program
   .command('machines')
-  .description('a map compared with a hand-written state machine; the cost of watchers and of a large snapshot')
+  .description(
+    'a map compared with a hand-written state machine; the cost of watchers and of a large snapshot',
+  )
   .addHelpText('after', advisoryHelp)
   .action(() => run(machinesBenchmark()))
 

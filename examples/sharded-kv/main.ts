@@ -3,13 +3,14 @@ import Fastify, { LogController } from 'fastify'
 import {
   type Consistency,
   GroupError,
+  map,
   OptionsError,
   OutcomeUnknownError,
   RefusedError,
   UsageError,
 } from 'quorate'
 import { openHost } from 'quorate/node'
-import { Shard, shardOf, shards } from './shard.ts'
+import { shardOf, shards } from './shard.ts'
 
 const {
   NAME = 'a',
@@ -30,7 +31,8 @@ const host = await openHost({
   directory: DIRECTORY,
   members,
   listen: LISTEN,
-  stateMachine: () => new Shard(),
+  // Nothing watches the shards, so they need no history.
+  machines: { values: map<string>({ history: { maxEvents: 1 } }) },
   logger: app.log,
   ...(JSON.parse(OPTIONS ?? '{}') as object),
 })
@@ -39,18 +41,18 @@ app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => d
 
 type KeyRoute = { Params: { key: string }; Querystring: { consistency?: Consistency }; Body: string }
 app.get<KeyRoute>('/kv/:key', async ({ params: { key }, query: { consistency } }, reply) => {
-  const node = await host.group(shardOf(key))
-  return (await node.read(key, { consistency })) ?? reply.code(404).send({ reason: 'not-found' })
+  const { values } = (await host.group(shardOf(key))).machines
+  return (await values.with({ consistency }).get(key)) ?? reply.code(404).send({ reason: 'not-found' })
 })
 
 const text = { schema: { body: { type: 'string' } } }
 app.put<KeyRoute>('/kv/:key', text, async ({ params: { key }, headers, body: value }, reply) => {
   const { 'if-value': ifValue, 'if-none-match': ifNoneMatch } = headers
-  const ifMissing = ifNoneMatch === '*' ? { expected: null } : {}
+  const ifMissing = ifNoneMatch === '*' ? { expected: undefined } : {}
   const condition =
     typeof ifValue === 'string' ? { expected: Buffer.from(ifValue, 'base64').toString() } : ifMissing
-  const node = await host.group(shardOf(key))
-  const { result: isWritten } = await node.propose({ key, value, ...condition })
+  const { values } = (await host.group(shardOf(key))).machines
+  const isWritten = await values.update([{ key, value, ...condition }])
   return reply.code(isWritten ? 200 : 412).send()
 })
 

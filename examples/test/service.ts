@@ -1,7 +1,7 @@
 /** Runs an example as three processes. */
 
-import { symlinkSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { readFileSync, symlinkSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
@@ -22,9 +22,15 @@ export class Member {
   readonly directory: string
   readonly #script: string
   readonly #env: NodeJS.ProcessEnv
+  readonly #hasHttp: boolean
   readonly #runs: TestProcess[] = []
 
-  constructor(script: string, env: Record<'NAME' | 'PORT' | 'DIRECTORY' | 'MEMBERS', string>) {
+  constructor(
+    script: string,
+    env: Record<'NAME' | 'PORT' | 'DIRECTORY' | 'MEMBERS', string>,
+    hasHttp: boolean,
+  ) {
+    this.#hasHttp = hasHttp
     this.name = env.NAME
     this.url = `http://127.0.0.1:${env.PORT}`
     this.directory = env.DIRECTORY
@@ -40,7 +46,8 @@ export class Member {
   /** Resolves once the member is ready. */
   async start(): Promise<void> {
     this.#runs.push(new TestProcess([this.#script], [], this.#env))
-    await expect.poll(async () => (await this.request('/health/ready')).status, pollOptions).toBe(200)
+    if (this.#hasHttp)
+      await expect.poll(async () => (await this.request('/health/ready')).status, pollOptions).toBe(200)
   }
 
   /** Returns the exit code. */
@@ -48,51 +55,73 @@ export class Member {
     return (await this.#runs.at(-1)?.kill(signal)) ?? null
   }
 
+  async pause(ms: number): Promise<void> {
+    const child = this.#runs.at(-1)?.child
+    child?.kill('SIGSTOP')
+    await setTimeout(ms)
+    child?.kill('SIGCONT')
+  }
+
   /** Sends a GET request, or a POST request if there is a body. */
-  async request<Body>(path: string, body?: object, headers = {}): Promise<Reply<Body>> {
+  async request<Body>(path: string, body?: unknown, headers = {}): Promise<Reply<Body>> {
     const post = { method: 'POST', headers: { 'content-type': 'application/json', ...headers } }
-    const response = await fetch(this.url + path, body && { ...post, body: JSON.stringify(body) })
+    const response = await fetch(
+      this.url + path,
+      body === undefined ? {} : { ...post, body: JSON.stringify(body) },
+    )
     return { status: response.status, body: (await response.json()) as Body }
   }
 }
 
 export class Service {
   readonly members: readonly [Member, Member, Member]
+  /** Replaces the program that members run from their next start. */
+  readonly build: (source: string) => Promise<unknown>
   #next = 0
 
-  private constructor(members: Member[]) {
+  private constructor(members: Member[], rebuild: Service['build']) {
     this.members = members as [Member, Member, Member]
+    this.build = rebuild
   }
 
   /** Starts the members, and kills them when the current test finishes. */
-  static async start(entryPoint: string): Promise<Service> {
+  static async start(
+    entryPoint: string,
+    { source = readFileSync(entryPoint, 'utf8'), hasHttp = true } = {},
+  ): Promise<Service> {
     const [names, ports, directory] = [['a', 'b', 'c'], await freePorts(6), temporaryDirectory()]
     // A bundle restarts much faster than the TypeScript sources.
     const script = join(directory, 'main.mjs')
     symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
-    await build({
-      entryPoints: [entryPoint],
-      outfile: script,
-      bundle: true,
-      packages: 'external',
-      platform: 'node',
-      format: 'esm',
-    })
+    const bundle = (contents: string): Promise<unknown> =>
+      build({
+        stdin: { contents, loader: 'ts', resolveDir: dirname(resolve(entryPoint)) },
+        outfile: script,
+        bundle: true,
+        packages: 'external',
+        platform: 'node',
+        format: 'esm',
+      })
+    await bundle(source)
     const MEMBERS = JSON.stringify(
       Object.fromEntries(names.map((name, i) => [name, `127.0.0.1:${ports[3 + i]}`])),
     )
     const members = names.map(
       (NAME, i) =>
-        new Member(script, { NAME, PORT: String(ports[i]), DIRECTORY: join(directory, NAME), MEMBERS }),
+        new Member(
+          script,
+          { NAME, PORT: String(ports[i]), DIRECTORY: join(directory, NAME), MEMBERS },
+          hasHttp,
+        ),
     )
     onTestFinished(async () => void (await Promise.all(members.map((member) => member.kill()))))
     onTestFailed(() => console.error(members.flatMap(({ lines }) => lines).join('\n')))
     await Promise.all(members.map((member) => member.start()))
-    return new Service(members)
+    return new Service(members, bundle)
   }
 
   /** Sends a request to the members in turn, until one is available. */
-  async request<Body>(path: string, body?: object, headers = {}): Promise<Reply<Body>> {
+  async request<Body>(path: string, body?: unknown, headers = {}): Promise<Reply<Body>> {
     for (const deadline = Date.now() + pollOptions.timeout; Date.now() < deadline; await setTimeout(5)) {
       const reply = await this.members[this.#next++ % 3]!.request<Body>(path, body, headers).catch(() => null)
       if (reply !== null && reply.status !== 503 && reply.status !== 504) return reply

@@ -98,7 +98,8 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
   /** The node reads the chunks in time slices, and applies no command until it has read the last one. */
   snapshot({ version }: VersionContext): Iterable<Uint8Array> {
     const stored = new Map<string, StoredMachine>()
-    for (const { name, data, history } of this.#activeAt(version)) stored.set(name, { ...data, events: history.save() })
+    for (const { name, data, history } of this.#activeAt(version))
+      stored.set(name, { ...data, events: history.save() })
     return serialize(stored)
   }
 

@@ -2,7 +2,7 @@
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
 import { OutcomeUnknownError, type RaftError, type RefusalReason, RefusedError } from 'quorate'
-import type { KvNode } from '../store/store.ts'
+import type { KvNode } from './store.ts'
 
 export class HttpError extends Error {
   readonly status: number

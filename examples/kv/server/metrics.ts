@@ -1,7 +1,7 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import { registerRaftMetrics } from '../../metrics/prom-client.ts'
 import { type Counters, latencyBounds } from '../api.ts'
-import type { Service } from './service.ts'
+import { type Service, storeSize } from './service.ts'
 
 /** The Prometheus metrics of one node, and the counters of the `watch` dashboard. */
 export class Metrics {
@@ -19,7 +19,8 @@ export class Metrics {
     buckets: latencyBounds,
   })
 
-  constructor({ node, store }: Service) {
+  constructor(service: Service) {
+    const { node } = service
     registerRaftMetrics(node, this.registry)
     node.on('electionStarted', ({ preVote }) => (this.#elections += preVote ? 0 : 1))
     node.on('messageSent', ({ message: { to } }) => (this.#sent[to] = (this.#sent[to] ?? 0) + 1))
@@ -28,17 +29,17 @@ export class Metrics {
       ({ message: { from } }) => (this.#received[from] = (this.#received[from] ?? 0) + 1),
     )
 
-    const gauge = (name: string, help: string, read: () => number): Gauge =>
+    const gauge = (name: string, help: string, read: () => number | Promise<number>): Gauge =>
       new Gauge({
         ...this.#config(name, help),
-        collect() {
-          this.set(read())
+        async collect() {
+          this.set(await read())
         },
       })
     gauge('uptime_seconds', 'Process uptime', () => process.uptime())
     gauge('memory_bytes', 'Resident set size', () => process.memoryUsage.rss())
-    gauge('keys', 'Number of keys', () => store.size)
-    gauge('store_bytes', 'Total size of keys and values', () => store.bytes)
+    gauge('keys', 'Number of keys', async () => (await storeSize(service)).keys)
+    gauge('store_bytes', 'Total size of keys and values', async () => (await storeSize(service)).bytes)
   }
 
   recordRequest(operation: string, status: number, durationMs: number): void {

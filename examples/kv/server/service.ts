@@ -3,13 +3,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Transport } from 'quorate'
 import { openNode, type OpenNodeOptions } from 'quorate/node'
-import { commandCodec, maxCommandBytes } from '../store/command.ts'
-import { type KvNode, KvStore } from '../store/store.ts'
 import { FaultInjector } from './faults/injector.ts'
+import { createMachines, type KvNode, maxCommandBytes } from './store.ts'
 
 export interface Service {
   readonly node: KvNode
-  readonly store: KvStore
   /** Present if the node was started with `faults`. */
   readonly injector: FaultInjector | undefined
 }
@@ -23,6 +21,9 @@ export interface ServiceOptions extends Omit<OpenNodeOptions<never, never>, 'sta
   readonly faults?: boolean | undefined
 }
 
+/** For descriptions of this node, which must not wait for the cluster. */
+export const localRead = { consistency: 'local', timeoutMs: 100 } as const
+
 /** Resumes from `options.directory`. If that is empty, creates or joins a cluster. */
 export async function startService({
   faults = false,
@@ -31,15 +32,13 @@ export async function startService({
 }: ServiceOptions): Promise<Service> {
   const { electionTimeoutMs = 1000, transport } = options
   const injector = faults ? new FaultInjector() : undefined
-  const store = new KvStore(appVersion)
   const node: KvNode = await openNode({
     ...options,
     ...(injector && {
       clock: injector.clock,
       transport: transport ? injector.wrap(transport) : (tcp: Transport) => injector.wrap(tcp),
     }),
-    stateMachine: store,
-    codecs: { command: commandCodec },
+    machines: createMachines(appVersion),
     maxCommandBytes,
     // Lease reads assume bounded clock drift, which an injected pause violates. Clients opt in per request.
     leases: !faults,
@@ -50,16 +49,17 @@ export async function startService({
       maxInflightBytes: 4096 * Math.min(Math.max(electionTimeoutMs, 128), 1024),
     },
   })
-  return { node, store, injector }
+  return { node, injector }
 }
 
 /** Publishes this node's HTTP address through the log, retrying until the entry commits. */
-export async function announce({ node, store }: Service, http: string): Promise<void> {
+export async function announce({ node }: Service, http: string): Promise<void> {
   while (!['removed', 'stopped'].includes(node.health())) {
     try {
       await node.barrier()
       const member = qualifiedName(node, node.name)
-      if (store.httpAddresses.get(member) !== http) await node.propose({ type: 'announce', member, http })
+      const { addresses } = node.machines
+      if ((await addresses.get(member)) !== http) await addresses.set(member, http)
       return
     } catch {
       await sleep(250, null, { ref: false })
@@ -68,8 +68,17 @@ export async function announce({ node, store }: Service, http: string): Promise<
 }
 
 /** Returns the HTTP address of a member, or `null` until the member has announced it. */
-export function announcedAddress({ node, store }: Service, name: string): string | null {
-  return store.httpAddresses.get(qualifiedName(node, name)) ?? null
+export async function announcedAddress({ node }: Service, name: string): Promise<string | null> {
+  const address = node.machines.addresses.with(localRead).get(qualifiedName(node, name))
+  return (await address.catch(() => null)) ?? null
+}
+
+/** Returns the size of this node's store, or zeros while the node cannot read it, as during a restore. */
+export function storeSize({ node }: Service): Promise<{ keys: number; bytes: number }> {
+  return node.machines.store
+    .with(localRead)
+    .size()
+    .catch(() => ({ keys: 0, bytes: 0 }))
 }
 
 /** Includes the cluster ID, because a restored backup holds the addresses of the old cluster, whose names may be reused. */

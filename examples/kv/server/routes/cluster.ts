@@ -32,13 +32,15 @@ const memberSchema = {
 export const clusterRoutes: FastifyPluginCallback<{ service: Service }> = (app, { service }, done) => {
   const { node } = service
 
-  const describe = (members = node.members()): Membership => ({
+  const describe = async (members = node.members()): Promise<Membership> => ({
     index: node.status().confIndex,
-    members: members.map((member) => ({
-      ...member,
-      leader: member.id === node.leader,
-      http: announcedAddress(service, member.name),
-    })),
+    members: await Promise.all(
+      members.map(async (member) => ({
+        ...member,
+        leader: member.id === node.leader,
+        http: await announcedAddress(service, member.name),
+      })),
+    ),
   })
 
   /** Returns the ID of the member that has this name or, failing that, this ID. */

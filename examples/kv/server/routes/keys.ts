@@ -1,11 +1,9 @@
-import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from 'fastify'
-import { CommandRejectedError, type Consistency, type ProposeOptions, type ReadOptions } from 'quorate'
+import type { FastifyPluginCallback, FastifyReply } from 'fastify'
+import { CommandRejectedError, type Consistency, type MachineCallOptions, RefusedError } from 'quorate'
 import { type KeyPage, maxPageKeys } from '../../api.ts'
-import { type Condition, maxKeyBytes, maxValueBytes } from '../../store/command.ts'
-import type { Page } from '../../store/range.ts'
-import type { Item, KvNode, Rejection } from '../../store/store.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'
+import { type Condition, type KvNode, maxKeyBytes, maxValueBytes, type Rejection } from '../store.ts'
 import {
   consistency,
   digits,
@@ -71,6 +69,8 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   { node, metrics },
   done,
 ) => {
+  const { store } = node.machines
+
   // Values are opaque bytes, whatever their Content-Type.
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body))
@@ -82,44 +82,40 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
 
   app.get<KeyRoute>('/kv/*', { schema: readSchema }, async ({ params, query, headers }, reply) => {
     const key = validateKey(params['*'])
-    const item = (await node.read(key, readOptions(query))) as Item | null
-    if (item === null) throw notFound(key)
+    const item = await store.with(callOptions(query)).get(key)
+    if (item === undefined) throw notFound(key)
     reply.header('etag', etag(item.version))
     if (matchesEtag(headers['if-none-match'] ?? '', item.version)) return reply.code(304).send()
-    return reply.type('application/octet-stream').send(item.value)
+    return reply.type('application/octet-stream').send(Buffer.from(item.base64, 'base64'))
   })
-
-  const write = async (type: 'put' | 'delete', request: FastifyRequest<KeyRoute>, reply: FastifyReply) => {
-    const { params, query, headers, body: value = new Uint8Array() } = request
-    const key = validateKey(params['*'])
-    const options = writeOptions(query, headers)
-    try {
-      return (await node.propose({ type, key, value, condition: parseCondition(headers) }, options)).result
-    } catch (error) {
-      if (!(error instanceof CommandRejectedError)) throw error
-      const { reason, details: version } = error as Rejection
-      throw reason === 'not-found' ? notFound(key) : preconditionFailed(reply, version)
-    }
-  }
 
   app.put<KeyRoute>('/kv/*', { schema: writeSchema, bodyLimit: maxValueBytes }, async (request, reply) => {
-    const { version, previous } = await write('put', request, reply)
-    reply.code(previous === null ? 201 : 200).header('etag', etag(version))
-    return { version, previous }
+    const { params, query, headers, body } = request
+    const key = validateKey(params['*'])
+    const result = await store
+      .with(callOptions(query, headers))
+      .put(key, body?.toString('base64') ?? '', parseCondition(headers))
+      .catch((error: unknown) => throwHttpError(error, key, reply))
+    reply.code(result.previous === null ? 201 : 200).header('etag', etag(result.version))
+    return result
   })
 
-  app.delete<KeyRoute>('/kv/*', { schema: writeSchema }, async (request, reply) => ({
-    deleted: (await write('delete', request, reply)).previous,
-  }))
+  app.delete<KeyRoute>('/kv/*', { schema: writeSchema }, async ({ params, query, headers }, reply) => {
+    const key = validateKey(params['*'])
+    return store
+      .with(callOptions(query, headers))
+      .delete(key, parseCondition(headers))
+      .catch((error: unknown) => throwHttpError(error, key, reply))
+  })
 
   app.get<PrefixRoute>('/kv', { schema: listSchema }, async ({ query }): Promise<KeyPage> => {
     const { prefix, after = '', keysOnly } = query
     const limit = Math.min(Number(query.limit ?? Infinity), maxPageKeys)
     const range = { prefix, after, limit, maxBytes: keysOnly ? Infinity : maxValueBytes }
-    const { entries, more } = (await node.read(range, readOptions(query))) as Page<Item>
+    const { entries, more } = await store.with(callOptions(query)).list(range)
     return {
-      items: entries.map(([key, { value, version }]) =>
-        keysOnly ? { key, version } : { key, version, base64: Buffer.from(value).toString('base64') },
+      items: entries.map(([key, { base64, version }]) =>
+        keysOnly ? { key, version } : { key, version, base64 },
       ),
       more,
     }
@@ -128,19 +124,26 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
-    const command = { type: 'deletePrefix', prefix: query.prefix } as const
-    return { count: (await node.propose(command, writeOptions(query, headers))).result.count }
+    const methods = store.with(callOptions(query, headers))
+    if ('deletePrefix' in methods) return methods.deletePrefix(query.prefix)
+    throw new RefusedError('version-not-active', 'This node runs version 1')
   })
 
   done()
 }
 
-function readOptions(query: KeyRoute['Querystring']): ReadOptions {
-  return { consistency: query.consistency, timeoutMs: parseTimeout(query) }
+function callOptions(query: KeyRoute['Querystring'], headers: KeyRoute['Headers'] = {}): MachineCallOptions {
+  return {
+    consistency: query.consistency,
+    timeoutMs: parseTimeout(query),
+    idempotencyKey: headers['idempotency-key'],
+  }
 }
 
-function writeOptions(query: TimeoutQuery, headers: KeyRoute['Headers']): ProposeOptions {
-  return { timeoutMs: parseTimeout(query), idempotencyKey: headers['idempotency-key'] }
+function throwHttpError(error: unknown, key: string, reply: FastifyReply): never {
+  if (!(error instanceof CommandRejectedError)) throw error
+  const { reason, details: version } = error as Rejection
+  throw reason === 'not-found' ? notFound(key) : preconditionFailed(reply, version)
 }
 
 function validateKey(key: string): string {
@@ -160,7 +163,7 @@ function parseCondition(headers: KeyRoute['Headers']): Condition {
   if (match === '*') return { type: 'exists' }
   if (match !== undefined) return { type: 'version', version: Number(match.slice(1, -1)) }
   if (noneMatch !== undefined) return { type: 'absent' }
-  if (value !== undefined) return { type: 'value', value: Buffer.from(value, 'base64') }
+  if (value !== undefined) return { type: 'value', base64: Buffer.from(value, 'base64').toString('base64') }
   return { type: 'none' }
 }
 

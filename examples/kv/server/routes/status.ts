@@ -1,7 +1,7 @@
 import type { FastifyPluginCallback } from 'fastify'
 import type { NodeStatus } from '../../api.ts'
 import type { Metrics } from '../metrics.ts'
-import { memberName, type Service } from '../service.ts'
+import { localRead, memberName, type Service, storeSize } from '../service.ts'
 
 /** Registers the routes that describe this node. They also work while it is not a cluster member. */
 export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Metrics }> = (
@@ -9,7 +9,7 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
   { service, metrics },
   done,
 ) => {
-  const { node, store } = service
+  const { node } = service
 
   app.get('/health', () => ({ ok: true }))
 
@@ -20,7 +20,8 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
 
   app.get<{ Querystring: { digest?: string } }>('/status', async ({ query }): Promise<NodeStatus> => {
     const counters = await metrics.counters()
-    // There is no await between status() and digest(), so the digest corresponds to `applied`.
+    const size = await storeSize(service)
+    const digest = query.digest === '1' ? await node.machines.store.with(localRead).digest() : undefined
     const { id, clusterId, role, leader, vote, progress, term, commit, applied, firstIndex, lastIndex } =
       node.status()
     const names = (wanted: string): string[] =>
@@ -47,11 +48,10 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
       lastIndex,
       voters: names('voter'),
       learners: names('learner'),
-      keys: store.size,
-      bytes: store.bytes,
+      ...size,
       memoryBytes: process.memoryUsage.rss(),
       counters,
-      digest: query.digest === '1' ? await store.digest() : undefined,
+      digest,
     }
   })
 

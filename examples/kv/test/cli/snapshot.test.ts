@@ -58,7 +58,7 @@ test('restores a backup as a new cluster that has the same names, while the old 
     wal: { segmentSize: 2 ** 20 },
   })
   onTestFinished(() => service.node.stop())
-  await eventually(() => announcedAddress(service, 'n1') === restored.httpAddress(1))
+  await eventually(async () => (await announcedAddress(service, 'n1')) === restored.httpAddress(1))
   expectExit(await run('status', '--endpoints', restored.endpoints), 0, /^1 of 2 nodes[^]*^n2 +unknown /m)
   await service.node.stop()
 

@@ -9,14 +9,14 @@ export interface Range {
   readonly maxBytes: number
 }
 
-export interface Page<Item> {
+interface Page<Item> {
   readonly entries: readonly (readonly [key: string, item: Item])[]
   /** Whether the range has further keys. */
   readonly more: boolean
 }
 
 /** Returns the first page of a range. Scans all keys, because the store has no ordered index. */
-export function readRange<Item extends { readonly value: Uint8Array }>(
+export function readRange<Item extends { readonly base64: string }>(
   items: ReadonlyMap<string, Item>,
   { prefix, after, limit, maxBytes }: Range,
 ): Page<Item> {
@@ -38,7 +38,7 @@ export function readRange<Item extends { readonly value: Uint8Array }>(
   for (const key of keys.sort().slice(0, limit)) {
     const item = items.get(key) as Item
     entries.push([key, item])
-    bytes += item.value.length
+    bytes += Buffer.byteLength(item.base64, 'base64')
     if (bytes >= maxBytes) break
   }
   return { entries, more: count > entries.length }
