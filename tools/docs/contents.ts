@@ -2,6 +2,7 @@
 export const contents: Readonly<Record<string, readonly string[]>> = {
   Guides: [
     'docs/guide/getting-started.md',
+    'docs/guide/machines.md',
     'docs/guide/state-machine.md',
     'docs/guide/on-disk-state.md',
     'docs/guide/reads.md',
