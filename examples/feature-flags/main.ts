@@ -14,14 +14,16 @@ const node = await openNode({ name: NAME, directory: DIRECTORY, members, machine
 const { flags } = node.machines
 
 /** Sends all flags and then each change. A client that reconnects to any member continues after its last event. */
-async function stream(response: ServerResponse, signal: AbortSignal, after?: string): Promise<void> {
+async function stream(response: ServerResponse, signal: AbortSignal, lastId?: string): Promise<void> {
+  let after = lastId
   const send = async (id: string, event: string, data: unknown): Promise<unknown> =>
     response.write(`id: ${id}\nevent: ${event}\ndata: ${JSON.stringify(data)}\n\n`) ||
     once(response, 'drain', { signal })
   try {
     if (after === undefined) {
       const { entries, position } = await flags.list()
-      await send((after = position), 'all', Object.fromEntries(entries))
+      after = position
+      await send(position, 'all', Object.fromEntries(entries))
     }
     for await (const { event, position } of flags.watch({ after, signal }))
       await send(position, 'change', event)
@@ -47,8 +49,8 @@ async function handle(request: IncomingMessage, response: ServerResponse): Promi
 const server = createServer((request, response) => {
   handle(request, response).then(
     (result) => response.end(JSON.stringify(result ?? null)),
-    (error: Error) =>
-      response.headersSent ? response.destroy() : response.writeHead(503).end(JSON.stringify(error.message)),
+    (error: unknown) =>
+      response.headersSent ? response.destroy() : response.writeHead(503).end(JSON.stringify(String(error))),
   )
 }).listen(Number(PORT), '127.0.0.1')
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node.stop())

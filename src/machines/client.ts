@@ -7,8 +7,7 @@ import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { MachineCall } from './call.ts'
-import type { ResolvedMachine } from './definition.ts'
-import { validateArguments } from './schema.ts'
+import { type StandardSchema, validateArguments } from './schema.ts'
 import type { Watched, WatchOptions } from './watchers.ts'
 
 /** Options of the commands and queries of a machine. */
@@ -65,6 +64,13 @@ export interface ClientContext {
   readonly onStop: (listener: (error: Error) => void) => () => void
 }
 
+/** The parts of a definition that a client uses. */
+interface Signatures {
+  readonly commands: ReadonlyMap<string, unknown>
+  readonly queries: ReadonlyMap<string, unknown>
+  readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
+}
+
 /** The methods of a node that a client uses. */
 interface Caller {
   propose(call: MachineCall, options: MachineCallOptions): Promise<{ readonly result: unknown }>
@@ -75,7 +81,7 @@ const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey']
 
 export function createClient(
   name: string,
-  machine: ResolvedMachine,
+  machine: Signatures,
   node: Caller,
   watch: (options: WatchOptions) => AsyncIterableIterator<Watched<unknown>>,
 ): CommonMethods<object, unknown> {
@@ -92,7 +98,8 @@ export function createClient(
         const valid = schemas === undefined ? args : validateArguments(label, schemas, args)
         return Array.isArray(valid) ? submit(valid) : valid.then(submit)
       } catch (error) {
-        return Promise.reject(error as Error)
+        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- passes on what a schema threw
+        return Promise.reject(error)
       }
     }
   }

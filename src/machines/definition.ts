@@ -35,7 +35,7 @@ export interface QueryContext<State> {
 export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
 
 /** The arguments that a caller passes to a command or a query. */
-export type ArgumentsOf<Handler> = Handler extends (context: never, ...args: infer Args) => unknown
+export type ArgumentsOf<Method> = Method extends (context: never, ...args: infer Args) => unknown
   ? Args
   : never
 

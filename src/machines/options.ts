@@ -70,11 +70,11 @@ const replacements: Readonly<Record<EntryPoint, (machines: Machines) => object>>
 }
 
 /** Returns the options with a `stateMachine` in place of `machines`. Other options are returned as they are. */
-export function expandMachines<Options>(options: unknown, kind: EntryPoint): Options {
-  if (!isObject(options) || !('machines' in options)) return options as Options
+export function expandMachines(options: unknown, kind: EntryPoint): unknown {
+  if (!isObject(options) || !('machines' in options)) return options
   const { machines, ...rest } = options as Record<string, unknown>
-  if (machines === undefined) return rest as Options
+  if (machines === undefined) return rest
   for (const option of ['stateMachine', 'codecs', 'version'])
     if (rest[option] !== undefined) throw new OptionsError(option, 'omitted with `machines`', rest[option])
-  return { ...rest, ...replacements[kind](machines as Machines) } as Options
+  return { ...rest, ...replacements[kind](machines as Machines) }
 }

@@ -58,7 +58,7 @@ export class TimerTask {
         await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#node.propose(fireTimers, { signal }))
       } catch (error) {
         if (!(error instanceof RefusedError || error instanceof OutcomeUnknownError)) throw error
-        if (!signal.aborted) await this.#sleep(retryMs, signal)
+        await this.#sleep(retryMs, signal)
       }
     }
   }
@@ -74,6 +74,7 @@ export class TimerTask {
       const cancel = this.#clock.setTimer(ms, wake)
       signal.addEventListener('abort', wake)
       this.#wake = wake
+      if (signal.aborted) wake()
     })
   }
 }

@@ -31,7 +31,8 @@ export function createTimers(): Timers {
 export function setTimer(timers: Timers, key: string, when: TimerOptions, now: ClusterTime): boolean {
   const { afterMs, at } = when
   if (typeof key !== 'string') throw unexpectedArgumentError('key', 'a string', '', key)
-  if (!Number.isFinite(afterMs ?? at) || (afterMs !== undefined && at !== undefined))
+  const given = [afterMs, at].filter((time) => time !== undefined)
+  if (given.length !== 1 || !Number.isFinite(given[0]))
     throw unexpectedArgumentError('when', '{ afterMs } or { at }, with a finite number', '', afterMs ?? at)
   clearTimer(timers, key)
   const clock = afterMs === undefined ? 'timestamp' : 'elapsed'
@@ -75,7 +76,12 @@ function place(heap: Timer[], timer: Timer, start: number): void {
     moved.index = index
     index = from
   }
-  while (index > 0 && precedes(timer, heap[(index - 1) >> 1])) fillFrom((index - 1) >> 1)
+  for (
+    let parent = (index - 1) >> 1;
+    parent >= 0 && precedes(timer, heap[parent]);
+    parent = (parent - 1) >> 1
+  )
+    fillFrom(parent)
   for (;;) {
     const left = 2 * index + 1
     const child = precedes(heap[left + 1], heap[left]) ? left + 1 : left

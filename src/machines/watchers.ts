@@ -98,7 +98,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   readonly #feed: Feed
   readonly #source: WatchSource
   readonly #signal: AbortSignal | undefined
-  #cleanUp: (() => void) | null = null
+  readonly #cleanUp: () => void
   /** The sequence number from which to read, or `null` while the watcher is waiting. */
   #next: number | null = null
   /** Pending until the position in `after` has been checked. */
@@ -208,7 +208,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     this.#isEnded = true
     this.#error = error
     this.#feed.waiting.delete(this)
-    this.#cleanUp?.()
+    this.#cleanUp()
     this.#notify()
   }
 

@@ -54,7 +54,7 @@ export function openHost<M extends Machines>(
 export async function openHost<Command, Result, Query, QueryResult>(
   input: unknown,
 ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
-  const options = expandMachines<OpenHostOptions<Command, Result, Query, QueryResult>>(input, 'host')
+  const options = expandMachines(input, 'host') as OpenHostOptions<Command, Result, Query, QueryResult>
   return openMember(options, {
     optionNames: hostOptionNames(),
     validate: (resolved) => resolveHostOptions({ ...resolved, storage: new MemSharedStorage() } as never),

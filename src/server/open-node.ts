@@ -67,7 +67,7 @@ export function openNode<M extends Machines>(
 export async function openNode<Command, Result, Query, QueryResult>(
   input: unknown,
 ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-  const options = expandMachines<OpenNodeOptions<Command, Result, Query, QueryResult>>(input, 'node')
+  const options = expandMachines(input, 'node') as OpenNodeOptions<Command, Result, Query, QueryResult>
   return openMember(options, {
     optionNames: nodeOptionNames(),
     validate: (resolved) => resolveNodeOptions({ ...resolved, storage: new MemStorage() }),

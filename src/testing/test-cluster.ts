@@ -107,7 +107,7 @@ export function startTestCluster<M extends Machines>(
 export async function startTestCluster<Command, Result, Query, QueryResult>(
   input: unknown,
 ): Promise<TestCluster<Command, Result, Query, QueryResult>> {
-  const options = expandMachines<TestClusterOptions<Command, Result, Query, QueryResult>>(input, 'cluster')
+  const options = expandMachines(input, 'cluster') as TestClusterOptions<Command, Result, Query, QueryResult>
   type Node = RaftNode<Command, Result, Query, QueryResult>
   type Seeds = Pick<RaftNodeOptions<Command, Result, Query, QueryResult>, 'members' | 'join' | 'role'>
   const {

@@ -1,8 +1,10 @@
 import { CommandRejectedError, defineMachine, type MachineNode, map } from 'quorate'
+import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
 import { clusterTest } from '../support/driver-cluster.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
 import { running, start } from './cluster.ts'
 
 const bank = defineMachine({
@@ -47,8 +49,42 @@ test('the test cluster runs machines, whose types are inferred', async () => {
   await expect(machines.flags.set('a', 1)).rejects.toThrow(
     'Cannot call flags.set, because argument 2 is invalid',
   )
-  // @ts-expect-error -- the output of the schema must fit the argument
-  defineMachine({ state: () => [], commands: { add(_, _amount: number) {} }, schemas: { add: [z.string()] } })
+  defineMachine({
+    state: () => [],
+    commands: { add: (_context, amount: number) => amount },
+    // @ts-expect-error -- the output of the schema must fit the argument
+    schemas: { add: [z.string()] },
+  })
+})
+
+test('each group of a host has its own state, at the version that the machines name', async () => {
+  const started: string[] = []
+  await using host = await openHost({
+    name: 'a',
+    directory: temporaryDirectory(),
+    logger: false,
+    machines: { bank, flags: map<boolean>().since(2) },
+    onReplicaStarted: (group, node) => void started.push(`${group}: ${typeof node.machines.bank.deposit}`),
+  })
+  for (const group of ['x', 'y']) await host.createGroup(group)
+  const [x, y] = [(await host.group('x')).machines, (await host.group('y')).machines]
+  await x.flags.set('a', true)
+  expect([await x.flags.get('a'), await y.flags.get('a')]).toEqual([true, undefined])
+  expect(started).toEqual(['x: function', 'y: function'])
+})
+
+clusterTest('a class instance prevents snapshots until it is replaced', async (cluster) => {
+  const links = defineMachine({
+    state: (): { home?: URL | string } => ({}),
+    commands: {
+      set: ({ state }, isPlain: boolean) => void (state.home = isPlain ? 'a' : new URL('http://a')),
+    },
+  })
+  const on = await start(cluster, { links })
+  await on(1).links.set(false)
+  await expect(cluster.node(1).snapshot()).rejects.toThrow('`links.state.home` is an instance of URL')
+  await on(1).links.set(true)
+  await cluster.node(1).snapshot()
 })
 
 clusterTest('calls take options, and results are copies', async (cluster) => {
@@ -85,13 +121,15 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
 
 test.each([
   ['commands.a', { commands: { a: async () => {} } }],
-  ['commands', { commands: { then() {} } }],
+  ['commands', { commands: { watch() {} } }],
   ['queries', { commands: { a() {} }, queries: { a() {} } }],
   ['since.b', { commands: { a() {} }, since: { b: 2 } }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
   ['migrations', { commands: {}, migrations: { 1() {} } }],
 ])('refuses an invalid %s', (option, definition) => {
-  expect(() => defineMachine({ state: () => ({}), ...definition } as never)).toThrow(`option \`${option}\``)
+  expect(() => Reflect.apply(defineMachine, null, [{ state: () => ({}), ...definition }]) as unknown).toThrow(
+    `option \`${option}\``,
+  )
 })
 
 clusterTest('checksums reveal a command that is not deterministic', async (cluster) => {

@@ -16,10 +16,9 @@ test('reproduces plain data', () => {
     withSet: true,
     withNullPrototype: true,
   })
-  const property = fc.asyncProperty(
-    data,
-    async (value) => void expect(await roundTrip([value])).toStrictEqual([value]),
-  )
+  const property = fc.asyncProperty(data, async (value) => {
+    expect(await roundTrip([value])).toStrictEqual([value])
+  })
   return fc.assert(property, { seed: 1 })
 })
 

@@ -65,7 +65,7 @@ clusterTest(
 )
 
 hostTest('a quiesced group wakes for its timer, also after all hosts have restarted', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines({ alarms }) as never }
+  cluster.options = { stateMachine: () => combineMachines({ alarms }) }
   await cluster.bootstrap(['timed', 'idle'])
   const client = () =>
     (cluster.replicas('timed')[0] as MachineNode<{ alarms: typeof alarms }>).machines.alarms

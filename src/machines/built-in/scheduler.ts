@@ -8,7 +8,7 @@
 import { OptionsError, UsageError } from '../../core/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { type CommandContext, defineMachine, type Machine, type QueryContext } from '../definition.ts'
-import { acquire, type Lock } from './lease.ts'
+import { acquire, type HeldLock, type Lock } from './lease.ts'
 import { expireLease, type LockCommands, lockCommands, type LockTable } from './lock-table.ts'
 import { checkOptions, leaseTime, positiveInteger } from './schemas.ts'
 import { isTemporary, retry, sleep } from './waiting.ts'
@@ -175,15 +175,12 @@ class Job {
     while (!isCancelled())
       try {
         await this.#waitForSlot()
-        const ttlMs = this.#options.ttlMs ?? 10_000
-        const lock = await acquire(this.#machine, context, this.#name, { ttlMs, wait: false, signal }).catch(
-          (error: unknown) =>
-            isTemporary(error)
-              ? sleep(context, pollMs, signal).then(() => null)
-              : Promise.reject(error as Error),
-        )
-        if (lock === null) continue
-        await this.#runDueSlots(lock).finally(() => lock.release().catch(() => {}))
+        const lock = await this.#tryLock()
+        try {
+          if (lock !== null) await this.#runDueSlots(lock)
+        } finally {
+          await lock?.release().catch(() => {})
+        }
       } catch (err) {
         if (isCancelled()) return
         const problem = err instanceof Error ? err.message : String(err)
@@ -207,6 +204,18 @@ class Job {
       if (remainingMs() <= 0) await sleep(context, pollMs, signal)
       while (remainingMs() > 0 && !signal.aborted)
         await sleep(context, Math.min(remainingMs(), pollMs), signal)
+    }
+  }
+
+  async #tryLock(): Promise<HeldLock | null> {
+    const { signal } = this.#controller
+    const { ttlMs = 10_000 } = this.#options
+    try {
+      return await acquire(this.#machine, this.#context, this.#name, { ttlMs, wait: false, signal })
+    } catch (error) {
+      if (!isTemporary(error)) throw error
+      await sleep(this.#context, pollMs, signal)
+      return null
     }
   }
 

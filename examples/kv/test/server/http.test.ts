@@ -221,7 +221,7 @@ test('streams the requested event types, with entry data in base64', async () =>
     entries: expect.arrayContaining([expect.anything()]) as unknown,
   })
   expect(atob(events.find(({ type }) => type === 'logAppended')!.entries![0]!.data.base64)).toContain(
-    'payload',
+    btoa('payload'),
   )
 })
 

@@ -30,7 +30,7 @@ function createMachines(maxEvents: number) {
     /** Each event names the hash of all earlier ones, so that a watcher can tell that it has missed none. */
     chain: defineMachine({
       state: () => ({ hash: 0 }),
-      eventKey: (_: { previous: number; hash: number }) => '',
+      eventKey: (_event: { previous: number; hash: number }) => '',
       history: { maxEvents },
       commands: {
         append({ state, emit }, value: number) {
@@ -72,8 +72,10 @@ export function machinesApplication(seed: number): Application {
         await machines.values.set(key, random.between(0, 99), { ttlMs: random.between(1, 2000) })
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
-    onNodeStarted: (member, process) =>
-      Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)]),
+    onNodeStarted(member, process) {
+      runJob(member, process)
+      return Promise.all([watch(member, process), takeLocks(member, process)])
+    },
   })
   const codecs = { command: jsonCodec(), result: jsonCodec() }
   const { stateMachine, state } = toStateMachineOptions({ machines: previous, workload() {} })

@@ -43,7 +43,7 @@ export function toStateMachineOptions<M extends Machines>(
   const { machines, workload, check, onNodeStarted, upgradeFrom, ...rest } = options
   for (const name of ['stateMachine', 'state', 'codecs'])
     if (name in rest) throw new OptionsError(name, 'omitted with `machines`', undefined)
-  for (const [name, value] of Object.entries({ workload, check, onNodeStarted }))
+  for (const [name, value] of Object.entries<unknown>({ workload, check, onNodeStarted }))
     if (typeof value !== 'function' && (value !== undefined || name === 'workload'))
       throw new OptionsError(name, 'a function', value)
   if (upgradeFrom !== undefined) assertKnownOptions('upgradeFrom', upgradeFrom, ['machines'])
