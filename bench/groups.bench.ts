@@ -85,16 +85,16 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
     return { name, command: bundledScript(script, ['--expose-gc', ...profileFlags]) }
   }
   const host = (count: number, name = 'quorate'): Library => ({
-    ...quorate(name, 'host-process'),
+    ...quorate(name, name === 'baseline' ? 'baseline-host-process' : 'host-process'),
     settings: { groups: count },
   })
   const compared = (settings: NonNullable<Library['settings']>): Library[] => [
     ...(libraries.includes('quorate') ? [{ ...quorate('quorate', 'host-process'), settings }] : []),
     ...(dragonboat === null ? [] : [{ ...dragonboat, settings }]),
   ]
-  const size = (count: number): Promise<Size> => {
-    begin('scale', count)
-    return measureSize(host(count), plan.scale)
+  const size = (count: number, name = 'quorate'): Promise<Size> => {
+    begin('scale', count, name)
+    return measureSize(host(count, name), plan.scale)
   }
 
   for (const part of parts)
@@ -104,7 +104,11 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
         yield await measureIdle(compared({ groups }), groups, plan.idle)
         break
       case 'scale':
-        yield { part, sizes: [await size(0), await size(groups), await size(10 * groups)] }
+        yield {
+          part,
+          sizes: [await size(0), await size(groups), await size(10 * groups)],
+          baseline: baseline === undefined ? null : await size(10 * groups, 'baseline'),
+        }
         break
       case 'throughput':
         for (const count of new Set([fewGroups, groups])) {

@@ -3,6 +3,7 @@
  *
  *     Request                       Response
  *     startup                       Startup
+ *     ready                         { cpuMs } of the process, once the host is ready
  *     heap                          { heapBytes }, after a full garbage collection
  *     quiesced                      { quiesced }, the number of quiesced replicas
  *     elections                     Elections since the previous such request
@@ -65,6 +66,11 @@ await serve(versions, {
   propose: (ms, inFlight, bytes) => runFor(ms, inFlight, proposer(bytes)),
   balance: () => (hostIndex === 0 ? host.balanceLeaders(callOptions) : {}),
   startup: () => startup,
+  async ready() {
+    while (host.health() !== 'ready') await sleep(10)
+    const { user, system } = process.cpuUsage()
+    return { cpuMs: (user + system) / 1000 }
+  },
   heap() {
     globalThis.gc?.()
     // The second collection completes the release of the buffers that the first one found.

@@ -19,20 +19,26 @@ export interface Size extends Usage {
   readonly createMs: number
   /** After all hosts exit without stopping: the duration of `openHost`. */
   readonly openMs: number
-  /** From the start of the new processes until every group has a leader. */
-  readonly leadersMs: number
+  /** From the start of the new processes until all hosts are `ready`. */
+  readonly readyMs: number
+  /** The CPU time of a host until then. */
+  readonly readyCpuMs: number
 }
 
 export interface ScaleResult {
   readonly part: 'scale'
   /** No groups, which is the baseline for the memory per group, and two larger sizes. */
   readonly sizes: readonly [Size, Size, Size]
+  /** The largest size, with the build of `--baseline`. */
+  readonly baseline: Size | null
 }
 
 const maxQuiescenceMs = 120_000
 const maxKilobytesPerGroup = 30
 /** The ratio up to which a quantity counts as constant. */
 const maxGrowth = 1.1
+/** Against a build that elects a leader in every group, such as a4282b19. */
+const maxRestartRatio = 0.33
 
 export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedule): Promise<Size> {
   return withWorkspace(async (start) => {
@@ -54,8 +60,8 @@ export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedu
     await Promise.all(nodes.map((node) => node.close()))
     const restartedAt = performance.now()
     await Promise.all(nodes.map((_, index) => restart(index).receive(parseHello)))
-    await cluster.waitForLeaders()
-    const leadersMs = performance.now() - restartedAt
+    const readyCpuMs = sum(await requestAll(nodes, 'ready', 'cpuMs')) / nodes.length
+    const readyMs = performance.now() - restartedAt
     await cluster.waitForIdenticalStates(
       `the ${commands} commands from before the restart`,
       (status) => status.commands === commands && status.hash === hash,
@@ -67,7 +73,8 @@ export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedu
       heapMegabytes: roundTo(heapBytes / 1e6, 2),
       createMs: Math.round(createMs),
       openMs: Math.round(Math.max(...(await requestAll(nodes, 'startup', 'openMs')))),
-      leadersMs: Math.round(leadersMs),
+      readyMs: Math.round(readyMs),
+      readyCpuMs: Math.round(readyCpuMs),
     }
   })
 }
@@ -80,11 +87,11 @@ function kilobytesPerGroup(size: Size, empty: Size, key: 'heapMegabytes' | 'rssM
   return roundTo(((size[key] - empty[key]) * 1000) / size.groups, 1)
 }
 
-export function scaleRows({ sizes }: ScaleResult): Row[] {
+export function scaleRows({ sizes, baseline }: ScaleResult): Row[] {
   const [empty] = sizes
-  return sizes.flatMap((size): Row[] => [
+  return [...sizes, ...(baseline === null ? [] : [baseline])].flatMap((size): Row[] => [
     {
-      'idle groups': size.groups,
+      'idle groups': size === baseline ? `${size.groups} (baseline)` : size.groups,
       quiesced: size.quiesced,
       ...usageColumns(size),
       'heap MB': size.heapMegabytes,
@@ -92,15 +99,16 @@ export function scaleRows({ sizes }: ScaleResult): Row[] {
       'RSS KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'rssMegabytes'),
     },
     {
-      groups: size.groups,
+      groups: size === baseline ? `${size.groups} (baseline)` : size.groups,
       'create ms': size.createMs,
       'restart: openHost ms': size.openMs,
-      'restart: all leaders ms': size.leadersMs,
+      'restart: ready ms': size.readyMs,
+      'restart: CPU ms': size.readyCpuMs,
     },
   ])
 }
 
-export function scaleTargets({ sizes: [empty, small, large] }: ScaleResult): Target[] {
+export function scaleTargets({ sizes: [empty, small, large], baseline }: ScaleResult): Target[] {
   const perGroup = (name: string, key: 'heapMegabytes' | 'rssMegabytes'): Target =>
     atMost(
       `${large.groups} idle groups: ${name} KB per group`,
@@ -116,6 +124,15 @@ export function scaleTargets({ sizes: [empty, small, large] }: ScaleResult): Tar
     growth('descriptors', 'descriptors', maxGrowth),
     growth('idle traffic', 'writtenBytesPerSecond', maxGrowth),
     growth('restart until openHost resolves', 'openMs', linear),
-    growth('restart until all groups have a leader', 'leadersMs', linear),
+    growth('restart until all hosts are ready', 'readyMs', linear),
+    ...(baseline === null
+      ? []
+      : [
+          atMost(
+            `${large.groups} idle groups: restart vs. baseline`,
+            roundTo(large.readyMs / baseline.readyMs, 2),
+            maxRestartRatio,
+          ),
+        ]),
   ]
 }

@@ -72,10 +72,7 @@ export class Balancer {
       const own = transfers.filter(({ from }) => from === host)
       if (host === self) return this.#execute(own, context)
       const timeoutMs = own.length > 0 ? remainingMs : Math.min(remainingMs / 2, electionTimeoutMs)
-      const controller = new AbortController()
-      const cancel = clock.setTimer(timeoutMs, () => controller.abort())
-      const request = { type: 'balance', transfers: own, timeoutMs } as const
-      return this.#multiplexer.requestBalance(host, request, controller.signal).finally(cancel)
+      return this.#multiplexer.ask(host, { type: 'balance', transfers: own, timeoutMs }, timeoutMs)
     }
     const hosts = membersOf(catalog.applier.membership).filter(({ name }) =>
       this.#multiplexer.isReachable(name),
@@ -112,7 +109,8 @@ export class Balancer {
       const voters = membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
       groups.push([group, voters.map((id) => peers.nameOf(id))])
     }
-    return { host: name as string, isDraining: this.#replicas.isDraining || this.leaveCalls > 0, groups }
+    const isDraining = this.#replicas.isDraining || this.leaveCalls > 0
+    return { host: name as string, isDraining, groups, dormant: this.#replicas.dormancy.report() }
   }
 }
 

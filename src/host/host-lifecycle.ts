@@ -41,7 +41,10 @@ export class HostLifecycle {
     if (lifecycle.isRunning && !lifecycle.isServing) replicas.retire()
     if (lifecycle.failure === null) {
       lifecycle.onShutOut(() => multiplexer.stop())
-      if (lifecycle.shutOut === null) multiplexer.start(member, (request) => balancer.serve(request))
+      if (lifecycle.shutOut === null)
+        multiplexer.start(member, (query) =>
+          query.type === 'balance' ? balancer.serve(query) : replicas.dormancy.positions(query.replicas),
+        )
       await replicas.open()
     }
     if (lifecycle.failure !== null) {

@@ -20,7 +20,9 @@ export interface HostMetrics {
   readonly leaders: number
   /** The replicas that have stopped their timers and heartbeats. */
   readonly quiesced: number
-  /** The running replicas that are not in contact with a leader. */
+  /** The replicas whose group has had no leader since a restart, because nothing needs one. They are also `quiesced`. */
+  readonly dormant: number
+  /** The running replicas that are neither in contact with a leader nor `dormant`. */
   readonly leaderless: number
   /** The replicas that have stopped because of an error. Any value above 0 needs attention. */
   readonly failed: number
@@ -41,13 +43,14 @@ export interface HostMetrics {
 }
 
 export function metricsOf({ config, catalog, replicas, multiplexer, health }: HostParts): HostMetrics {
-  const counts = { leaders: 0, quiesced: 0, leaderless: 0, failed: 0 }
+  const counts = { leaders: 0, quiesced: 0, dormant: 0, leaderless: 0, failed: 0 }
   for (const { id, state, running } of replicas.all.values()) {
     if (state === 'failed') counts.failed++
     if (running === null) continue
-    const { activeLeader } = running.peers
+    const { activeLeader, needsNoLeader } = running.peers
     if (activeLeader === id) counts.leaders++
-    if (activeLeader === null) counts.leaderless++
+    if (needsNoLeader) counts.dormant++
+    else if (activeLeader === null) counts.leaderless++
     if (running.ticker.isQuiesced) counts.quiesced++
   }
   const { snapshotSlots, pendingBytes, latencies } = config

@@ -27,14 +27,14 @@ import type { Transport, TransportHandler } from '../transport/transport.ts'
 import type { HostConfig } from './config.ts'
 import { type HostPeerMetrics, itemType, Link } from './link.ts'
 import type { ReplicaMessage, ReplicaTicker } from './replica-ticker.ts'
-import { type BalanceRequest, type HostRequest, hostRequests, type LeaderReport } from './requests.ts'
+import { type HostQuery, type HostRequest, hostRequests, type HostResponses } from './requests.ts'
 
 const requests = { ...nodeRequests, ...hostRequests }
 
 /** An upper bound of what the multiplexer adds to a request. */
 const maxHeaderBytes = 160
 
-type Balance = (request: BalanceRequest) => Promise<LeaderReport>
+type Answer = (query: HostQuery) => unknown
 type CatalogNode = Pick<StartedNode, 'applier' | 'identity' | 'incarnations' | 'formation'>
 
 /** A started replica. */
@@ -57,7 +57,7 @@ export class Multiplexer {
   /** The signals of the requests that wait in the queue of a link. */
   readonly #queued = new Set<AbortSignal | undefined>()
   #catalog: CatalogNode | null = null
-  #balance: Balance = () => Promise.reject(new Error('not started'))
+  #answer: Answer = () => Promise.reject(new Error('not started'))
   #hosts: { readonly membership: Membership | null; readonly ids: Map<string, NodeId> } = {
     membership: null,
     ids: new Map(),
@@ -106,9 +106,9 @@ export class Multiplexer {
   }
 
   /** Starts to carry the traffic of groups. */
-  start(catalog: CatalogNode, balance: Balance): void {
+  start(catalog: CatalogNode, answer: Answer): void {
     this.#catalog = catalog
-    this.#balance = balance
+    this.#answer = answer
     this.#options.scheduler.add(this.#tick, false)
   }
 
@@ -128,10 +128,28 @@ export class Multiplexer {
     return host === this.#options.name || this.#link(host)?.isUp === true
   }
 
-  /** Asks another host to transfer leaderships, and resolves with its report. */
-  async requestBalance(host: string, request: BalanceRequest, signal: AbortSignal): Promise<LeaderReport> {
-    const response = await this.#send(host, this.#encode(request), signal)
-    return decodeResponse(response, host, hostRequests.balance.response) as LeaderReport
+  /** Returns whether a host has responded and still does. From then on, any loss of its messages causes an interruption. */
+  hasContact(host: string): boolean {
+    const link = this.#link(host)
+    return link !== null && link.isUp && link.hasResponded
+  }
+
+  isRunning(replica: NodeId): boolean {
+    return this.#endpoints.has(replica)
+  }
+
+  /** Sends a request to another host, and resolves with its response. */
+  async ask<Query extends HostQuery>(
+    host: string,
+    query: Query,
+    timeoutMs: number,
+  ): Promise<HostResponses[Query['type']]> {
+    const controller = new AbortController()
+    const cancel = this.#options.clock.setTimer(timeoutMs, () => controller.abort())
+    const response = await promiseTry(() => this.#send(host, this.#encode(query), controller.signal)).finally(
+      cancel,
+    )
+    return decodeResponse(response, host, hostRequests[query.type].response) as HostResponses[Query['type']]
   }
 
   metrics(): readonly HostPeerMetrics[] {
@@ -292,7 +310,8 @@ export class Multiplexer {
       this.#catalog.formation.greet(peer)
       throw new RefusedError('no-leader', `Host ${this.#options.name} knows another process of host ${host}`)
     }
-    if (request.type === 'balance') return encodeResponse(await this.#balance(request))
+    if (request.type === 'balance' || request.type === 'positions')
+      return encodeResponse(await this.#answer(request))
     const [payload = new Uint8Array()] = payloads
     if (request.type === 'batch') return encodeResponse(this.#receiveBatch(host, link, payload))
     const { from, to } = request

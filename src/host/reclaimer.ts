@@ -53,7 +53,7 @@ export class Reclaimer {
     // A quiesced leader may not have noticed yet that its followers are gone, so only the hosts that respond count.
     const voters = new Map<string, number>()
     for (const report of reports)
-      for (const [group, followers] of report.groups)
+      for (const [group, followers] of [...report.groups, ...report.dormant])
         voters.set(group, [report.host, ...followers].filter((name) => responders.has(name)).length)
     const [kept, replaced, blocked]: [NodeId[], NodeId[], string[]] = [[], [], []]
     for (const { group, replica, isIntact } of this.#replicas.unusable()) {

@@ -40,6 +40,8 @@ interface Callbacks {
 }
 
 export class ReplicaTicker extends HostTicker {
+  /** Takes the place of resuming the replica, while it is dormant. */
+  onDormantPeerInterrupted: ((peer: NodeId) => void) | null = null
   readonly #options: Options
   readonly #parts: HostTickerParts
   readonly #callbacks: Callbacks
@@ -50,6 +52,7 @@ export class ReplicaTicker extends HostTicker {
   /** Whether a peer may count on this replica because of a flagged message. */
   #hasPromised = false
   #isQuiesced = false
+  #isDormant = false
   #isWaiting = false
   /** The time at which the replica gives up its place in the wake queue, or `null` if it has none. */
   #wakingUntil: number | null = null
@@ -70,7 +73,7 @@ export class ReplicaTicker extends HostTicker {
   #heartbeatsUntil = -Infinity
   /** Without a leader, the time at which the replica next contacts its peers. */
   #contactPeersAt = -Infinity
-  /** The time at which the first replica of a new group next campaigns. */
+  /** The time at which the replica next campaigns without waiting for its election timeout. */
   #campaignAt = Infinity
 
   /** @param isFirst - whether this is the first replica of a group that has yet to be bootstrapped */
@@ -95,13 +98,22 @@ export class ReplicaTicker extends HostTicker {
     return this.#isWaiting
   }
 
-  /** A host restarts thousands of replicas at once, so a stored one starts quiesced and is resumed in its turn. */
+  /** Whether the replica has been quiesced since its start, and so has had no leader. See `dormancy.ts`. */
+  get isDormant(): boolean {
+    return this.#isDormant
+  }
+
+  /** A host restarts thousands of replicas at once, so a stored one starts dormant. */
   override start(pending: () => PendingWork): void {
     super.start(pending)
     this.#setTicking(this.#isTicking)
     if (!this.#parts.lifecycle.isActive || this.#options.quiesceAfterMs === Infinity) return
     this.#quiesce()
-    this.#options.pacer.add(this.#resume)
+    this.#isDormant = true
+  }
+
+  resumeInTurn(): void {
+    if (this.#isDormant) this.#options.pacer.add(this.#resume)
   }
 
   override refusal(context: RequestContext): Promise<never> | null {
@@ -132,6 +144,7 @@ export class ReplicaTicker extends HostTicker {
       this.#contactPeersAt = -Infinity
       pacer.remove(this.#resume)
       this.#parts.loop.startTimer()
+      if (this.#isDormant) this.#endDormancy()
     }
     this.#tickUnlessCovered()
   }
@@ -240,6 +253,7 @@ export class ReplicaTicker extends HostTicker {
     peers.forget(peer)
     this.#contactAt = clock.now()
     if (!this.#takesPart()) return
+    if (this.#isDormant) return this.onDormantPeerInterrupted?.(peer)
     const isAffected = core.leader === id ? !this.#hasQuorum(false) : peers.activeLeader === null
     if (isAffected && this.#isQuiesced) pacer.add(this.#resume)
     if (core.leader !== id) return
@@ -365,6 +379,17 @@ export class ReplicaTicker extends HostTicker {
     this.#setTicking(false)
   }
 
+  /** If the group is known to have no leader, a request need not wait for an election timeout. */
+  #endDormancy(): void {
+    const { loop, peers } = this.#parts
+    this.#isDormant = false
+    this.onDormantPeerInterrupted = null
+    if (!peers.needsNoLeader) return
+    peers.setNeedsNoLeader(false)
+    this.#campaignAt = -Infinity
+    loop.setRate('every-tick')
+  }
+
   #withdraw(): void {
     if (this.#hasPromised) this.#callbacks.withdraw()
     this.#hasPromised = false
@@ -380,7 +405,7 @@ export class ReplicaTicker extends HostTicker {
   #end(): void {
     this.#callbacks.withdraw()
     this.#setTicking(false)
-    this.#isQuiesced = false
+    this.#isQuiesced = this.#isDormant = false
     this.#endWaking()
     this.#options.pacer.remove(this.#resume)
     this.#options.probePacer.remove(this.#probe)
@@ -406,14 +431,17 @@ export class ReplicaTicker extends HostTicker {
 
   /**
    * Campaigns at once, so that a new group does not wait for an election timeout. The other replicas may not have started
-   * yet, so the pre-vote is repeated until the first election has begun.
+   * yet, so the pre-vote is repeated until the first election has begun. In a dormant group, the replica that has the
+   * request campaigns, unless it has just granted a peer's pre-vote.
    */
   #campaignFirst(): void {
     const { clock, heartbeatIntervalMs } = this.#options
     const { core } = this.#parts
     const isFirstTerm = core.status().term === 1
     this.#campaignAt = isFirstTerm ? clock.now() + heartbeatIntervalMs : Infinity
-    if (isFirstTerm) core.timing.campaign()
+    const { needsLeader, needsFollowers: isAwaited } = this.pending()
+    const hasRequest = (needsLeader || isAwaited) && core.leader === null && !this.#tieBreaker.isYielding
+    if (isFirstTerm || hasRequest) core.timing.campaign()
   }
 
   /** Resumes peers, and asks a leader among them for heartbeats. An unsolicited response tells them nothing but the term. */

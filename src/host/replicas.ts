@@ -16,6 +16,7 @@ import { detached } from '../node/util/async-context.ts'
 import { promiseTry } from '../node/util/async.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
 import { groupConfig, type HostConfig } from './config.ts'
+import { Dormancy } from './dormancy.ts'
 import { GroupError } from './errors.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { AnyHostOptions } from './options.ts'
@@ -47,6 +48,7 @@ export interface UnusableReplica {
 type CatalogNode = Pick<StartedNode, 'config' | 'lifecycle' | 'incarnations'>
 
 export class Replicas {
+  readonly dormancy: Dormancy
   readonly #callbacks: AnyHostOptions
   readonly #options: HostConfig
   readonly #catalog: Catalog
@@ -82,6 +84,7 @@ export class Replicas {
     this.#catalog = catalog
     this.#multiplexer = multiplexer
     this.#member = member
+    this.dormancy = new Dormancy(options, catalog, multiplexer)
   }
 
   get limits(): HostConfig['limits'] {
@@ -106,12 +109,13 @@ export class Replicas {
     this.#isDraining = true
   }
 
-  /** Has the groups that this host leads activate the catalog's version, although they may be quiesced. */
+  /** Has the groups that this host leads, and the dormant ones, activate the catalog's version, although they may be quiesced. */
   followVersion(): void {
     const { pacer, agreedVersion } = this.#options
     for (const { id, running } of this.#replicas.values())
       if (running?.core.leader === id && running.applier.version < agreedVersion())
         pacer.add(() => running.ticker.recordActivity())
+      else this.dormancy.check(id)
   }
 
   /** Starts the stored replicas. It needs no quorum of the catalog. */
@@ -171,6 +175,7 @@ export class Replicas {
       else this.#unusable.add(name)
       this.#changed.delete(name)
       const replica = this.#replicas.get(name)
+      if (replica !== undefined && this.#catalog.moving.has(name)) this.dormancy.check(replica.id)
       if (
         replica?.id !== this.#assigned(name)?.id ||
         replica?.state === 'starting' ||
@@ -444,6 +449,7 @@ export class Replicas {
       (record?.replicas ?? []).map(({ id: peer, host }) => ({ id: peer, name: host.name, address: null })),
     )
     watchCatchUp(started)
+    this.dormancy.add(group, started, started.ticker as ReplicaTicker)
     // All logs of a host are on one disk, so the others have been rolled back as well.
     const shutOutHost = (): void =>
       void this.#member.incarnations.shutOut(
@@ -510,6 +516,7 @@ export class Replicas {
 
   /** Runs when a node no longer uses its storage or its state machine. */
   async #stopped(replica: LocalReplica, started: StartedNode, release: () => Promise<void>): Promise<void> {
+    this.dormancy.remove(replica.id)
     await release().catch((err: unknown) =>
       started.config.log('error', `onReplicaStopped threw: ${describeCause(err)}`, { err }),
     )

@@ -191,7 +191,9 @@ export class Rereplicator {
   ): Promise<Plan> {
     const { catalog, member } = this.#client
     const responses = await this.#balancer.collect(context)
-    const led = new Set(responses.flatMap(({ groups }) => groups.map(([group]) => group)))
+    const withQuorum = new Set(
+      responses.flatMap(({ groups, dormant }) => [...groups, ...dormant].map(([group]) => group)),
+    )
     const spares = responses.flatMap(({ host: name, isDraining }) => {
       const id = findMember(member.applier.membership, name)?.id
       if (id === undefined || isDraining || dead.includes(name)) return []
@@ -209,7 +211,7 @@ export class Rereplicator {
       const candidates = spares.filter(({ host }) => canTake(group, host))
       // A group without a quorum could not carry out the move now. If its target were changed regardless, it would give up
       // replicas as soon as the hosts return.
-      const hasQuorum = led.has(group.name)
+      const hasQuorum = withQuorum.has(group.name)
       if (!hasQuorum || candidates.length === 0) {
         const problem = hasQuorum ? 'has no other host to move to' : 'has no leader'
         plan.blocked.push({ group: group.name, problem })

@@ -1,6 +1,12 @@
 import { describe, expect } from 'vitest'
 import type { TestNode } from '../support/driver-cluster.ts'
-import { groupNames, hostTest } from '../support/host-cluster.ts'
+import {
+  groupNames,
+  type HostCluster,
+  type HostOptions,
+  hostTest,
+  type TestHost,
+} from '../support/host-cluster.ts'
 
 describe('quiescence', () => {
   hostTest('idle groups send nothing, and stay ready', async (cluster) => {
@@ -195,4 +201,104 @@ describe('quiescence', () => {
     const restarted = await cluster.start('a', { members: undefined, quiesceAfterMs: Infinity })
     expect(restarted.metrics()).toMatchObject({ replicas: 1, quiesced: 0 })
   })
+})
+
+describe('after a restart of all hosts', () => {
+  const local = { consistency: 'local' } as const
+
+  async function restart(cluster: HostCluster, options: HostOptions = {}) {
+    for (const name of 'abc') cluster.crash(name)
+    const hosts = await Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name, options)))
+    await cluster.until(() => hosts.every((host) => host.health() === 'ready'))
+    return hosts as [TestHost, TestHost, TestHost]
+  }
+
+  for (const request of ['propose', 'read', 'waitForLeader'] as const)
+    hostTest(
+      `idle groups are ready without a leader, until ${request} elects one at once`,
+      async (cluster) => {
+        await cluster.bootstrap(groupNames(2))
+        await cluster.leader('g0')?.propose('x')
+        await cluster.quiesced()
+        const [, b] = await restart(cluster)
+        await cluster.sleep(12_000)
+        const node = await b.group('g0')
+        expect([await node.read(null, local), node.health(), cluster.sentMessages()]).toEqual([
+          ['x'],
+          'ready',
+          0,
+        ])
+        expect(b.metrics()).toMatchObject({
+          dormant: 2,
+          quiesced: 2,
+          leaderless: 0,
+          stale: 0,
+          underReplicated: 0,
+        })
+        const start = cluster.time.now
+        await (request === 'waitForLeader' ? node.waitForLeader() : node[request](null))
+        expect(cluster.time.now - start).toBeLessThan(50)
+        expect(b.metrics()).toMatchObject({ dormant: 1, leaders: 1 })
+      },
+    )
+
+  hostTest(
+    'a host that starts long before the others reports no quorum, and elects nothing',
+    async (cluster) => {
+      await cluster.bootstrap(['g'])
+      for (const name of 'abc') cluster.crash(name)
+      const a = await cluster.start('a')
+      await cluster.sleep(15_000)
+      expect(a.degradedGroups()).toMatchObject([{ stale: 'no-quorum' }])
+      await Promise.all([cluster.start('b'), cluster.start('c')])
+      await cluster.quiesced()
+      expect([a.metrics().dormant, cluster.sentMessages()]).toEqual([1, 0])
+    },
+  )
+
+  hostTest('a write whose commit index was lost becomes visible to local reads', async (cluster) => {
+    await cluster.bootstrap(['g'])
+    for (const { storage } of cluster.machines.values()) {
+      const log = storage.log(storage.logs().find((name) => name.startsWith('g@')) as string)
+      const write = log.write.bind(log)
+      log.write = (batch) => (batch.mustSync ? write(batch) : Promise.resolve())
+    }
+    await cluster.leader('g')?.propose('x')
+    await restart(cluster)
+    for (const node of cluster.replicas('g')) expect(await node.read(null, local)).toEqual(['x'])
+  })
+
+  for (const when of ['before the restart', 'while it was dormant'])
+    hostTest(`a replica catches up on a write that it missed ${when}`, async (cluster) => {
+      await cluster.bootstrap(['g'])
+      if (when === 'while it was dormant') await restart(cluster)
+      cluster.network.isolate('c')
+      await cluster.replicas('g')[0]?.propose('x')
+      await cluster.sleep(3000)
+      cluster.network.heal()
+      if (when === 'before the restart') await restart(cluster)
+      await cluster.sleep(3000)
+      expect(await cluster.replicas('g')[2]?.read(null, local)).toEqual(['x'])
+    })
+
+  const reasons: Record<string, (cluster: HostCluster, a: TestHost) => unknown> = {
+    'a leader task': (cluster) => cluster.replicas('g')[1]?.whileLeader(() => {}),
+    'a move': (_, a) => a.setReplicas('g', ['a', 'b']),
+    'a dead host': (cluster) => cluster.crash('c'),
+    'a stopped replica': (_, a) => a.stopGroup('g'),
+    'a new version': (cluster) => restart(cluster, { version: 2 }),
+    'a host that leaves': (cluster, a) =>
+      cluster
+        .start('d')
+        .then(() => cluster.sleep(2000))
+        .then(() => a.leave()),
+  }
+  for (const [reason, cause] of Object.entries(reasons))
+    hostTest(`a dormant group elects a leader for ${reason}`, async (cluster) => {
+      await cluster.bootstrap(['g'])
+      const [a] = await restart(cluster)
+      expect(a.metrics().dormant).toBe(1)
+      await cause(cluster, a)
+      await cluster.until(() => cluster.leader('g') !== undefined, 15_000)
+    })
 })

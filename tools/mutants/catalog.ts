@@ -1252,6 +1252,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/server/repair.test.ts'],
   },
   {
+    id: 'H71',
+    description: 'a dormant replica takes a peer at another index for one that agrees',
+    file: 'src/host/dormancy.ts',
+    find: 'if (theirs === position) {',
+    replace: 'if (true) {',
+    suites: ['test/host/quiescence.test.ts'],
+  },
+  {
+    id: 'H72',
+    description: 'a replica stays dormant although its last entries may have been acknowledged',
+    file: 'src/host/dormancy.ts',
+    find: 'commit < lastIndex ||',
+    replace: '',
+    suites: ['test/host/quiescence.test.ts'],
+  },
+  {
     id: 'H70',
     description: 'a failed move shrinks a group whose new replica was to replace a lost one',
     file: 'src/host/catalog.ts',

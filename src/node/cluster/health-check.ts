@@ -22,7 +22,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
   readonly applier: Pick<Applier, 'index' | 'membership' | 'stalledMs'>
-  readonly peers: Pick<Peers, 'activeLeader' | 'hasNoQuorum'>
+  readonly peers: Pick<Peers, 'activeLeader' | 'hasNoQuorum' | 'needsNoLeader'>
   readonly reports: Reports
 }
 
@@ -69,7 +69,7 @@ export class HealthCheck {
     const leader = peers.activeLeader
     if (leader === null && peers.hasNoQuorum) return 'no-quorum'
     if (!lifecycle.hasCaughtUp || writes.snapshots.length > 0) return 'starting'
-    if (leader === null) return 'electing'
+    if (leader === null) return peers.needsNoLeader ? 'ready' : 'electing'
     const now = this.#options.clock.now()
     if (leader === this.#contact.leader && now - this.#contact.at >= limitMs) return 'network-stalled'
     // Lag is measured against the other members and not against the commit index. Under overload all members have a

@@ -33,6 +33,7 @@ export class Peers {
   readonly #addedAt = new Map<NodeId, number>()
   /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
   #leaderlessSince: number | null = null
+  #needsNoLeader = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -51,11 +52,21 @@ export class Peers {
     return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
   }
 
+  /** Whether the cluster has no leader only because nothing needs one: a quorum is reachable, idle and up to date. */
+  get needsNoLeader(): boolean {
+    return this.#needsNoLeader
+  }
+
+  setNeedsNoLeader(needsNoLeader: boolean): void {
+    this.#needsNoLeader = needsNoLeader
+    this.onTimer()
+  }
+
   /** Records whether the node has an active leader now. */
   onTimer(): void {
     const { isActive, isRemoved } = this.#parts.lifecycle
     if (!isActive || isRemoved) return
-    const hasLeader = this.activeLeader !== null
+    const hasLeader = this.activeLeader !== null || this.#needsNoLeader
     this.#leaderlessSince = hasLeader ? null : (this.#leaderlessSince ?? this.#options.clock.now())
   }
 

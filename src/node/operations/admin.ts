@@ -44,7 +44,16 @@ type Options = Config<
 >
 type Parts = Pick<
   AllParts,
-  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'proposals' | 'reads' | 'succession'
+  | 'lifecycle'
+  | 'tasks'
+  | 'core'
+  | 'ticker'
+  | 'applier'
+  | 'peers'
+  | 'rpc'
+  | 'proposals'
+  | 'reads'
+  | 'succession'
 >
 type ChangeResult = RpcResponses['changeMembership']
 
@@ -60,7 +69,8 @@ export class Admin {
   }
 
   async waitForLeader(context: RequestContext): Promise<NodeId> {
-    const { lifecycle, core } = this.#parts
+    const { lifecycle, core, ticker } = this.#parts
+    if (core.leader === null) ticker.recordRequest('proposal')
     const hasLeader = (): boolean => {
       lifecycle.assertServing()
       return core.leader !== null

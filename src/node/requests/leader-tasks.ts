@@ -54,6 +54,11 @@ export class LeaderTasks {
     parts.lifecycle.onStopped(() => this.#close())
   }
 
+  /** The number of registered tasks, whether or not they are running. */
+  get size(): number {
+    return this.#registrations.size
+  }
+
   /** Whether a task that has failed is waiting to be restarted. */
   get isRestartPending(): boolean {
     return this.#isRestartPending && this.#registrations.size > 0

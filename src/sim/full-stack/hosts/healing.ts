@@ -152,8 +152,12 @@ export class Healing {
     const { name, running, history, isDeleted } = group
     if (isDeleted) return `the deleted group ${name} does not stop`
     const leader = leaderOf(running)
-    if (leader === undefined) return `${name} does not elect a leader`
-    if (leader.task?.isRunning !== true) return `the leader of ${name} does not start its whileLeader task`
+    const isDormant = running.every(
+      ({ node, task }) => task === null && node.leader === null && node.health() === 'ready',
+    )
+    if (leader === undefined && !isDormant) return `${name} does not elect a leader`
+    if (isDormant && group.isQuiesced) this.#world.cover('group dormant after a restart')
+    if (leader?.task?.isRunning === false) return `the leader of ${name} does not start its whileLeader task`
     const hosts = this.#deployment.running[0]?.host.groups().find((info) => info.name === name)?.hosts ?? []
     for (const { node, label } of running) {
       const { applied, confState, version } = node.status()
@@ -220,7 +224,8 @@ export class Healing {
     const succeeds = ({ call, node }: GroupMember, method: 'openSession' | 'barrier'): Promise<boolean> =>
       this.#operator.attempt(call<unknown>(`${method}()`, timeoutMs, () => node[method]({ timeoutMs })))
     await this.#await(async () => {
-      const leader = leaderOf(replicas)
+      // The first request to a dormant group elects its leader.
+      const leader = replicas.every(({ node }) => node.leader === null) ? replicas[0] : leaderOf(replicas)
       return leader !== undefined && (await succeeds(leader, 'openSession'))
         ? null
         : `${group.name} does not accept writes`
@@ -252,7 +257,9 @@ export class Healing {
     const world = this.#world
     const { network } = this.#deployment.wire
     await this.#settle()
-    const candidates = this.#deployment.groups.active.filter(({ running }) => running.length >= 3)
+    const candidates = this.#deployment.groups.active.filter(
+      ({ running, leaders }) => running.length >= 3 && leaders.length > 0,
+    )
     if (candidates.length === 0) return
     const group = this.#rng.pick(candidates)
     const leader = leaderOf(group.running) as GroupMember

@@ -118,7 +118,9 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
       this.#groups.messages++
       this.history?.durability.sent(this.id, message)
     })
-    this.task = new LeaderTask(this.#world, this.number, node, history)
+    // A group without leader tasks stays dormant after a restart.
+    const hasTask = this.#world.rng.fork(`leader task of ${this.groupName}`).below(2) === 0
+    if (hasTask) this.task = new LeaderTask(this.#world, this.number, node, history)
     this.#world.observers.add(this.#observe)
   }
 

@@ -33,6 +33,7 @@ export const requiredCoverage: readonly string[] = [
   'group created',
   'group created from a backup',
   'group deleted',
+  'group dormant after a restart',
   'group recreated',
   'host drained',
   'host exited during a move',
