@@ -405,7 +405,8 @@ export class ReplicaTicker extends HostTicker {
   #end(): void {
     this.#callbacks.withdraw()
     this.#setTicking(false)
-    this.#isQuiesced = this.#isDormant = false
+    this.#isQuiesced = false
+    this.#isDormant = false
     this.#endWaking()
     this.#options.pacer.remove(this.#resume)
     this.#options.probePacer.remove(this.#probe)

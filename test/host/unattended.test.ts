@@ -115,7 +115,7 @@ describe('moves', () => {
       if (fault === 'is on a dead host') cluster.crash('d')
       await expect(a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 25_000 })).rejects.toMatchObject({
         reason: 'move-failed',
-        message: expect.stringMatching(reason),
+        message: expect.stringMatching(reason) as unknown,
       })
       await (await b.group('g')).propose('x')
       expect([placement(a), (await b.group('g')).members().length]).toEqual([['abc'], 3])
