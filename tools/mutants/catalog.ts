@@ -1606,10 +1606,10 @@ export const hostMutants: readonly Mutant[] = [
   },
   {
     id: 'H12',
-    description: 'a restarted replica stays quiesced, although it is behind',
-    file: 'src/host/replica-ticker.ts',
-    find: '    this.#quiesce()\n    this.#options.pacer.add(this.#resume)\n',
-    replace: '    this.#quiesce()\n',
+    description: 'a restarted replica stays dormant, although it is behind or has work',
+    file: 'src/host/replicas.ts',
+    find: 'this.dormancy.add(group, started, started.ticker as ReplicaTicker)',
+    replace: '',
   },
   {
     id: 'H13',
@@ -1709,7 +1709,7 @@ export const hostMutants: readonly Mutant[] = [
     id: 'H64',
     description: 'the target of a group without a quorum is changed when its host is dead',
     file: 'src/host/rereplicator.ts',
-    find: 'led.has(group.name)',
+    find: 'withQuorum.has(group.name)',
     replace: 'true',
   },
 
