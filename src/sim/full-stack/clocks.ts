@@ -1,7 +1,6 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
-import type { ConfState, Term } from '../../core/types.ts'
-import type { EntryId } from '../../core/types.ts'
+import type { ConfState, EntryId, Term } from '../../core/types.ts'
 import type { ApplyContext } from '../../node/api/state-machine.ts'
 import { maxClockErrorMs } from '../../node/cluster/agreed-clock.ts'
 import type { Clock } from '../../node/util/clock.ts'

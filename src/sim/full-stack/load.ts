@@ -153,7 +153,9 @@ export class Load {
   /** The disk of a follower stalls. The entries that wait for it must stay within a limit for the whole process. */
   async #stallDisk(): Promise<void> {
     const { world, all } = this.#deployment
-    const { number } = this.#clusters[0]?.running.find(({ node }) => node.leader !== node.id) as Target
+    const { number } = (this.#clusters[0] as Cluster).running.find(
+      ({ node }) => node.leader !== node.id,
+    ) as Target
     const clusters = this.#clusters
     const followers = clusters.flatMap(({ running }) => running.filter((one) => one.number === number))
     const entries = (): number => followers.reduce((sum, { node }) => sum + node.status().lastIndex, 0)

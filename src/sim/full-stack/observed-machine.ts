@@ -202,7 +202,8 @@ export class ObservedMachine {
     if (!this.#isStalled)
       return new Promise((resolve) => this.#owner.clock.setTimer(this.#world.config.applyMs, resolve))
     this.#world.cover('apply stalled')
-    while (this.#isStalled) await this.#sleep(50)
+    do await this.#sleep(50)
+    while (this.#isStalled as boolean)
   }
 
   #query({ query, floors }: TaggedQuery, context: VersionContext): unknown {

@@ -179,7 +179,7 @@ export class SimulatedTransport implements Transport {
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     const bytes = request.slice()
-    return this.#exchange(this.#addressOf(to), to, bytes, !isUrgent, signal, (handler) =>
+    return this.#exchange(this.#addressOf(to), to, bytes, { isBulk: !isUrgent, signal }, (handler) =>
       handler.handleRequest?.(this.#id, bytes, this.#endpoint.name),
     )
   }
@@ -205,7 +205,7 @@ export class SimulatedTransport implements Transport {
   }
 
   discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#exchange(address, null, new Uint8Array(), false, signal, (handler) =>
+    return this.#exchange(address, null, new Uint8Array(), { isBulk: false, signal }, (handler) =>
       Promise.resolve(handler.describe?.() as Uint8Array),
     )
   }
@@ -238,8 +238,7 @@ export class SimulatedTransport implements Transport {
     address: string,
     to: NodeId | null,
     request: Uint8Array,
-    isBulk: boolean,
-    signal: AbortSignal | undefined,
+    { isBulk, signal }: { isBulk: boolean; signal: AbortSignal | undefined },
     handle: (handler: TransportHandler) => Promise<Uint8Array> | undefined,
   ): Promise<Uint8Array> {
     const { number, clock } = this.#endpoint
