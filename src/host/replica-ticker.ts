@@ -206,6 +206,9 @@ export class ReplicaTicker extends HostTicker {
     if ((type !== 'MsgHeartbeat' && type !== 'MsgHeartbeatResp') || !covered) return
     const { id, leader, term } = core.status()
     if (message.term !== term || leader !== (type === 'MsgHeartbeat' ? from : id)) return
+    // The commit index may have been announced while this follower was absent. A heartbeat carries it only up to the
+    // follower's match index, so the leader must announce it again once the follower has caught up.
+    if (!peers.isCovered(from)) this.#announced = 0
     peers.cover(from)
     if (leader !== id) this.#setTicking(false)
   }

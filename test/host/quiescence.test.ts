@@ -88,6 +88,25 @@ describe('quiescence', () => {
     },
   )
 
+  hostTest(
+    'a heartbeat tells a returning follower the commit index, since a MsgApp may not',
+    async (cluster) => {
+      await cluster.bootstrap(['g'])
+      const leader = cluster.leader('g') as TestNode
+      const follower = cluster.replicas('g').find((node) => node !== leader) as TestNode
+      let announced = 0
+      follower.on('messageReceived', ({ message }) => {
+        if (message.type === 'MsgHeartbeat') announced = message.commit
+      })
+      cluster.network.isolate(follower.name)
+      await leader.propose('x')
+      await cluster.sleep(3000)
+      cluster.network.heal()
+      await cluster.sleep(5000)
+      expect(announced).toBe(leader.status().commit)
+    },
+  )
+
   hostTest('groups without a quorum elect leaders once it returns, without any request', async (cluster) => {
     await cluster.bootstrap(groupNames(3))
     for (const name of ['a', 'b', 'c']) cluster.network.isolate(name)
