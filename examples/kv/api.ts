@@ -58,10 +58,8 @@ export interface KeyPage {
   readonly more: boolean
 }
 
-/** Response to `GET /members` and to membership changes. */
+/** Response to `GET /members`. */
 export interface Membership {
-  /** Log index of the current configuration, for use as `expectedConfIndex`. */
-  readonly index: number
   readonly members: readonly (Member & {
     readonly leader: boolean
     /** HTTP address, or `null` until the member has announced it. */

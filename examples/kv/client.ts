@@ -1,8 +1,6 @@
 /** HTTP clients for one node and for a cluster. */
 
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
-import type { Writable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Address, formatAddress } from './address.ts'
 import type { NodeStatus } from './api.ts'
@@ -13,10 +11,6 @@ export interface KvRequest {
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string | Uint8Array
-  /** Receives the body of a 200 response, instead of `KvResponse.body`. The timeout then applies to each chunk. */
-  readonly output?: Writable
-  /** For a write or a request with `output`, the route that a node must serve first. The default is `/ready`. */
-  readonly probePath?: string
 }
 
 export interface KvResponse {
@@ -52,7 +46,7 @@ export class NodeClient {
   }
 
   /** @throws NoResponseError */
-  request({ method, path, body, output, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
+  request({ method, path, body, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new NoResponseError('The client is closed', false)
       let sent = false
@@ -75,19 +69,12 @@ export class NodeClient {
       request.on('response', (response) => {
         const { statusCode: status = 0 } = response
         const chunks: Buffer[] = []
-        const succeed = (): void => {
+        response.on('error', fail)
+        response.on('data', (chunk: Buffer) => chunks.push(chunk))
+        response.on('end', () => {
           clearTimeout(timer)
           resolve({ status, headers: response.headers, body: Buffer.concat(chunks), node: this })
-        }
-        response.on('error', fail)
-        if (output === undefined || status !== 200)
-          response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('end', succeed)
-        else {
-          // Report a full disk as such, not as a failure of the node.
-          output.on('error', reject)
-          pipeline(response, output).then(succeed, fail)
-          response.on('data', () => timer.refresh())
-        }
+        })
       })
       request.end(body)
     })
@@ -115,20 +102,20 @@ export class ClusterClient {
   }
 
   /**
-   * Sends a request, retrying on 503 until the timeout. Never retries a write that may have been applied.
+   * Sends a request, retrying on 503 until the timeout, or until every node has reported that it has no quorum.
+   * Never retries a write that may have been applied.
    * @throws UnreachableError if no node responds
    * @throws NoResponseError if a write gets no response
    */
   async request(request: KvRequest, timeoutMs: number): Promise<KvResponse> {
     const deadline = performance.now() + timeoutMs
-    const { method, output, probePath = '/ready' } = request
-    if (method === 'GET' && output === undefined) return this.#hedgedRead(request, deadline)
+    if (request.method === 'GET') return this.#hedgedRead(request, deadline)
     for (;;) {
       // A stalled node still accepts connections and could apply the write much later, so probe first.
-      const probe = await this.#hedgedRead({ method: 'GET', path: probePath }, deadline)
+      const probe = await this.#hedgedRead({ method: 'GET', path: '/ready' }, deadline)
       if (probe.status === 503) return probe
       try {
-        this.mayHaveWritten = method !== 'GET'
+        this.mayHaveWritten = true
         const response = await probe.node.request(request, attemptTimeout(deadline))
         if (response.status === 503) this.mayHaveWritten = false
         if (response.status !== 503 || performance.now() >= deadline) return response
@@ -158,7 +145,7 @@ export class ClusterClient {
           return response
         }
         unavailable.push(response)
-        if (performance.now() >= deadline) break
+        if (performance.now() >= deadline || parseObject(response.body)['health'] === 'no-quorum') break
         await sleep(retryDelayMs)
       }
       throw new Error('Node unavailable')
@@ -186,10 +173,6 @@ function attemptTimeout(deadline: number): number {
 
 export function keyPath(key: string): string {
   return `/kv/${encodeURIComponent(key)}`
-}
-
-export function jsonPost(path: string, body: object): KvRequest {
-  return { method: 'POST', path, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
 }
 
 /** Returns the JSON body of a successful response. Throws on an error status, or if `requiredField` is missing. */

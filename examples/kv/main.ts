@@ -1,12 +1,11 @@
 /** Entry point of `npm run kv`. */
 
 import packageJson from '../../package.json' with { type: 'json' }
-import { addClusterCommands } from './cli/cluster.ts'
 import { addKeyCommands } from './cli/keys.ts'
 import { addGlobalOptions } from './cli/options.ts'
-import { addHelpCommand, createProgram, runProgram } from './cli/program.ts'
-import { addSnapshotCommands } from './cli/snapshot.ts'
+import { createProgram, runProgram } from './cli/program.ts'
 import { addStartCommand } from './cli/start.ts'
+import { addStatusCommand } from './cli/status.ts'
 import { addUpCommand } from './cli/up.ts'
 import { addWatchCommand } from './cli/watch.ts'
 
@@ -17,8 +16,7 @@ addGlobalOptions(program)
 addUpCommand(program)
 addStartCommand(program)
 addKeyCommands(program)
-addClusterCommands(program)
-addSnapshotCommands(program)
+addStatusCommand(program)
 addWatchCommand(program)
 
 // These are separate programs in the repository. A bundled build does not include them.
@@ -33,7 +31,5 @@ if (process.argv[1]?.endsWith('.ts'))
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../tools/chaos/main.ts',
     })
-
-addHelpCommand(program)
 
 void runProgram(program)

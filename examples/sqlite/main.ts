@@ -1,6 +1,5 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import Fastify, { LogController } from 'fastify'
 import { CommandRejectedError, OptionsError, OutcomeUnknownError, RefusedError, UsageError } from 'quorate'
 import { openNode } from 'quorate/node'
@@ -35,7 +34,6 @@ for (const name of Object.keys(bank.queries))
   app.get<{ Querystring: Params }>(`/queries/${name}`, ({ query }) =>
     node.read({ name, params: { ...query } }),
   )
-app.get('/backup', (_, reply) => reply.type('application/octet-stream').send(Readable.from(node.backup())))
 app.get('/health/ready', (_, reply) =>
   reply.code(node.health() === 'ready' ? 200 : 503).send({ health: node.health() }),
 )

@@ -19,6 +19,7 @@ export interface Reply<Body> {
 export class Member {
   readonly name: string
   readonly url: string
+  readonly raftAddress: string
   readonly directory: string
   readonly #script: string
   readonly #env: NodeJS.ProcessEnv
@@ -33,6 +34,7 @@ export class Member {
     this.#hasHttp = hasHttp
     this.name = env.NAME
     this.url = `http://127.0.0.1:${env.PORT}`
+    this.raftAddress = (JSON.parse(env.MEMBERS) as Record<string, string>)[env.NAME]!
     this.directory = env.DIRECTORY
     this.#script = script
     this.#env = env

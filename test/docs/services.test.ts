@@ -1,10 +1,11 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/tcp-network.ts'
 import { nodeArguments, useProject } from './project.ts'
 
@@ -94,11 +95,14 @@ test('the service of the getting-started guide survives a lost disk, and is rest
   await waitFor([0], '/health', '"ready"')
   await waitFor([0], '/A1', sold)
 
-  writeFileSync(join(cwd, 'seats.backup'), Buffer.from(await (await request(1, '/backup')).arrayBuffer()))
+  const backup = join(cwd, 'seats.backup')
+  expect(await quorate('backup', backup, `--endpoints=127.0.0.1:${raftPorts[0]}`)).toMatchObject({ code: 0 })
   expect(await post(0, '/A2/hold/bob')).toMatch(/^200 /)
   await kill(0, 1, 2)
   rmSync(join(cwd, 'data'), { recursive: true })
-  execFileSync(process.execPath, nodeArguments('restore.ts'), { cwd })
+  expect(
+    await quorate('restore', backup, join(cwd, 'data/seats-0'), '--name=seats-0', '--yes'),
+  ).toMatchObject({ code: 0 })
   start(0)
   await waitFor([0], '/health', '"ready"')
   start(1, 2)

@@ -49,64 +49,24 @@ export function reachableStatuses(nodes: readonly NodeInfo[]): NodeStatus[] {
   return nodes.flatMap(({ status }) => status ?? [])
 }
 
-/** Returns the leader with the highest term, ignoring nodes of other clusters. */
+/** Returns the leader with the highest term. */
 export function findLeader(nodes: readonly NodeInfo[]): NodeStatus | undefined {
-  const statuses = reachableStatuses(nodes)
-  const clusterId = commonClusterId(statuses)
-  return statuses
-    .filter((node) => node.role === 'leader' && node.clusterId === clusterId)
+  return reachableStatuses(nodes)
+    .filter(({ role }) => role === 'leader')
     .sort((a, b) => b.term - a.term)[0]
 }
 
-/** Returns the cluster ID that the most nodes report. */
-function commonClusterId(statuses: readonly NodeStatus[]): string | undefined {
-  const ids = statuses.flatMap(({ clusterId }) => clusterId ?? [])
-  const count = (id: string): number => ids.filter((other) => other === id).length
-  return ids.toSorted((a, b) => count(b) - count(a))[0]
-}
-
-/** Returns the nodes whose cluster ID differs from the one that the most nodes report. */
-export function findForeignNodes(nodes: readonly NodeInfo[]): NodeStatus[] {
-  const statuses = reachableStatuses(nodes)
-  const clusterId = commonClusterId(statuses)
-  return statuses.filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
-}
-
-export interface QuorumLoss {
-  readonly message: string
-  /** Names of the unreachable voters. */
-  readonly missing: readonly string[]
-}
-
-/**
- * Returns `null` unless at most half of the voters are reachable. The members may reach each other although the client
- * does not reach them all, so a member that is in contact with a leader proves that there is a quorum.
- */
-export function findQuorumLoss(nodes: readonly NodeInfo[]): QuorumLoss | null {
-  const all = reachableStatuses(nodes)
-  const clusterId = commonClusterId(all)
-  const statuses = all.filter((node) => node.clusterId === clusterId && node.health !== 'removed')
-  const voters = statuses.toSorted((a, b) => b.applied - a.applied)[0]?.voters ?? []
-  const missing = voters.filter((voter) => !statuses.some(({ name }) => name === voter))
-  const reachable = voters.length - missing.length
-  const needed = Math.floor(voters.length / 2) + 1
-  if (voters.length === 0 || reachable >= needed || statuses.some(({ health }) => health === 'ready'))
-    return null
-  return {
-    message: `The quorum is lost: ${reachable} of ${voters.length} voters reachable, ${needed} needed`,
-    missing,
-  }
+/** Returns whether a node reports that it has no quorum, and no other node contradicts it. */
+export function isQuorumLost(nodes: readonly NodeInfo[]): boolean {
+  const healths = reachableStatuses(nodes).map(({ health }) => health)
+  return healths.includes('no-quorum') && !healths.includes('ready')
 }
 
 export function formatSummary(nodes: readonly NodeInfo[]): string {
-  const statuses = reachableStatuses(nodes)
+  const reachable = `${reachableStatuses(nodes).length} of ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} reachable`
   const leader = findLeader(nodes)
-  return [
-    findQuorumLoss(nodes)?.message ??
-      `${statuses.length} of ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} reachable`,
-    ...findForeignNodes(nodes).map(({ name }) => `node ${name} belongs to another cluster`),
-    leader === undefined ? 'no leader' : `node ${leader.name} is leader in term ${leader.term}`,
-  ].join('; ')
+  if (leader !== undefined) return `${reachable}; node ${leader.name} is leader in term ${leader.term}`
+  return `${reachable}; ${isQuorumLost(nodes) ? 'the quorum is lost' : 'no leader'}`
 }
 
 export function formatStatusTable(nodes: readonly NodeInfo[]): string[] {

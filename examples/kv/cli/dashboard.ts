@@ -2,9 +2,9 @@
 
 import {
   findLeader,
-  findQuorumLoss,
   formatStatusTable,
   formatSummary,
+  isQuorumLost,
   type NodeInfo,
   reachableStatuses,
 } from './cluster-status.ts'
@@ -89,9 +89,8 @@ function formatRoles(nodes: readonly NodeInfo[]): string {
 export function health(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
   if (statuses.length === 0) return 'UNREACHABLE'
-  if (findQuorumLoss(nodes) !== null) return 'NO QUORUM'
   const leader = findLeader(nodes)
-  if (leader === undefined) return 'NO LEADER'
+  if (leader === undefined) return isQuorumLost(nodes) ? 'NO QUORUM' : 'NO LEADER'
   const members = new Set([...leader.voters, ...leader.learners])
   // A node that was removed, or has not been added yet, is not expected to know the leader.
   const followers = statuses.filter(

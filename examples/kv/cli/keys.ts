@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { isatty } from 'node:tty'
 import { type Command, Option } from 'commander'
+import type { Consistency } from 'quorate'
 import type { KeyPage } from '../api.ts'
 import { keyPath, parseResponse } from '../client.ts'
 import { consistencyOption, integerArg } from './options.ts'
@@ -12,7 +13,8 @@ interface WriteOptions extends ClientOptions {
   readonly ifVersion?: number
 }
 
-interface GetOptions extends Required<ClientOptions> {
+interface GetOptions extends ClientOptions {
+  readonly consistency: Consistency
   readonly json?: true
   readonly prefix?: true
   readonly keysOnly?: true
@@ -64,7 +66,7 @@ export function addKeyCommands(program: Command): void {
 async function get(key: string, options: GetOptions): Promise<void> {
   if (options.keysOnly || options.limit !== undefined)
     throw new Error('--keys-only and --limit require --prefix')
-  const path = `${keyPath(key)}?consistency=${options.consistency}`
+  const path = `${keyPath(key)}?${readQuery(options).toString()}`
   const { body, headers } = await send(options, { method: 'GET', path })
   if (options.json) console.log(formatJson(key, body, Number(headers.etag?.replaceAll('"', ''))))
   else {
@@ -75,8 +77,8 @@ async function get(key: string, options: GetOptions): Promise<void> {
 }
 
 async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
-  const { consistency, json, keysOnly, limit = Number.MAX_SAFE_INTEGER } = options
-  const query = new URLSearchParams({ prefix, consistency, ...(keysOnly && { keysOnly: '1' }) })
+  const { json, keysOnly, limit = Number.MAX_SAFE_INTEGER } = options
+  const query = readQuery(options, { prefix, ...(keysOnly && { keysOnly: '1' }) })
   for (let remaining = limit; remaining > 0;) {
     query.set('limit', String(remaining))
     const response = await send(options, { method: 'GET', path: `/kv?${query.toString()}` })
@@ -89,6 +91,14 @@ async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
     }
     remaining = more ? remaining - items.length : 0
   }
+}
+
+/** The server gives up on an attempt well before the client does, so that its error can name a lost quorum. */
+function readQuery(
+  { consistency, timeout }: GetOptions,
+  others: Record<string, string> = {},
+): URLSearchParams {
+  return new URLSearchParams({ consistency, timeout: String((timeout * 1000) / 4), ...others })
 }
 
 function formatJson(key: string, bytes: Buffer | undefined, version: number): string {

@@ -83,11 +83,6 @@ export const consistencyOption = new Option('--consistency <level>', 'read consi
 
 export const defaultCluster = 'kv'
 
-export const clusterOption = new Option(
-  '--cluster <name>',
-  'cluster name; peers with a different name are rejected',
-).default(defaultCluster)
-
 export function basePortOption(defaultPort: number): Option {
   return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')
     .argParser(integerArg(1, 60_000))
@@ -113,7 +108,7 @@ export const electionOption = new Option(
   .argParser(integerArg(1, 600_000))
   .default(defaultTiming.electionMs)
 
-export const secretVariable = 'QUORATE_KV_SECRET'
+export const secretVariable = 'QUORATE_SECRET'
 
 export type TransportName = 'tcp' | 'http'
 

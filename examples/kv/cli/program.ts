@@ -29,20 +29,6 @@ export function createProgram(name: string): Command {
     })
 }
 
-/** Replaces Commander's `help`, which ignores all names after the first. */
-export function addHelpCommand(program: Command): void {
-  program
-    .command('help [command...]')
-    .description('display help for a command')
-    .action(async (names: string[]) => {
-      let command: Command | undefined = program
-      for (const name of names) command = command?.commands.find((child) => child.name() === name)
-      if (command === undefined) program.error(`error: unknown command '${names.join(' ')}'`)
-      // Parse again, because a command that is a separate program prints its own help.
-      await program.parseAsync([...process.argv.slice(0, 2), ...names, '--help'])
-    })
-}
-
 export async function runProgram(program: Command): Promise<void> {
   handleSignals()
   // A reader such as `head` may close the pipe early.

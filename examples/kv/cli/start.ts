@@ -9,8 +9,8 @@ import { readToken, tokenVariable } from '../token.ts'
 import { withHttpTransport } from './http-peers.ts'
 import {
   addressArg,
-  clusterOption,
   defaultBasePort,
+  defaultCluster,
   faultsOption,
   integerArg,
   membersArg,
@@ -84,7 +84,7 @@ export function addStartCommand(program: Command): Command {
     )
     .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
     .addOption(tokenFileOption)
-    .addOption(clusterOption)
+    .option('--cluster <name>', 'cluster name; peers with a different name are rejected', defaultCluster)
     .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
     .option('--election-ms <ms>', 'election timeout, the same on all nodes (default: 1000)', integerArg(1))
     .option('--snapshot-entries <count>', 'entries between snapshots', integerArg(1), 10_000)

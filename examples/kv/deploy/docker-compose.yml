@@ -13,10 +13,12 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   environment:
-    QUORATE_KV_SECRET: ${QUORATE_KV_SECRET:?Set it to a random string of at least 16 characters}
+    QUORATE_SECRET: ${QUORATE_SECRET:?Set it to a random string of at least 16 characters}
     QUORATE_KV_TOKEN: ${QUORATE_KV_TOKEN:?Set it to another random string of at least 16 characters}
     # A node listens for peers on its own entry. The host names are aliases that exist only on the `raft` network.
     QUORATE_KV_MEMBERS: kv-0=raft-0:9000,kv-1=raft-1:9000,kv-2=raft-2:9000,kv-3=raft-3:9000,kv-4=raft-4:9000
+    # For the `quorate` command.
+    QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000
     # Passed on from the shell. If it is set, a node with an empty volume can join but never create a cluster.
     QUORATE_KV_JOIN_ONLY:
   healthcheck:

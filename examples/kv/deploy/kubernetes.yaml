@@ -95,7 +95,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            - name: QUORATE_KV_SECRET
+            - name: QUORATE_SECRET
               valueFrom: { secretKeyRef: { name: kv, key: secret } }
             - name: QUORATE_KV_TOKEN
               valueFrom: { secretKeyRef: { name: kv, key: token } }

@@ -16,7 +16,7 @@ for program in "${compose[0]}" etcd kube-apiserver kubectl openssl; do
 done
 
 config() {
-  QUORATE_KV_SECRET=$1 QUORATE_KV_TOKEN=$2 "${compose[@]}" --env-file /dev/null -f docker-compose.yml config --quiet
+  QUORATE_SECRET=$1 QUORATE_KV_TOKEN=$2 "${compose[@]}" --env-file /dev/null -f docker-compose.yml config --quiet
 }
 config secret token || fail 1 'docker-compose.yml is invalid'
 if config '' token 2>/dev/null || config secret '' 2>/dev/null; then

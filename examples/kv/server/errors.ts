@@ -20,15 +20,11 @@ export class HttpError extends Error {
 
 /** Refusals that a retry cannot resolve. All others are transient and map to 503. */
 const refusalStatus: Partial<Record<RefusalReason, number>> = {
-  'conf-change-in-progress': 409,
-  'membership-changed': 412,
-  'learner-behind': 409,
-  'invalid-conf-change': 409,
-  'quorum-at-risk': 409,
-  'invalid-transferee': 409,
   'idempotency-key-reused': 422,
   'undecodable-command': 422,
 }
+
+const noQuorumFix = 'Restart or reconnect the other voters, or send the request to another node'
 
 /** Returns a 503 error, so that clients try another node. */
 export function notReadyError(node: KvNode): HttpError {
@@ -36,6 +32,7 @@ export function notReadyError(node: KvNode): HttpError {
   return new HttpError(503, 'ERR_NOT_READY', `Node ${node.name} is not ready: ${health}`, {
     health,
     applied: 'no',
+    ...(health === 'no-quorum' && { fix: noQuorumFix }),
   })
 }
 
@@ -48,9 +45,7 @@ export function explainQuorumLoss(error: unknown, node: KvNode): HttpError {
   return new HttpError(status, code, notReadyError(node).message, {
     ...details,
     health,
-    ...(status === 503 && {
-      fix: 'Restart or reconnect the other voters, or send the request to another node',
-    }),
+    ...(status === 503 && { fix: noQuorumFix }),
   })
 }
 
@@ -69,12 +64,9 @@ function toHttpError(error: unknown): HttpError {
   return new HttpError(statusCode, statusCode < 500 ? code : 'ERR_INTERNAL', message)
 }
 
-/** Moves the library's advice from the message to a `fix` field, and rewords it for the HTTP API. */
+/** Moves the library's advice from the message to a `fix` field. */
 function fromRaftError(status: number, { code, message, fix }: RaftError, details: object): HttpError {
-  return new HttpError(status, code, message.replace(`. ${fix}`, ''), {
-    fix: fix.replace('members()', 'GET /members'),
-    ...details,
-  })
+  return new HttpError(status, code, message.replace(`. ${fix}`, ''), { fix, ...details })
 }
 
 export function sendError(error: unknown, _request: FastifyRequest, reply: FastifyReply): void {

@@ -48,8 +48,6 @@ export async function startHttpServer(
     bodyLimit: 64 * 1024,
     // Reject unknown fields: dropping a misspelled precondition would make a write unconditional.
     ajv: { customOptions: { removeAdditional: false, coerceTypes: false } },
-    // Fits the longest member name.
-    routerOptions: { maxParamLength: 128 },
     frameworkErrors: sendError,
   })
 

@@ -44,14 +44,14 @@ test('forwards requests, and recovers from a crash and from a lost disk', async 
 
 test('admits a node with the secret, but not with the token', async () => {
   const cluster = await createCluster(1, 1)
-  cluster.env = { QUORATE_KV_SECRET: secret, QUORATE_KV_TOKEN: token }
+  cluster.env = { QUORATE_SECRET: secret, QUORATE_KV_TOKEN: token }
   await cluster.startAll()
   const asClient = await cluster.request(1, 'POST', '/raft/describe', '', {
     authorization: `Bearer ${token}`,
   })
   expect(asClient.status).toBe(403)
 
-  cluster.env = { QUORATE_KV_SECRET: token }
+  cluster.env = { QUORATE_SECRET: token }
   const intruder = cluster.startNode(2)
   expectExit(
     { code: await intruder.exited, output: intruder.output },
@@ -59,7 +59,7 @@ test('admits a node with the secret, but not with the token', async () => {
     'has a different secret or cluster name',
   )
 
-  cluster.env = { QUORATE_KV_SECRET: secret }
+  cluster.env = { QUORATE_SECRET: secret }
   cluster.startNode(2)
   await cluster.ready(2)
   expect((await cluster.request(2, 'GET', '/status')).json['voters']).toEqual(['n1', 'n2'])

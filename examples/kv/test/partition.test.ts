@@ -79,7 +79,7 @@ function startInNamespaces(cluster: TestCluster): SetIsolated {
   onTestFinished(namespaces.remove)
   namespaces.create()
   cluster.host = (id) => namespaces.host(id)
-  cluster.env = { QUORATE_KV_SECRET: 'x'.repeat(32), QUORATE_KV_TOKEN: 'y'.repeat(32) }
+  cluster.env = { QUORATE_SECRET: 'x'.repeat(32), QUORATE_KV_TOKEN: 'y'.repeat(32) }
   for (const id of ids) cluster.startNode(id)
   return (id, isolated) => namespaces.setIsolated(id, isolated)
 }

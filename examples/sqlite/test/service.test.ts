@@ -1,8 +1,9 @@
-import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import { expect, test } from 'vitest'
+import { quorate } from '../../../test/support/command.ts'
+import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { type Member, Service } from '../../test/service.ts'
 
 function dump({ directory }: Member) {
@@ -70,14 +71,14 @@ test('restores a backup on one member, which sends the database to the others', 
   const [a, b, c] = service.members
   const ann = { name: 'ann', balance: 100 }
   await service.request('/commands/open', ann)
-  const backup = new Uint8Array(await (await fetch(`${b.url}/backup`)).arrayBuffer())
+  const file = join(temporaryDirectory(), 'bank.backup')
+  expect(await quorate('backup', file, '--endpoints', b.raftAddress)).toMatchObject({ code: 0 })
   for (const member of service.members) {
     await member.kill()
     rmSync(member.directory, { recursive: true })
   }
 
-  const restore = ['--import', 'tsx', 'examples/sqlite/restore-main.ts', a.name, a.directory]
-  execFileSync(process.execPath, restore, { input: backup })
+  expect(await quorate('restore', file, a.directory, '--name', a.name, '--yes')).toMatchObject({ code: 0 })
   await a.start()
   await Promise.all([b.start(), c.start()])
   const bob = { name: 'bob', balance: 0 }

@@ -30,13 +30,8 @@ test.each([
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
   ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
-  ['member rename 1', "unknown command 'rename'"],
-  ['help member rename', "unknown command 'member rename'"],
-  ['member add n4 --peer-urls=x', 'A new node adds itself'],
   ['start --name a --join-only --data x', '--join-only requires --members or --join'],
   ['start --name a --advertise-http 0.0.0.0:1 --data x', 'clients cannot connect to 0.0.0.0:1'],
-  ['snapshot save /nonexistent/x', 'Cannot save the backup to /nonexistent/x: no such file or directory'],
-  ['snapshot save examples', 'Cannot save the backup to examples: it is a directory'],
   ['get a --keys-only', '--keys-only and --limit require --prefix'],
 ])('"%s" exits with 2', async (commandLine, message) => {
   expectExit(await run(...commandLine.split(' ')), 2, message)
@@ -45,8 +40,6 @@ test.each([
 test.each([
   ['--version', `${packageJson.version}\n`],
   ['help get', /^Usage: kv get [^]*--endpoints[^]*--prefix/],
-  ['help member remove', /^Usage: kv member remove /],
-  ['member --help', /^Usage: kv member [^]*remove/],
 ])('"%s" prints information', async (commandLine, pattern) => {
   expectExit(await run(...commandLine.split(' ')), 0, pattern)
 })
@@ -69,12 +62,12 @@ describe('start', () => {
 
   test('requires a secret off loopback', async () => {
     const cluster = await TestCluster.create(1)
-    expectExit(await run(...cluster.startArgs(1), '--listen=0.0.0.0:1'), 2, 'Set QUORATE_KV_SECRET')
+    expectExit(await run(...cluster.startArgs(1), '--listen=0.0.0.0:1'), 2, 'Set QUORATE_SECRET')
   })
 
   test('admits only a node with the same secret, from the environment or a file', async () => {
     const cluster = await TestCluster.create(1, 1)
-    cluster.env = { QUORATE_KV_SECRET: 'a'.repeat(32) }
+    cluster.env = { QUORATE_SECRET: 'a'.repeat(32) }
     await cluster.startAll()
     cluster.env = {}
     const file = join(temporaryDirectory(), 'secret')

@@ -104,11 +104,11 @@ test.each([
   ['NO LEADER', 'only followers respond', [reachable(2), reachable(3)]],
   ['DEGRADED', 'the client reaches only the leader', [reachable(1), unreachable(2), unreachable(3)]],
   ['UNREACHABLE', 'no node responds', [unreachable(1)]],
-  ['NO QUORUM', 'two voters are down', [reachable(1, { leader: null }), unreachable(2), unreachable(3)]],
+  ['NO QUORUM', 'a node reports it', [reachable(1, { leader: null, health: 'no-quorum' }), unreachable(2)]],
   [
-    'NO QUORUM',
-    'one voter and two learners respond',
-    [1, 4, 5].map((id) => reachable(id, { leader: null, learners: ['n4', 'n5'] })),
+    'NO LEADER',
+    'only one node is cut off',
+    [reachable(2), reachable(3, { leader: null, health: 'no-quorum' })],
   ],
 ])('reports %s when %s', (expected, _, nodes) => {
   expect(health(nodes)).toBe(expected)

@@ -4,7 +4,15 @@ import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
 import { eventually, type TestCluster } from '../support/cluster.ts'
-import { containerName, createCluster, credentials, readDeployFile, startContainer } from './deployment.ts'
+import {
+  type Container,
+  containerName,
+  createCluster,
+  credentials,
+  execQuorate,
+  readDeployFile,
+  startContainer,
+} from './deployment.ts'
 
 interface Service {
   readonly command: string
@@ -21,10 +29,10 @@ const { services, networks } = parse(readDeployFile('docker-compose.yml'), { mer
 const ids = nodeIds(Object.keys(services).length)
 const serviceOf = (id: number): Service => services[containerName(id)]!
 
-function startService(cluster: TestCluster, id: number, variables: Record<string, string> = {}): void {
+function containerOf(cluster: TestCluster, id: number, variables: Record<string, string> = {}): Container {
   const { command, environment, volumes } = serviceOf(id)
   const shell: Record<string, string> = {
-    QUORATE_KV_SECRET: credentials.secret,
+    QUORATE_SECRET: credentials.secret,
     QUORATE_KV_TOKEN: credentials.token,
     ...variables,
   }
@@ -41,31 +49,34 @@ function startService(cluster: TestCluster, id: number, variables: Record<string
     addresses[`${serviceOf(peer).networks.raft.aliases[0]}:9000`] = cluster.raftAddress(peer)
     addresses[serviceOf(peer).ports[0]!.replace(/:8000$/, '')] = cluster.httpAddress(peer)
   }
-  startContainer(cluster, id, {
+  return {
     args: command.split(' '),
     env: Object.fromEntries(env),
     volumePath: volumes[0].replace(`${containerName(id)}:`, ''),
     addresses,
-  })
+  }
 }
 
 test('keeps the Raft network internal, publishes only HTTP on loopback, and has no default credentials', () => {
   expect(networks['raft']).toEqual({ internal: true })
   for (const id of ids) {
     expect(serviceOf(id).ports).toEqual([`127.0.0.1:${7999 + id}:8000`])
-    for (const name of ['QUORATE_KV_SECRET', 'QUORATE_KV_TOKEN'])
+    for (const name of ['QUORATE_SECRET', 'QUORATE_KV_TOKEN'])
       expect(serviceOf(id).environment[name]).toContain(`\${${name}:?`)
   }
 })
 
 test('the services form a cluster that requires the token and accepts peers only on the Raft network', async () => {
   const cluster = await createCluster(ids.length)
-  for (const id of ids) startService(cluster, id)
+  for (const id of ids) startContainer(cluster, id, containerOf(cluster, id))
   for (const id of ids) await cluster.ready(id)
   await cluster.announced(1)
   expect((await cluster.request(1, 'GET', '/members')).json['members']).toMatchObject(
     ids.map((id) => ({ name: containerName(id), role: 'voter', http: cluster.httpAddress(id) })),
   )
+  const quorate = (...args: string[]) => execQuorate(cluster, 1, { ...containerOf(cluster, 1), args })
+  expect(await quorate('member', 'list')).toContain(cluster.raftAddress(ids.length))
+  expect(await quorate('--version')).toMatch(/^\d+\.\d+/)
   for (const id of ids) {
     const host = `${containerName(id)}:8000`
     expect((await cluster.request(id, 'PUT', `/kv/${id}`, 'x', { host })).status).toBe(201)
@@ -81,7 +92,7 @@ test('the services form a cluster that requires the token and accepts peers only
 test('with QUORATE_KV_JOIN_ONLY, a majority of empty nodes does not create a cluster', async () => {
   const cluster = await createCluster(ids.length)
   const empty = [2, 3, 4]
-  for (const id of empty) startService(cluster, id, { QUORATE_KV_JOIN_ONLY: '1' })
+  for (const id of empty) startContainer(cluster, id, containerOf(cluster, id, { QUORATE_KV_JOIN_ONLY: '1' }))
   const outputs = () => empty.map((id) => cluster.process(id).output)
   // Initial members that have reached each other would start a cluster at once.
   const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/

@@ -1,10 +1,18 @@
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../../../test/support/child.ts'
+import type { TestProcess } from '../../../../test/support/child.ts'
 import { parse, parseAllDocuments } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
 import { eventually, type TestCluster } from '../support/cluster.ts'
-import { containerName, createCluster, credentials, readDeployFile, startContainer } from './deployment.ts'
+import {
+  type Container,
+  containerName,
+  createCluster,
+  credentials,
+  execQuorate,
+  readDeployFile,
+  startContainer,
+} from './deployment.ts'
 import { Writer } from './writer.ts'
 
 interface Manifest {
@@ -44,11 +52,7 @@ const bootstrapConfig = parse(readDeployFile('kubernetes-bootstrap.yaml')) as Ma
 const maxReplicas = replicas + 1
 
 /** Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start. */
-function startPod(
-  cluster: TestCluster,
-  id: number,
-  configMaps: (typeof bootstrapConfig)[] = [],
-): TestProcess {
+function podOf(cluster: TestCluster, id: number, configMaps: (typeof bootstrapConfig)[] = []): Container {
   const fields: Record<string, string> = { 'metadata.name': containerName(id), 'metadata.namespace': 'demo' }
   const env: Record<string, string> = {}
   for (const { name, valueFrom } of container.env) {
@@ -62,6 +66,7 @@ function startPod(
   }
   const addresses: Record<string, string> = {
     '0.0.0.0:8000': `0.0.0.0:${cluster.httpPort(id)}`,
+    '127.0.0.1:9000': cluster.raftAddress(id),
     '0.0.0.0:9000': cluster.raftAddress(id).replace('127.0.0.1', '0.0.0.0'),
   }
   for (const peer of nodeIds(maxReplicas)) {
@@ -72,7 +77,11 @@ function startPod(
     arg.replaceAll(/\$\((\w+)\)/g, (reference, name: string) => env[name] ?? reference),
   )
   const volumePath = container.volumeMounts[0].mountPath
-  return startContainer(cluster, id, { args, env, volumePath, addresses })
+  return { args, env, volumePath, addresses }
+}
+
+function startPod(cluster: TestCluster, id: number, configMaps?: (typeof bootstrapConfig)[]): TestProcess {
+  return startContainer(cluster, id, podOf(cluster, id, configMaps))
 }
 
 test('the services, the network policy and the disruption budget match the pods', () => {
@@ -123,6 +132,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   const cluster = await createCluster(maxReplicas)
   const [initial, all] = [nodeIds(replicas), nodeIds(maxReplicas)]
   const status = async (id: number) => (await cluster.request(id, 'GET', '/status')).json
+  const quorate = (...args: string[]) => execQuorate(cluster, 1, { ...podOf(cluster, 1), args })
   const deleteVolume = (id: number): void => rmSync(cluster.dataDirectory(id), { recursive: true })
 
   for (const id of initial) startPod(cluster, id, [bootstrapConfig])
@@ -171,7 +181,8 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   // Lose the volume of an initial member while it is the leader, and then that of a pod that joined. After a slow restart,
   // one pod may have lost its vote.
   const leader = ((await status(1))['voters'] as string[]).includes(containerName(1)) ? 1 : 2
-  await cluster.request(leader, 'POST', '/transfer', JSON.stringify({ to: containerName(leader) }))
+  // A transfer must finish within one election timeout, which can fail on a loaded machine.
+  await eventually(() => quorate('transfer-leader', containerName(leader)).then(() => true))
   await eventually(async () => (await status(leader))['role'] === 'leader')
   for (const id of [leader, replicas])
     await restart(id, async (pod) => {
@@ -180,9 +191,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
     })
 
   // Scale down. The pod cannot return with its old volume.
-  const remove = [cluster.program, 'member', 'remove', containerName(maxReplicas)]
-  const cli = new TestProcess(remove, [], { ...cluster.env, QUORATE_KV_ENDPOINTS: cluster.httpAddress(1) })
-  expect(await cli.exited, cli.output).toBe(0)
+  await quorate('member', 'remove', containerName(maxReplicas), '--yes')
   await terminate(cluster.process(maxReplicas))
   startPod(cluster, maxReplicas)
   await eventually(async () => (await cluster.request(maxReplicas, 'GET', '/ready')).text.includes('removed'))

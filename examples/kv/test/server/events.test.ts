@@ -119,7 +119,7 @@ test('publishes a cluster mismatch, the state after bootstrapping, and the remov
   await eventually(() => lines.length === 4)
   cluster.startNode(2)
   await cluster.ready(2)
-  await cluster.request(2, 'DELETE', '/members/n1')
+  await cluster.quorate(2, 'member', 'remove', 'n1')
   await eventually(() => lines.at(-1)?.type === 'removed')
 
   expect(lines).toMatchObject([

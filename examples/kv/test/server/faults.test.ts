@@ -66,8 +66,10 @@ test.each(['tcp', 'http'] as const)('fails, delays and pauses nodes over %s', as
   const cluster = await TestCluster.create(3)
   cluster.transport = transport
   await cluster.startAll('--faults')
+  const headers = { 'content-type': 'application/json' }
+  for (const body of ['{', '{"faild":true}', '{"delayMs":"1"}'])
+    expect((await cluster.request(1, 'PATCH', '/faults', body, headers)).status, body).toBe(400)
   const inject = async (ids: readonly number[], faults: Partial<Faults>): Promise<void> => {
-    const headers = { 'content-type': 'application/json' }
     for (const id of ids)
       expect(
         (await cluster.request(id, 'PATCH', '/faults', JSON.stringify(faults), headers)).json,

@@ -101,7 +101,7 @@ describe('Host and Origin', () => {
     for (const path of ['/kv/secret', '/status', '/members', '/metrics', '/events'])
       expect((await request('GET', path, undefined, headers)).status, path).toBe(403)
     expect((await request('PUT', '/kv/secret', 'x', headers)).status).toBe(403)
-    expect((await request('POST', '/transfer', '{}', headers)).status).toBe(403)
+    expect((await request('POST', '/snapshot', undefined, headers)).status).toBe(403)
   })
 
   test.each<Record<string, string>>([

@@ -38,7 +38,6 @@ test.each([
     '/kv/health',
     '/status',
     '/members',
-    '/backup',
     '/metrics',
     '/events',
     '/health/../status',

@@ -10,6 +10,7 @@ import { text as readText } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { TestProcess } from '../../../../test/support/child.ts'
+import { type CommandResult, runCommand } from '../../../../test/support/command.ts'
 import { freePorts } from '../../../../test/support/tcp-network.ts'
 import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
@@ -212,9 +213,14 @@ export class TestCluster {
     return Number(((await this.request(id, 'GET', '/status')).json['leader'] as string).slice(1))
   }
 
-  /** Sends a request on a new connection. POST bodies are sent as JSON. */
+  /** Runs the `quorate` command against node `id`. */
+  quorate(id: number, ...args: string[]): Promise<CommandResult> {
+    const env = { QUORATE_CLUSTER: 'kv', QUORATE_ENDPOINTS: this.raftAddress(id) }
+    return runCommand([...args, '--yes'], { env })
+  }
+
+  /** Sends a request on a new connection. */
   async request(id: number, ...[method, path, body, headers]: RequestArgs): Promise<TestResponse> {
-    const contentType = method === 'POST' && body !== undefined ? { 'content-type': 'application/json' } : {}
     const token = this.env['QUORATE_KV_TOKEN']
     const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     const outgoing = request({
@@ -222,7 +228,7 @@ export class TestCluster {
       port: this.httpPort(id),
       method,
       path,
-      headers: { connection: 'keep-alive', ...contentType, ...authorization, ...headers },
+      headers: { connection: 'keep-alive', ...authorization, ...headers },
       agent: false,
       signal: AbortSignal.timeout(20_000),
     })
