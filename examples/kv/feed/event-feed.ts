@@ -3,7 +3,7 @@
  * events that it missed, so memory use is bounded.
  */
 
-import { type Entry, type NodeEvent, type NodeId, type NodeStatus, UsageError } from 'quorate'
+import type { Entry, NodeEvent, NodeId, NodeStatus } from 'quorate'
 import {
   eventLine,
   type FeedHeader,
@@ -69,18 +69,11 @@ export class EventFeed {
     this.#buffer = new EventBuffer(maxBufferedEvents, maxBufferedChars)
   }
 
-  /** The number of readers. */
-  get size(): number {
-    return this.#readers.size
-  }
-
   /**
    * Adds a reader and sends it `hello`, followed by events.
    * @returns a function that removes the reader; call it when the connection closes
-   * @throws UsageError if `types` or `after` is invalid
    */
   open(sink: FeedSink, { types = null, after = null }: FeedRequest = {}): () => void {
-    checkRequest(types, after)
     if (this.#isClosed) {
       sink.end?.()
       return () => {}
@@ -189,8 +182,13 @@ export class EventFeed {
     return this.#line({ type: 'summary', from, to, missed: Object.fromEntries(counts), unseen })
   }
 
+  /** A storage failure must not end the feed before the `fatal` event. */
   #status(): NodeStatus | null {
-    return orNull(() => this.#source.status())
+    try {
+      return this.#source.status()
+    } catch {
+      return null
+    }
   }
 
   #state(): string {
@@ -208,32 +206,6 @@ export class EventFeed {
   #line({ type, ...body }: LineBody): string {
     return JSON.stringify({ v: feedVersion, type, node: this.#source.id, ...body })
   }
-}
-
-/** Returns `null` if `read` throws. A storage failure must not end the feed before the `fatal` event. */
-function orNull<T>(read: () => T): T | null {
-  try {
-    return read()
-  } catch {
-    return null
-  }
-}
-
-function checkRequest(types: unknown, after: unknown): void {
-  if (types !== null && !(Array.isArray(types) && types.every((type) => typeof type === 'string')))
-    throw badRequest('`types` to list event names', 'Pass an array of strings, or omit it', types)
-  if (after === null) return
-  const { incarnation, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
-  if (typeof incarnation !== 'string' || !Number.isSafeInteger(sequence) || (sequence as number) < 0)
-    throw badRequest(
-      '`after` to have a string `incarnation` and an integer `sequence` >= 0',
-      'Pass the values last received from the feed',
-      after,
-    )
-}
-
-function badRequest(expected: string, fix: string, value: unknown): UsageError {
-  return new UsageError('ERR_INVALID_ARGUMENT', `Expected ${expected}`, fix, value)
 }
 
 /** Options of {@link EventFeed}. */

@@ -1,6 +1,6 @@
 /** Flow control for the readers of an event feed. */
 
-/** The connection to a reader. */
+/** The connection to a reader. Its methods must not throw. */
 export interface FeedSink {
   /** Sends a line, which has no trailing newline. Must call `written` once the line has been flushed. */
   write(line: string, written: () => void): void
@@ -62,28 +62,17 @@ export class FeedReader {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    try {
-      this.#sink.end?.()
-    } catch {
-      // A failing sink must not affect other readers.
-    }
+    this.#sink.end?.()
   }
 
   /** Sends a line, ignoring backpressure. */
   send(line: string): void {
     if (this.#isClosed) return
     this.#unflushedChars += line.length
-    let isWritten = false
-    try {
-      this.#sink.write(line, () => {
-        if (isWritten) return
-        isWritten = true
-        this.#unflushedChars -= line.length
-        this.flush()
-      })
-    } catch {
-      this.close()
-    }
+    this.#sink.write(line, () => {
+      this.#unflushedChars -= line.length
+      this.flush()
+    })
   }
 
   /** Sends buffered lines until the reader is up to date or the sink is full. */

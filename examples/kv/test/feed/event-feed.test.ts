@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import { type NodeEvent, type NodeStatus, UsageError } from 'quorate'
+import type { NodeEvent, NodeStatus } from 'quorate'
 import { startTestCluster } from 'quorate/testing'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { EventFeed, type FeedOptions, type FeedRequest } from '../../feed/event-feed.ts'
@@ -242,30 +242,6 @@ test('events that the node dropped are reported as unseen', async () => {
   expect(first.lines[3]).toMatchObject({ missed: {}, unseen: 5 })
 })
 
-test('removes a sink that throws, and tolerates a repeated callback', async () => {
-  const { source, feed, first } = await started({ highWaterMark: 200 })
-  feed.open({
-    write: () => {
-      throw new Error('closed')
-    },
-    end: () => {
-      throw new Error('closed')
-    },
-  })
-  let count = 0
-  feed.open({
-    write: (_line, written) => {
-      count++
-      written()
-      written()
-    },
-  })
-  await source.emit(5)
-  expect(feed.size).toBe(2)
-  expect(count).toBe(7)
-  expect(first.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
-})
-
 test('unsubscribes lingerMs after the last reader has closed', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   const { source, feed, first } = await started({ lingerMs: 1000 })
@@ -332,19 +308,6 @@ test('truncates payloads and entry lists, and reports their length', async () =>
     v: 1,
     message: { type: 'MsgApp', entryCount: 3, entries: [entry, { ...entry, index: 2 }] },
   })
-})
-
-test.each([
-  ['types', { types: 'applied' }],
-  ['types', { types: [1] }],
-  ['incarnation', { after: { sequence: 1 } }],
-  ['sequence', { after: { incarnation: 'a', sequence: -1 } }],
-  ['sequence', { after: { incarnation: 'a', sequence: 1.5 } }],
-  ['sequence', { after: { incarnation: 'a', sequence: 2 ** 60 } }],
-])('rejects a request with invalid %s: %j', async (_, request) => {
-  const { feed } = await started()
-  expect(() => new Reader(feed, request as unknown as FeedRequest)).toThrow(UsageError)
-  expect(feed.size).toBe(1)
 })
 
 async function startCluster(size: number) {
