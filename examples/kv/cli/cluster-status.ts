@@ -58,8 +58,8 @@ export function findLeader(nodes: readonly NodeInfo[]): NodeStatus | undefined {
 
 /** Returns whether a node reports that it has no quorum, and no other node contradicts it. */
 export function isQuorumLost(nodes: readonly NodeInfo[]): boolean {
-  const healths = reachableStatuses(nodes).map(({ health }) => health)
-  return healths.includes('no-quorum') && !healths.includes('ready')
+  const healths = new Set(reachableStatuses(nodes).map(({ health }) => health))
+  return healths.has('no-quorum') && !healths.has('ready')
 }
 
 export function formatSummary(nodes: readonly NodeInfo[]): string {
