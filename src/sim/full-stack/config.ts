@@ -218,9 +218,10 @@ const disruptiveKinds: readonly FaultKind[] = [
 
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
 const combinations: readonly (readonly FaultKind[])[] = [
-  ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost'],
+  ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost', 'snapshot'],
   ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
   ['upgrade', 'backup', 'failedMachine', 'stalledApply'],
+  ['upgrade', 'rollback'],
   ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
 ]
@@ -310,7 +311,7 @@ export function randomConfig(
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const fifo = rng.below(3) > 0 || isBusy
   const policy = rng.fork('autopilot')
-  const isNamed = policy.below(3) > 0
+  const isNamed = policy.below(3) > 0 || combination === combinations[0]
   const autopilot = policy.below(4) > 0 && {
     voterTimeoutMs: electionTimeoutMs * policy.pick([1, 3, 10]),
     removalTimeoutMs: electionTimeoutMs * policy.pick([1, 4, 15, Infinity]),
@@ -319,7 +320,10 @@ export function randomConfig(
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
   const config: Config = {
     seed,
-    voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
+    voters: Math.max(
+      combination === undefined ? 1 : 3,
+      rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
+    ),
     groups,
     clients: rng.pick(isBusy ? [32] : [2, 4, 8]),
     machine: rng.pick(['sync', seed % 4 === 0 ? 'machines' : 'sync', 'async', 'disk', 'disk']),

@@ -90,7 +90,7 @@ export class Copies {
     await this.#inject(
       rng.pick([
         'a cold clone',
-        'a current clone',
+        'a cold clone',
         'a current clone',
         'a rolled-back disk',
         'a superseded original',

@@ -192,7 +192,8 @@ export class Operator {
     if (added !== null && choice === 0)
       change = { replace: { voters: [...rng.subset(members), added.number] } }
     else if (added !== null) change = { add: added.number, as: choice === 1 ? 'learner' : 'voter' }
-    else if (choice === 3 && confState.learners.length > 0) change = { promote: rng.pick(confState.learners) }
+    else if ((choice === 3 || choice === 6) && confState.learners.length > 0)
+      change = { promote: rng.pick(confState.learners) }
     else if (choice === 4 && history.removedAt.size > 0)
       change = { add: rng.pick([...history.removedAt.keys()]) }
     else if (choice === 5) {
