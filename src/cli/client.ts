@@ -1,6 +1,7 @@
 /** Connects to the members of a running cluster. */
 
 import { readFileSync } from 'node:fs'
+import { setTimeout } from 'node:timers/promises'
 import type {
   AdminRequest,
   AdminRequests,
@@ -43,6 +44,8 @@ export interface Survey {
 /** A member sends a keepalive each second, unless its event loop is blocked. */
 const silenceMs = 30_000
 const statusTimeoutMs = 3000
+/** With the default timeouts, the members notice a failure within four seconds. */
+const confirmTimeoutMs = 10_000
 
 export class Client {
   /** The addresses that the operator has given. */
@@ -167,6 +170,33 @@ export class Client {
     }
     this.#known = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
+  }
+
+  /**
+   * Like {@link Client.survey}, but waits to learn the state of the members that do not respond to this command.
+   *
+   * Such a member may only be unreachable from here, or may have failed a moment ago. The others still list it as ready
+   * then, and a script that restarts one member after another would stop the next. The survey is therefore repeated until
+   * they have heard from it again, or consider it down.
+   * @returns the survey, and the members whose state is still unknown
+   */
+  async confirmedSurvey(): Promise<Survey & { readonly unconfirmed: readonly string[] }> {
+    const start = performance.now()
+    for (;;) {
+      const elapsedMs = performance.now() - start
+      const survey = await this.survey()
+      const { views } = survey
+      const unconfirmed = views[0].members
+        .filter(
+          (member) =>
+            member.isAlive &&
+            member.silenceMs >= elapsedMs &&
+            !views.some(({ name }) => name === member.name),
+        )
+        .map(({ name }) => name)
+      if (unconfirmed.length === 0 || elapsedMs >= confirmTimeoutMs) return { ...survey, unconfirmed }
+      await setTimeout(500, null, { signal: this.#signal })
+    }
   }
 }
 

@@ -6,7 +6,7 @@ import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
 import { connect, findMember, firstEndpoint, reachReplica } from './connect.ts'
 import { diagnose } from './diagnosis.ts'
-import { CommandError, toCommandError } from './errors.ts'
+import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
 import { plural, style, table, wrap } from './terminal.ts'
 
@@ -44,7 +44,7 @@ export const clusterCommands: Commands = {
     options: connectionOptions,
     summary: 'Check that the endpoints can serve requests',
     details:
-      'Asks only the given endpoints, and exits with 0 if all of them are ready. Use it as a readiness probe.',
+      'Asks only the given endpoints, and exits with 0 if all of them are ready, and with 1 if one is not or is down. Use it as a readiness probe.',
     example: 'health --endpoints 127.0.0.1:7100',
     async run({ values, terminal }) {
       const client = new Client(values, terminal)
@@ -79,7 +79,7 @@ export const clusterCommands: Commands = {
     details: 'It also works without a quorum.',
     example: 'member list --json',
     async run(invocation) {
-      const { members, leader } = (await connect(invocation)).views[0]
+      const { members, leader, revoked } = (await connect(invocation)).views[0]
       const rows = members.map(({ name, role, address, id }) => [
         name,
         name === leader ? 'leader' : role,
@@ -94,7 +94,10 @@ export const clusterCommands: Commands = {
           address,
           isLeader: name === leader,
         })),
-        lines: table([['NAME', 'ROLE', 'ADDRESS', 'ID'], ...rows]),
+        lines: [
+          ...table([['NAME', 'ROLE', 'ADDRESS', 'ID'], ...rows]),
+          ...(revoked.length === 0 ? [] : ['', ...wrap(revoked.join(', '), 'Revoked: ')]),
+        ],
       }
     },
   },
@@ -134,7 +137,7 @@ export const clusterCommands: Commands = {
       const { client, views } = await connect(invocation)
       const isMember = views[0].members.some((member) => member.name === name)
       await invocation.terminal.confirm(
-        `${isMember ? `${name} will be removed.` : `No member is named ${name}.`} The cluster will refuse every member and operator with that name. This cannot be undone.`,
+        `${isMember ? `${name} will be removed.` : `No member is named ${name}, so check that it is the name in an operator's certificate.`} The cluster will refuse every member and operator with that name. This cannot be undone.`,
         invocation.values.yes === true,
       )
       await client.call(await handOver(client, views, name), { type: 'revoke', name })
@@ -153,6 +156,10 @@ export const clusterCommands: Commands = {
       const name = invocation.args.at(0)
       const { group } = invocation.values
       const { client, views } = await connect(invocation)
+      if (group === undefined && views[0].groups !== null)
+        throw usageError(
+          'Each group of these hosts has its own leader. Pass --group, or use `quorate drain` or `quorate balance`',
+        )
       if (name !== undefined) findMember(views[0], name)
       const endpoint = group === undefined ? views[0].endpoint : await reachReplica(client, views, group)
       const leader = await client.call(endpoint, { type: 'transferLeadership', name, group })
@@ -170,6 +177,8 @@ export const clusterCommands: Commands = {
     async run(invocation) {
       const isLocal = invocation.values.local === true
       const { client, views } = await connect(invocation)
+      if (views[0].groups !== null)
+        throw usageError('The members are hosts. Save each group with `quorate group backup GROUP FILE`')
       const endpoint = isLocal ? firstEndpoint(client) : views[0].endpoint
       if (!isLocal && views[0].leader === null && views[0].health === 'no-quorum')
         throw new CommandError(
@@ -202,8 +211,8 @@ export const clusterCommands: Commands = {
 }
 
 async function status(client: Client): Promise<Outcome> {
-  const survey = await client.survey()
-  const diagnosis = diagnose(survey)
+  const survey = await client.confirmedSurvey()
+  const diagnosis = diagnose(survey, survey.unconfirmed)
   const [{ clusterId, leader, failureTolerance, version }] = survey.views
   const unreachable = survey.failures.map(({ endpoint, error }) => ({ endpoint, error: error.message }))
   return {

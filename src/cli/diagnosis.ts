@@ -13,8 +13,11 @@ export interface Finding {
 }
 
 export interface Diagnosis {
-  /** `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a leader. */
-  readonly verdict: 'healthy' | 'degraded' | 'unavailable'
+  /**
+   * `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a leader.
+   * `split`: those that responded belong to different clusters.
+   */
+  readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
   readonly members: readonly MemberStatus[]
   /** The most urgent first. */
@@ -56,12 +59,13 @@ const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated'
   },
   waiting: {
     problem: 'with a missing replica',
-    nextStep: 'Start the missing host or a new one, or use `quorate group move`.',
+    nextStep:
+      'Start the missing host, or move each replica with `quorate group move GROUP --from HOST --to HOST`. If that host is up, its log says why the replica has stopped.',
   },
   copying: { problem: 'being copied to a new replica', nextStep: 'Wait until that is complete.' },
 }
 
-export function diagnose({ views }: Pick<Survey, 'views'>): Diagnosis {
+export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Diagnosis {
   const [best] = views
   const own = views.filter(({ clusterId }) => clusterId === best.clusterId)
   const members = best.members.map((member) => {
@@ -71,8 +75,13 @@ export function diagnose({ views }: Pick<Survey, 'views'>): Diagnosis {
       ? member
       : { ...self, role: member.role, health: view.health }
   })
+  const conflicts = otherClusters(views)
   const findings = [
-    ...otherClusters(views),
+    ...conflicts,
+    ...unconfirmed.map((name) => ({
+      problem: `${name} does not respond, and the others have not heard from it recently.`,
+      nextStep: 'Check again in a few seconds.',
+    })),
     ...(best.leader === null
       ? withoutLeader(best, members)
       : members.flatMap((member) => ofMember(best, member))),
@@ -85,22 +94,23 @@ export function diagnose({ views }: Pick<Survey, 'views'>): Diagnosis {
         problem: `${name} has been removed, but is still running.`,
         nextStep: 'Stop it. To add it again, start it with an empty directory.',
       })
+  if (conflicts.length > 0) return { verdict: 'split', members, findings }
   if (best.leader === null) return { verdict: 'unavailable', members, findings }
   return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings }
 }
 
 /** Returns a finding if the members that responded do not all belong to one cluster. */
-export function otherClusters(views: Survey['views']): Finding[] {
+export function otherClusters(views: readonly Reached[]): Finding[] {
   const clusters = new Map<string, string[]>()
   for (const { clusterId, name } of views)
     if (clusterId !== null) clusters.set(clusterId, [...(clusters.get(clusterId) ?? []), name])
   if (clusters.size < 2) return []
   const list = Array.from(clusters, ([id, names]) => `${id} (${names.join(', ')})`).join(' and ')
+  const latest = views.reduce((a, b) => (b.term > a.term ? b : a))
   return [
     {
       problem: `The members that responded belong to different clusters: ${list}.`,
-      nextStep:
-        'Check --endpoints. If a member has created a cluster by mistake, or is left over from before a restore or recovery, stop it.',
+      nextStep: `Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of ${latest.name}.`,
     },
   ]
 }
@@ -139,7 +149,12 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
 
 function ofMember(best: Reached, { name, role, health, silenceMs, clockOffsetMs }: MemberStatus): Finding[] {
   if (health === null) {
-    const replace = role === 'voter' ? 'start a new member, and then run' : 'run'
+    const replace =
+      best.groups !== null
+        ? 'start a new host. Once `quorate group list` shows no group on the old one, run'
+        : role === 'voter'
+          ? 'start a new member, and then run'
+          : 'run'
     const isLast = role === 'voter' && best.failureTolerance <= 0
     return [
       {
@@ -177,6 +192,11 @@ function ofGroups(views: readonly Reached[]): Finding[] {
       : { problem: `${plural(names.length, 'group')} ${problem}: ${list(names)}.`, nextStep }
   })
   for (const { name, groups } of views) {
+    if (groups?.isDraining === true)
+      findings.push({
+        problem: `${name} has been drained, and accepts no leadership.`,
+        nextStep: 'Restart it.',
+      })
     const stale = groups?.degraded.filter((group) => group.underReplicated === null) ?? []
     if (stale.length > 0)
       findings.push({

@@ -34,7 +34,8 @@ const advice: Readonly<Record<string, string>> = {
   unknown: 'See `quorate group list`',
   ERR_OUTCOME_UNKNOWN: `The change may still take effect. ${checkStatus}; the command is safe to repeat`,
   ERR_CHANGE_INCOMPLETE: `${checkStatus}, and repeat the command`,
-  ERR_TRANSPORT_HANDSHAKE: 'Check --endpoints, --cluster and the credentials (see `quorate --help`)',
+  ERR_TRANSPORT_HANDSHAKE:
+    'Check --endpoints, --cluster and the credentials: --secret-file, or --ca, --cert and --key',
   ERR_TRANSPORT_CONNECTION: 'Check that a member is running, and that --endpoints has its Raft port',
   ERR_TRANSPORT_REQUEST_FAILED: `The command may have taken effect. ${checkStatus}`,
   ERR_WAL_LOCKED: 'Stop the member first',

@@ -3,6 +3,7 @@
 import { saveBackup } from './backup-file.ts'
 import { type Commands, connectionOptions } from './command.ts'
 import { connect, findMember, firstEndpoint, reach, reachReplica } from './connect.ts'
+import { CommandError } from './errors.ts'
 import { plural, table, wrap } from './terminal.ts'
 
 export const hostCommands: Commands = {
@@ -17,7 +18,13 @@ export const hostCommands: Commands = {
       const problems = new Map<string, string>()
       for (const view of views)
         for (const { name, stale, underReplicated, missing } of view.groups?.degraded ?? [])
-          if (underReplicated !== null) problems.set(name, `${underReplicated}, missing ${missing.join(',')}`)
+          if (underReplicated !== null)
+            problems.set(
+              name,
+              underReplicated === 'waiting'
+                ? `waiting for ${missing.join(',')}`
+                : `${underReplicated}, missing ${missing.join(',')}`,
+            )
           else if (!problems.has(name)) problems.set(name, `${stale} on ${view.name}`)
       const groups = (await client.call(views[0].endpoint, { type: 'listGroups' })).map((group) =>
         Object.assign(group, { problem: problems.get(group.name) ?? null }),
@@ -43,6 +50,8 @@ export const hostCommands: Commands = {
       const [group] = invocation.args
       const { from = '', to = '' } = invocation.values
       const { client, views } = await connect(invocation)
+      if (!findMember(views[0], to).isAlive)
+        throw new CommandError('ERR_REFUSED', `Cannot move ${group} to ${to}, which is down`)
       const moved = await invocation.terminal.showProgress('Moving', () =>
         client.call(views[0].endpoint, { type: 'moveReplica', group, from, to }),
       )
@@ -82,7 +91,7 @@ export const hostCommands: Commands = {
       const text =
         stillLeads.length === 0
           ? `${host} leads no group.`
-          : `${host} still leads ${plural(stillLeads.length, 'group')}, because no other replica could take over: ${stillLeads.join(', ')}.`
+          : `${host} still leads ${plural(stillLeads.length, 'group')}, whose other replicas are down, behind or on drained hosts: ${stillLeads.join(', ')}.`
       return { json: { stillLeads }, lines: wrap(text), isFailure: stillLeads.length > 0 }
     },
   },

@@ -42,7 +42,7 @@ export const offlineCommands: Commands = {
     requiredOptions: ['name'],
     summary: 'Create the first member of a new cluster from a backup',
     details:
-      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it.",
+      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it. Hosts restore a group with `createGroup` instead.",
     example: 'restore app.backup data/app-0 --name app-0',
     async run({ args: [file, directory], values, terminal }) {
       const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values
@@ -51,10 +51,11 @@ export const offlineCommands: Commands = {
         assertUnlocked(log)
         throw usageError(`${directory} already has a log. Move ${log} away, or choose another directory`)
       }
-      if (!existsSync(file)) throw usageError(`${file} does not exist`)
+      if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+        throw usageError(`Expected a backup file and then a directory, but ${file} is not a file`)
       const info = await readBackup(file, 'Verifying', terminal, verifyBackup)
       await terminal.confirm(
-        `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running.`,
+        `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running. The directory will be for \`openNode\`; a host cannot use it.`,
         values.yes === true,
       )
       try {

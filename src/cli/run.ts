@@ -18,6 +18,14 @@ const sections = {
 
 export const commands: Commands = { ...clusterCommands, ...hostCommands, ...offlineCommands }
 
+/** Advice for the commands of etcdctl. */
+const equivalents: Readonly<Record<string, string>> = {
+  'member add': 'A new member adds itself; start it with the `join` option',
+  'move-leader': 'Use transfer-leader',
+  endpoint: 'Use status or health',
+  snapshot: 'Use backup, inspect or restore',
+}
+
 /** Returns the exit code. Never rejects. */
 export async function run(argv: readonly string[], io: Io, signal: AbortSignal): Promise<number> {
   const terminal = new Terminal(io, signal)
@@ -38,7 +46,9 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   const { help = false, version = false, ...given } = values
   const words = positionals[0] === 'help' ? positionals.slice(1) : positionals
   const wantsHelp = help || words !== positionals
-  const name = [words.slice(0, 2).join(' '), words[0] ?? ''].find((key) => Object.hasOwn(commands, key))
+  const findIn = (table: object): string | undefined =>
+    [words.slice(0, 2).join(' '), words[0] ?? ''].find((key) => Object.hasOwn(table, key))
+  const name = findIn(commands)
   const command = commands[name ?? '']
   if (version) {
     terminal.print([(createRequire(import.meta.url)('quorate/package.json') as { version: string }).version])
@@ -46,10 +56,11 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   }
   if (name === undefined || command === undefined) {
     const related = Object.keys(commands).filter((key) => key.startsWith(`${words[0]} `))
+    const advice =
+      equivalents[findIn(equivalents) ?? ''] ??
+      (related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`')
     if (words.length > 0 && !(wantsHelp && related.length > 0))
-      throw usageError(
-        `There is no command "${words.slice(0, 2).join(' ')}". ${related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`'}`,
-      )
+      throw usageError(`There is no command "${words.slice(0, 2).join(' ')}". ${advice}`)
     terminal.print(generalHelp(sections))
     return wantsHelp ? exitCodes.success : exitCodes.cannotRun
   }

@@ -5,7 +5,7 @@ import type { Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
 import { formatDuration, plural, style, table, wrap } from './terminal.ts'
 
-const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red' } as const
+const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
 
 /** The other columns take the rest of the line. */
 const maxNameLength = 26
@@ -15,10 +15,14 @@ export function formatStatus(
   { verdict, members, findings }: Diagnosis,
 ): string[] {
   const [{ clusterId, leader, failureTolerance, version, groups }] = views
-  const summary =
-    leader === null
-      ? 'The cluster has no leader, so it cannot serve requests.'
-      : `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`
+  const tolerated =
+    failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'
+  const summary = {
+    healthy: `The cluster tolerates ${tolerated}.`,
+    degraded: `The cluster tolerates ${tolerated}.`,
+    unavailable: 'The cluster has no leader, so it cannot serve requests.',
+    split: 'The members belong to more than one cluster. One of them follows.',
+  }[verdict]
   const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
   if (members.length > 0) {
     const facts = [

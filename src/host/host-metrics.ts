@@ -6,6 +6,8 @@ import type { HostParts } from './parts.ts'
 
 /** The result of {@link RaftHost.metrics}. Its size does not depend on the number of groups. */
 export interface HostMetrics {
+  /** Whether {@link RaftHost.drain} has been called. */
+  readonly isDraining: boolean
   /** The groups in the cluster. */
   readonly groups: number
   /** The groups in the cluster whose replicas are being added or removed. */
@@ -66,6 +68,7 @@ export function metricsOf({ config, catalog, replicas, multiplexer, health }: Ho
     pendingBytes: pendingBytes.total,
     snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
     undeliverableMessages: multiplexer.undeliverable,
+    isDraining: replicas.isDraining,
     fsync: latencies.fsync.summary(),
     commit: latencies.commit.summary(),
     apply: latencies.apply.summary(),

@@ -10,7 +10,11 @@ export interface MemberView extends ClusterStatus {
   readonly name: string
   readonly health: Health
   /** `null` unless the member is a host. */
-  readonly groups: { readonly count: number; readonly degraded: readonly DegradedGroup[] } | null
+  readonly groups: {
+    readonly count: number
+    readonly isDraining: boolean
+    readonly degraded: readonly DegradedGroup[]
+  } | null
 }
 
 /** The arguments and the result of each type of request. */

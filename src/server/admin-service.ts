@@ -35,7 +35,11 @@ const handlers: Handlers = {
       ...member.clusterStatus(),
       groups:
         member instanceof RaftHost
-          ? { count: member.groups().length, degraded: member.degradedGroups() }
+          ? {
+              count: member.groups().length,
+              isDraining: member.metrics().isDraining,
+              degraded: member.degradedGroups(),
+            }
           : null,
     }),
   },

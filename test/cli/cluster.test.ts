@@ -43,6 +43,8 @@ test('status names the next step as members fail, and works without a quorum', a
   expect(await run('health')).toMatchObject({ code: 0, out: 'a is ready\n' })
 
   await nodes[2].stop()
+  // The others have not noticed the failure yet.
+  expect((await run('status')).code).toBe(1)
   const degraded = await untilStatus(run, 'start a new member, and then run `quorate member remove c`')
   expect(degraded).toMatchObject({
     code: 1,
@@ -150,6 +152,7 @@ test('saves, verifies and restores a backup, and recovers a directory only once 
   expect(await run(`restore ${file} ${restored.directory} --name z -y`)).toMatchObject({ code: 0 })
   expect(await (await restored.open()).read(null)).toBe(7)
 
+  expect((await at(member, restored)('status')).out).toMatch(/^SPLIT/)
   expect((await at(member, restored)('transfer-leader')).error).toContain('belong to different clusters')
   truncateSync(file, 1000)
   expect(await run(`inspect ${file}`)).toMatchObject({

@@ -29,7 +29,7 @@ test('lists, moves, saves, drains and balances groups, through a host that has n
   await vi.waitFor(async () => expect((await run('status')).out).toMatch(/^HEALTHY[^]*2 groups/), 30_000)
 
   const file = join(temporaryDirectory(), 'g.backup')
-  expect((await run(`backup ${file}`)).error).toContain('needs a group')
+  expect((await run(`backup ${file}`)).error).toContain('quorate group backup')
   expect((await run(`group backup x ${file}`)).error).toContain('No group is named x')
   expect(await run(`group backup g ${file}`)).toMatchObject({ code: 0 })
   await c.createGroup('copy', { hosts: ['c'], backup: createReadStream(file) })
@@ -42,6 +42,7 @@ test('lists, moves, saves, drains and balances groups, through a host that has n
   )
   expect(await run('drain a')).toMatchObject({ code: 0, out: 'a leads no group.\n' })
   expect(await run('drain c')).toMatchObject({ code: 1, out: expect.stringContaining('copy') as string })
+  expect((await run('status')).out).toContain('a has been drained')
   expect((await run('member remove b --yes')).error).toContain('quorate group move')
   expect((await run('group move g --from b --to c')).out).toBe('g is on a, c.\n')
 
@@ -50,5 +51,6 @@ test('lists, moves, saves, drains and balances groups, through a host that has n
     async () => expect((await run('status')).out).toContain('1 group without a quorum: h.'),
     30_000,
   )
+  expect((await run('group move g --from a --to b')).error).toContain('which is down')
   expect((await run('group list')).out).toMatch(/^g +a,c +ok\nh +a,b +no-quorum, missing b$/m)
 })

@@ -41,6 +41,8 @@ export interface ClusterStatus {
    * earlier one. A member that only has `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
+  /** The names that have been revoked. */
+  readonly revoked: readonly string[]
   /** The members in order of id, including this one. */
   readonly members: readonly MemberStatus[]
 }
@@ -99,6 +101,7 @@ export function clusterStatusOf({ core, applier, identity, peers, reports, versi
     ),
     version: applier.version,
     blockedBy: versions.blockedBy(),
+    revoked: [...membership.revoked],
     members,
   }
 }
