@@ -1016,10 +1016,10 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N121',
-    description: 'a waiting watcher skips the events that a snapshot brings',
-    file: 'src/machines/instance.ts',
-    find: 'this.waiting.restored(next)',
-    replace: '',
+    description: 'a watcher that has fallen behind skips to the oldest retained event',
+    file: 'src/machines/watchers.ts',
+    find: "this.#end(new PositionError('expired', summary))",
+    replace: 'this.#seek(history.first)',
   },
   {
     id: 'N122',

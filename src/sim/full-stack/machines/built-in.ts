@@ -2,7 +2,7 @@
 
 import { locks } from '../../../machines/built-in/locks.ts'
 import { map } from '../../../machines/built-in/map.ts'
-import { scheduler } from '../../../machines/built-in/scheduler.ts'
+import { type JobRun, scheduler } from '../../../machines/built-in/scheduler.ts'
 import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import { defineMachine } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
@@ -12,7 +12,7 @@ import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
 import { toStateMachineOptions } from './options.ts'
-import type { MachineProcess, SimulatedMember } from './simulated-machines.ts'
+import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
@@ -73,8 +73,7 @@ export function machinesApplication(seed: number): Application {
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
     onNodeStarted(member, process) {
-      runJob(member, process)
-      return Promise.all([watch(member, process), takeLocks(member, process)])
+      return Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)])
     },
   })
   const codecs = { command: jsonCodec(), result: jsonCodec() }
@@ -99,7 +98,7 @@ const latestCursors = new WeakMap<World, Cursor>()
 
 async function watch(
   { machines, signal, sleep, random }: Member,
-  { world, cluster }: MachineProcess,
+  { world, cluster }: MemberProcess,
 ): Promise<void> {
   let cursor = latestCursors.get(world)
   let isBorrowed = cursor !== undefined
@@ -142,11 +141,8 @@ interface Holder {
 /** The grants of each cluster, in the order in which their holders learned of them. */
 const holdersOf = new WeakMap<object, Holder[]>()
 
-async function takeLocks(
-  { machines, signal, sleep, random }: Member,
-  process: MachineProcess,
-): Promise<void> {
-  const { world, clock, cluster } = process
+async function takeLocks({ machines, signal, sleep, random }: Member, process: MemberProcess): Promise<void> {
+  const { world, clock, cluster, stall } = process
   for (await sleep(random.between(0, 2000)); !signal.aborted; await sleep(random.between(500, 4000))) {
     const earlier = [...(holdersOf.get(cluster()) ?? [])]
     const hold = async (lock: Omit<Holder, 'clock'>): Promise<void> => {
@@ -170,7 +166,10 @@ async function takeLocks(
           })
         }
       holdersOf.set(cluster(), [...holders, { ...lock, clock }])
-      const until = clock.now() + random.pick([10, 300, 3000])
+      const holdMs = random.pick([10, 300, 3 * ttlMs])
+      const until = clock.now() + holdMs
+      // Few faults outlast a lease.
+      if (random.between(0, 1) === 0) stall(holdMs)
       while (clock.now() < until && !signal.aborted && !lock.signal.aborted) await sleep(50)
     }
     await machines.locks.request('lock', { signal, ttlMs }, hold).catch((error: unknown) => {
@@ -179,8 +178,8 @@ async function takeLocks(
   }
 }
 
-function runJob({ machines, signal, sleep, random }: Member, { world }: MachineProcess): void {
-  const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, async (run) => {
+async function runJob({ machines, signal, sleep, random }: Member, { world }: MemberProcess): Promise<void> {
+  const job = async (run: JobRun): Promise<void> => {
     await sleep(random.pick([1, 1, 200, 1200]))
     // A job may end early without an error once it is aborted.
     if (run.signal.aborted) return
@@ -192,6 +191,12 @@ function runJob({ machines, signal, sleep, random }: Member, { world }: MachineP
         'NoLostSlot',
         `the slot ${run.slot} ran directly after ${last}, with one every ${slotMs} ms`,
       )
-  })
-  signal.addEventListener('abort', cancel)
+  }
+  while (!signal.aborted) {
+    const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, job)
+    signal.addEventListener('abort', cancel)
+    await sleep(random.between(500, 5000))
+    signal.removeEventListener('abort', cancel)
+    cancel()
+  }
 }

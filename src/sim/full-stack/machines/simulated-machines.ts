@@ -40,7 +40,7 @@ export interface SimulatedMember<M extends Machines> {
 }
 
 /** The process in which the machines run. */
-export interface MachineProcess {
+interface MachineProcess {
   readonly world: World
   readonly clock: VirtualClock
   readonly rng: Rng
@@ -48,7 +48,13 @@ export interface MachineProcess {
   readonly cluster: () => object
 }
 
-export type OnNodeStarted = (member: SimulatedMember<Machines>, process: MachineProcess) => unknown
+/** The process of a member that has started. */
+export interface MemberProcess extends MachineProcess {
+  /** Delays the member's commands of the next `ms` milliseconds until then, as a partition would. */
+  readonly stall: (ms: number) => void
+}
+
+export type OnNodeStarted = (member: SimulatedMember<Machines>, process: MemberProcess) => unknown
 
 /** A node whose commands and queries have the simulator's tags. */
 export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'whileLeader'> {
@@ -97,9 +103,14 @@ export class SimulatedMachines extends MachineSet {
       if (fields?.['machine'] !== undefined) world.violated('UnexpectedError', message, fields['err'])
       return config.log(level, message, fields)
     }
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
+    let stalledUntil = 0
+    const stall = (ms: number): void => void (stalledUntil = clock.now() + ms)
     const handle: MachineHandle = {
-      propose: (call, options) =>
-        node.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, options),
+      async propose(call, options) {
+        if (clock.now() < stalledUntil) await sleep(stalledUntil - clock.now())
+        return node.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, options)
+      },
       read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
       barrier: (options) => node.barrier(options),
       time: () => node.time(),
@@ -115,7 +126,6 @@ export class SimulatedMachines extends MachineSet {
     }
     this.attachNode(handle, { config: { clock: config.clock, random: config.random, log }, lifecycle })
     if (signal.aborted) return
-    const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
     const member = {
       machines: this.machines as MachineClients<Machines>,
       signal,
@@ -123,7 +133,7 @@ export class SimulatedMachines extends MachineSet {
       random: rng.fork('member'),
     }
     world.spawn(
-      promiseTry(() => this.#onNodeStarted?.(member, process)).catch((error: unknown) => {
+      promiseTry(() => this.#onNodeStarted?.(member, { ...process, stall })).catch((error: unknown) => {
         if (!signal.aborted && !failuresOfCalls.some((errorClass) => error instanceof errorClass)) throw error
       }),
     )
