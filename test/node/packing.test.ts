@@ -12,7 +12,10 @@ for (const [title, id, size, applyMs, entries] of [
   clusterTest(`100 ${title} share ${entries} entries, and have their own revisions`, async (cluster) => {
     await cluster.bootstrap(3)
     const [node, { machine, clock }] = [cluster.node(id), cluster.host(id)]
-    machine.apply = (_, context?: ApplyContext) => (clock.advance(applyMs), context?.revision)
+    machine.apply = (_, context?: ApplyContext) => {
+      clock.advance(applyMs)
+      return context?.revision
+    }
     await node.propose(0)
     const before = node.status().applied
     const expected = range(100).map((i) => ({ result: i + 2, revision: i + 2 }))

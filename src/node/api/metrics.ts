@@ -19,7 +19,7 @@ export interface Latency {
 export interface FollowerMetrics {
   readonly id: NodeId
   readonly name: string
-  /** The number of entries in the leader's log that the member has not acknowledged. */
+  /** The number of entries in the leader's log that the member has not acknowledged. An entry holds up to 64 commands. */
   readonly lagEntries: number
   /** Whether a message from the member arrived within two election timeouts. */
   readonly isActive: boolean
@@ -53,7 +53,7 @@ export interface Metrics {
   readonly pendingReads: number
   /** The log writes in flight. */
   readonly pendingWrites: number
-  /** The entries that are committed but not applied yet. */
+  /** The entries that are committed but not applied yet. An entry holds up to 64 commands. */
   readonly applyBacklog: number
   /** On the leader, the other members. Empty on any other node. */
   readonly followers: readonly FollowerMetrics[]

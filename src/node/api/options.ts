@@ -75,7 +75,7 @@ export interface SnapshotPolicy {
   readonly minRatio?: number | undefined
   /**
    * Number of entries retained after compaction, so that a slightly lagging follower needs no snapshot.
-   * Their total size is limited to about a quarter of `everyBytes`.
+   * An entry may hold several commands. The total size is limited to about a quarter of `everyBytes`.
    * @defaultValue 1_000
    */
   readonly trailingEntries?: number | undefined

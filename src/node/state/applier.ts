@@ -476,7 +476,8 @@ export class Applier {
       needsChecksum: false,
       checksumReports: [],
     }
-    let now = (this.#batchStartedAt = batch.startedAt)
+    this.#batchStartedAt = batch.startedAt
+    let now = batch.startedAt
     let resumedAt = now
     let isAsync = false
     for (;;) {
