@@ -33,7 +33,10 @@ export class HostTicker extends Ticker {
     if (!lifecycle.isStarted) return
     const { hasDeadlines, needsEveryTick } = this.pending()
     if (this.isQuiesced && !hasDeadlines) loop.setRate('off')
-    else loop.setRate(needsEveryTick || this.#isElectionNear() ? 'every-tick' : 'every-heartbeat')
+    else
+      loop.setRate(
+        (needsEveryTick && !this.isWaiting) || this.#isElectionNear() ? 'every-tick' : 'every-heartbeat',
+      )
   }
 
   /**

@@ -45,9 +45,9 @@ export class Pacer {
     this.#scheduler.add(this.#tick)
   }
 
-  /** Like {@link Pacer.add}, but ahead of its callbacks, and at once while few replicas tick. */
+  /** Like {@link Pacer.add}, but ahead of its callbacks, and at once unless the host is overloaded. */
   addUrgent(callback: () => void): void {
-    if (this.#urgent.size === 0 && this.#ticking.size < this.#limits.maxTickingReplicas) return callback()
+    if (this.#urgent.size === 0 && !this.isOverloaded) return callback()
     this.#urgent.add(callback)
     this.#scheduler.add(this.#tick)
   }

@@ -117,7 +117,7 @@ export class ReplicaTicker extends HostTicker {
   }
 
   override refusal(context: RequestContext): Promise<never> | null {
-    return this.#isQuiesced && !this.#isWaiting ? this.#options.wakeQueue.refusal(context) : null
+    return this.#mustWait() ? this.#options.wakeQueue.refusal(context) : null
   }
 
   /** Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election. */
@@ -125,21 +125,20 @@ export class ReplicaTicker extends HostTicker {
     const { pacer, wakeQueue } = this.#options
     if (kind !== 'proposal') this.#recordRead(kind === 'lease')
     if (this.#isWaiting) return
-    if (!this.#isQuiesced) return this.recordActivity()
+    if (!this.#mustWait()) return this.recordActivity()
     this.#isWaiting = true
     if (this.#parts.peers.activeLeader === null) pacer.addUrgent(this.#resume)
-    else wakeQueue.enter(this.#resume)
+    else wakeQueue.enter(this.#admit)
   }
 
   /** Postpones quiescence, or ends it. */
   override recordActivity(): void {
-    const { clock, pacer, wakeQueue, electionTimeoutMs } = this.#options
+    const { clock, pacer, wakeQueue } = this.#options
     this.#idleSince = null
     if (this.#isQuiesced) {
-      const isWaking = this.#isWaiting && wakeQueue.stopWaiting(this.#resume)
-      if (isWaking) this.#wakingUntil = clock.now() + electionTimeoutMs / 2
       this.#isQuiesced = false
-      this.#isWaiting = false
+      // A peer's message does not let this replica's own requests pass those of other groups.
+      this.#isWaiting &&= wakeQueue.has(this.#admit)
       this.#contactAt = clock.now()
       this.#contactPeersAt = -Infinity
       pacer.remove(this.#resume)
@@ -163,7 +162,8 @@ export class ReplicaTicker extends HostTicker {
     if (now >= this.#campaignAt) this.#campaignFirst()
     const work = this.pending()
     const status = core.status()
-    const hasWork = work.needsLeader || (core.leader === id && status.commit < status.lastIndex)
+    const hasRequests = work.needsLeader && !this.#isWaiting
+    const hasWork = hasRequests || (core.leader === id && status.commit < status.lastIndex)
     if (work.isSilent) this.#withdraw()
     // The peers' hosts are alive, but the peers may not be working. Only their own messages count from here on.
     const isInDoubt = this.#isStuck(now, hasWork, status.commit) || work.isSilent
@@ -172,7 +172,7 @@ export class ReplicaTicker extends HostTicker {
     const isSettled =
       core.leader === id ? this.#lead(now, work, status) : this.#isLeaderCovered() || this.#isAlone(now, work)
     this.#idleSince ??= now
-    const isIdle = isSettled && !work.needsLeader && now - this.#idleSince >= quiesceAfterMs
+    const isIdle = isSettled && !hasRequests && now - this.#idleSince >= quiesceAfterMs
     if (isIdle) this.#quiesce()
     if (isIdle || lifecycle.isRemoved || core.leader === id) return []
     const leader = peers.activeLeader
@@ -343,6 +343,23 @@ export class ReplicaTicker extends HostTicker {
     })
   }
 
+  /**
+   * Returns whether a new request must wait for its turn. While others wait, that includes a replica that is awake but idle.
+   * Retries would otherwise keep the groups awake once their requests have timed out, and none would be limited any more.
+   */
+  #mustWait(): boolean {
+    if (this.#isWaiting) return false
+    if (this.#isQuiesced) return true
+    if (this.#options.wakeQueue.isEmpty || this.#wakingUntil !== null) return false
+    return this.#parts.peers.activeLeader !== null && !this.pending().needsLeader
+  }
+
+  readonly #admit = (): void => {
+    this.#isWaiting = false
+    this.#wakingUntil = this.#options.clock.now() + this.#options.electionTimeoutMs / 2
+    this.#resume()
+  }
+
   readonly #resume = (): void => this.#run(() => this.recordActivity())
 
   /** Calls the core outside the driver. */
@@ -401,7 +418,7 @@ export class ReplicaTicker extends HostTicker {
   #endWaking(): void {
     this.#isWaiting = false
     this.#wakingUntil = null
-    this.#options.wakeQueue.leave(this.#resume)
+    this.#options.wakeQueue.leave(this.#admit)
   }
 
   /** Runs when the replica has stopped or has been shut out. */

@@ -40,10 +40,13 @@ export class WakeQueue {
     this.#advance()
   }
 
-  /** Takes a replica that has been resumed out of the queue. Returns whether it has a place, which it must leave later. */
-  stopWaiting(resume: () => void): boolean {
-    this.#waiting.delete(resume)
-    return this.#waking.has(resume)
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0
+  }
+
+  /** Returns whether a replica is waiting for a place. */
+  has(resume: () => void): boolean {
+    return this.#waiting.has(resume)
   }
 
   leave(resume: () => void): void {

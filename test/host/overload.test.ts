@@ -74,7 +74,9 @@ describe('a host under load', () => {
     cluster.latencyMs = 100
     const writes = Promise.all(nodes.map((node) => node.propose('x')))
     await cluster.sleep(1500)
-    await expect(late.propose('x', { timeoutMs: 1000 })).rejects.toMatchObject({ reason: 'overloaded' })
+    // A peer's read resumes the replica, but its own requests still have to wait.
+    await cluster.replicas('g0')[1]?.read(null)
+    await expect(late.propose('x', { timeoutMs: 600 })).rejects.toMatchObject({ reason: 'overloaded' })
     await writes
   })
 

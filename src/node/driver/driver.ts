@@ -119,7 +119,7 @@ export class Driver {
       tasks.expire(formation.explainDelay)
       snapshots.expire()
       // Thousands of nodes may be waiting, and only their deadlines need the timer.
-      if (ticker.isWaiting && tasks.requests.size > 0 && !tasks.hasConditions) return
+      if (ticker.isWaiting && ticker.isQuiesced && tasks.requests.size > 0 && !tasks.hasConditions) return
       this.#transmit(ticker.beforeTimer())
       if (!ticker.isQuiesced) for (const part of periodic) part.onTimer()
       this.#pass()
