@@ -129,6 +129,8 @@ describe('quiescence', () => {
     await a.drain()
     await cluster.leader('g')?.propose('x')
     await cluster.sleep(8000)
+    // The keepalives of its host no longer cover the former leader.
+    expect(cluster.replicas('g').filter(({ leader }) => leader === null)).toHaveLength(1)
     cluster.network.heal()
     await cluster.quiesced()
     for (const node of cluster.replicas('g'))

@@ -1203,6 +1203,14 @@ export const fullStackMutants: readonly Mutant[] = [
 
 export const suiteMutants: readonly SuiteMutant[] = [
   {
+    id: 'H75',
+    description: 'keepalives go on covering a replica in a role or term that it has left',
+    file: 'src/host/replica-ticker.ts',
+    find: '    this.#withdraw()\n    peers.uncoverAllExcept(core.leader)\n',
+    replace: '    peers.uncoverAllExcept(core.leader)\n',
+    suites: ['test/host/quiescence.test.ts'],
+  },
+  {
     id: 'H77',
     description: 'keepalives go on covering a leader whose disk hangs',
     file: 'src/host/replica-ticker.ts',
@@ -1624,13 +1632,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/replica-ticker.ts',
     find: 'core.leader === id && quiesceAfterMs !== Infinity',
     replace: 'false',
-  },
-  {
-    id: 'H75',
-    description: 'keepalives go on covering a replica in a role or term that it has left',
-    file: 'src/host/replica-ticker.ts',
-    find: '    this.#withdraw()\n    peers.uncoverAllExcept(core.leader)\n',
-    replace: '    peers.uncoverAllExcept(core.leader)\n',
   },
   {
     id: 'H76',
