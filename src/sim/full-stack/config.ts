@@ -218,10 +218,10 @@ const disruptiveKinds: readonly FaultKind[] = [
 
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
 const combinations: readonly (readonly FaultKind[])[] = [
-  ['corruptLog', 'corruptSnapshot', 'powerLossInRepair', 'wipeHost', 'snapshot'],
+  ['corruptLog', 'powerLossInRepair', 'wipeHost'],
   ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
   ['upgrade', 'backup', 'failedMachine', 'stalledApply'],
-  ['upgrade', 'rollback'],
+  ['upgrade', 'rollback', 'corruptSnapshot', 'snapshot'],
   ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
 ]
