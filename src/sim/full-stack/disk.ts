@@ -356,7 +356,9 @@ export abstract class Disk<W extends Wal = Wal> {
     if (
       call.op === 'rename' &&
       call.to === `${directory}.repair` &&
-      faults.shouldInject('powerLossInRepair', rng, this.computer)
+      // Most repairs happen at the restarts that follow the fault phase.
+      rng.chance(config.faults.powerLossInRepair) &&
+      faults.tryInject('powerLossInRepair', this.computer, 0, rng.drawn)
     )
       user.clock.schedule(rng.exponential(8 * config.syncMs * 1000), () =>
         user.killSoon('powerLoss', 'loses power during a repair'),
