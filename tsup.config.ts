@@ -41,6 +41,13 @@ export default defineConfig([
       'raw-node': 'src/core/raw-node.ts',
       quorate: 'src/cli/main.ts',
     },
+    // esbuild keeps the doc comments of class members. Those of the public ones are in the declarations.
+    plugins: [
+      {
+        name: 'omit-doc-comments',
+        renderChunk: (code) => ({ code: code.replaceAll(/^ +\/\*\*[^]*?\*\/\n/gm, '') }),
+      },
+    ],
     // Both formats share the CommonJS declarations, so that their classes are the same types.
     onSuccess: async () => {
       for (const name of Object.keys(entryPoints))
@@ -51,8 +58,10 @@ export default defineConfig([
     ...common,
     format: 'cjs',
     entry: entryPoints,
-    // This second copy of the code would otherwise take the package over its size limit. Names are kept.
+    // This second copy of the code would otherwise take the package over its size limit. Functions and classes keep their names.
     minifyWhitespace: true,
+    minifyIdentifiers: true,
+    keepNames: true,
     esbuildOptions: (options) => void (options.lineLimit = 160),
     dts: {
       // The declarations use these libraries, which the consumer's `lib` may lack.

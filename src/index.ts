@@ -133,6 +133,7 @@ export {
   type MachineDefinition,
   type Machines,
   type QueryContext,
+  type Uninferred,
 } from './machines/definition.ts'
 export type { MachineCall } from './machines/call.ts'
 export type {

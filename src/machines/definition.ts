@@ -31,6 +31,9 @@ export interface QueryContext<State> {
   readonly version: number
 }
 
+/** Like `NoInfer`, which TypeScript has only since version 5.4. */
+export type Uninferred<T> = [T][T extends unknown ? 0 : never]
+
 /** Commands or queries by name. */
 export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
 
@@ -64,20 +67,20 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
   /** Validates the arguments of commands and queries on the caller's member. They receive the schemas' output. */
   readonly schemas?:
-    | NoInfer<{
+    | Uninferred<{
         readonly [Name in keyof (Commands & Queries)]?: ArgumentSchemas<
           ArgumentsOf<(Commands & Queries)[Name]>
         >
       }>
     | undefined
   /** The version of the application that introduced a command. Until it is in effect, the command is refused. */
-  readonly since?: NoInfer<{ readonly [Name in keyof Commands]?: number }> | undefined
+  readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
    * Converts the state when a version of the application is activated, in place or by returning a new one. A new cluster
    * runs every migration. An exception stops the node.
    */
   readonly migrations?:
-    | NoInfer<Readonly<Record<number, (context: CommandContext<State, Event>) => State | void>>>
+    | Uninferred<Readonly<Record<number, (context: CommandContext<State, Event>) => State | void>>>
     | undefined
   /** Limits the events that each member retains for watchers. */
   readonly history?: HistoryOptions | undefined
@@ -167,7 +170,7 @@ export function defineMachine<
   Client = MachineClient<Commands & Queries, Event>,
 >(
   definition: MachineDefinition<State, Event, Commands, Queries, Client>,
-): Machine<NoInfer<Client>, NoInfer<State>> {
+): Machine<Uninferred<Client>, Uninferred<State>> {
   return toMachine(resolveDefinition(definition as never))
 }
 

@@ -1,7 +1,7 @@
 import { MemSharedStorage } from '../host/mem-shared-storage.ts'
 import { hostOptionNames, type RaftHostOptions, resolveHostOptions } from '../host/options.ts'
 import type { RaftHost } from '../host/raft-host.ts'
-import type { Machines } from '../machines/definition.ts'
+import type { Machines, Uninferred } from '../machines/definition.ts'
 import { expandMachines, type MachineHost, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { SharedWal } from '../storage/wal/index.ts'
 import type { DirectoryOptions } from './directory.ts'
@@ -48,7 +48,7 @@ export function openHost<Command, Result, Query = void, QueryResult = never>(
 export function openHost<M extends Machines>(
   options: WithMachines<Omit<OpenHostOptions<never, never>, 'onReplicaStarted'>, M> & {
     /** See {@link RaftHostOptions.onReplicaStarted}. */
-    readonly onReplicaStarted?: ((group: string, node: NoInfer<MachineNode<M>>) => void) | undefined
+    readonly onReplicaStarted?: ((group: string, node: MachineNode<Uninferred<M>>) => void) | undefined
   },
 ): Promise<MachineHost<M>>
 export async function openHost<Command, Result, Query, QueryResult>(

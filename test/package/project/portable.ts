@@ -1,6 +1,14 @@
 /** Uses the entry points that need no Node.js API. */
 
-import { CommandRejectedError, MemStorage, RaftError, RawNode, type StateMachine } from 'quorate'
+import {
+  CommandRejectedError,
+  defineMachine,
+  locks,
+  MemStorage,
+  RaftError,
+  RawNode,
+  type StateMachine,
+} from 'quorate'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { startTestCluster } from 'quorate/testing'
 
@@ -36,5 +44,22 @@ export async function runPortable(): Promise<string> {
   const rejection: unknown = await leader.propose(-1).catch((error: unknown) => error)
   expectEqual(rejection instanceof RaftError && rejection.code, 'ERR_COMMAND_REJECTED')
   await cluster.stop()
+  await runMachines()
   return Array.from(encoded).join(' ')
+}
+
+async function runMachines(): Promise<void> {
+  const tags = defineMachine({
+    state: () => new Set<string>(),
+    commands: { add: ({ state }, tag: string) => state.add(tag).size },
+    queries: { has: ({ state }, tag: string) => state.has(tag) },
+    since: { add: 2 },
+  })
+  const cluster = await startTestCluster({ machines: { tags, locks: locks() } })
+  const node = await cluster.leader()
+  const size: number = await node.machines.locks.request('a', () => node.machines.tags.add('x'))
+  await node.snapshot()
+  const restarted = await cluster.restartNode(node.name)
+  expectEqual([size, await restarted.machines.tags.has('x')], [1, true])
+  await cluster.stop()
 }
