@@ -1,7 +1,7 @@
 /** Connects to the members of a running cluster. */
 
 import { readFileSync } from 'node:fs'
-import { setTimeout } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type {
   AdminRequest,
   AdminRequests,
@@ -12,6 +12,7 @@ import type {
 import { isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
+import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, usageError } from './errors.ts'
 import type { Terminal } from './terminal.ts'
@@ -44,6 +45,7 @@ export interface Survey {
 /** A member sends a keepalive each second, unless its event loop is blocked. */
 const silenceMs = 30_000
 const statusTimeoutMs = 3000
+const maxSurveyMs = 8000
 /** With the default timeouts, the members notice a failure within four seconds. */
 const confirmTimeoutMs = 10_000
 
@@ -102,6 +104,7 @@ export class Client {
   async *stream<Type extends AdminType>(
     endpoint: string,
     request: AdminRequest<Type>,
+    signal: AbortSignal = this.#signal,
   ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result']> {
     const timeoutMs = this.#timeoutMs
     const bytes = yield* requestAdmin(
@@ -109,7 +112,7 @@ export class Client {
       parseAddress(endpoint),
       Buffer.from(JSON.stringify({ timeoutMs, ...request })),
       request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : silenceMs,
-      this.#signal,
+      signal,
     )
     const response = JSON.parse(new TextDecoder().decode(bytes)) as AdminResponse<Type>
     if ('error' in response) throw fromFailure(response.error)
@@ -125,12 +128,23 @@ export class Client {
   }
 
   /** Returns the view of the member at an address, or the reason why there is none. */
-  async ask(endpoint: string): Promise<Reached | CommandError> {
+  async ask(endpoint: string, limitMs?: number): Promise<Reached | CommandError> {
+    const limit = new AbortController()
+    const expire = (): void =>
+      limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms`, ''))
+    const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
     try {
-      return { endpoint, ...(await this.call(endpoint, { type: 'status' })) }
+      const { value } = await this.stream(
+        endpoint,
+        { type: 'status' },
+        AbortSignal.any([this.#signal, limit.signal]),
+      ).next()
+      return { endpoint, ...(value as MemberView) }
     } catch (error) {
       this.#signal.throwIfAborted()
       return toCommandError(error)
+    } finally {
+      clearTimeout(timer)
     }
   }
 
@@ -146,7 +160,8 @@ export class Client {
       const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
       await Promise.all(
         unasked.map(async (endpoint) => {
-          const view = await this.ask(endpoint)
+          // `--timeout` may be minutes, for the sake of a move. A member that is down must not delay every command that long.
+          const view = await this.ask(endpoint, maxSurveyMs)
           if (view instanceof CommandError) {
             if (this.endpoints.includes(endpoint)) failures.push({ endpoint, error: view })
             return
@@ -195,7 +210,7 @@ export class Client {
         )
         .map(({ name }) => name)
       if (unconfirmed.length === 0 || elapsedMs >= confirmTimeoutMs) return { ...survey, unconfirmed }
-      await setTimeout(500, null, { signal: this.#signal })
+      await sleep(500, null, { signal: this.#signal })
     }
   }
 }

@@ -179,7 +179,9 @@ export const clusterCommands: Commands = {
       const { client, views } = await connect(invocation)
       if (views[0].groups !== null)
         throw usageError('The members are hosts. Save each group with `quorate group backup GROUP FILE`')
-      const endpoint = isLocal ? firstEndpoint(client) : views[0].endpoint
+      // Some state machines pause their commands during a snapshot, which matters least on a follower.
+      const follower = views.find(({ name, leader, health }) => health === 'ready' && name !== leader)
+      const endpoint = isLocal ? firstEndpoint(client) : (follower ?? views[0]).endpoint
       if (!isLocal && views[0].leader === null && views[0].health === 'no-quorum')
         throw new CommandError(
           'ERR_REFUSED',
@@ -232,7 +234,12 @@ async function handOver(
   name: string,
 ): Promise<string> {
   const { endpoint } = views.find((view) => view.name !== name && view.leader !== null) ?? views[0]
-  if (views[0].leader === name && views[0].groups === null)
+  const [{ leader, groups, members }] = views
+  // With a voter down, the removal may be refused, and must then have changed nothing.
+  const areAllUp = members.every(
+    (member) => member.role === 'learner' || views.some((view) => view.name === member.name),
+  )
+  if (leader === name && groups === null && areAllUp)
     await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})
   return endpoint
 }

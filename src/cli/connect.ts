@@ -54,7 +54,13 @@ export async function reachReplica(client: Client, views: Views, group: string):
   const hosts = groups.find(({ name }) => name === group)?.hosts
   if (hosts === undefined)
     throw new CommandError('ERR_GROUP', `No group is named ${group}. See \`quorate group list\``)
-  return reach(views, hosts)
+  const isStale = (host: string): boolean =>
+    views.some(
+      ({ name, groups: own }) =>
+        name === host && own?.degraded.some((other) => other.name === group && other.stale !== null),
+    )
+  const serving = hosts.filter((host) => !isStale(host))
+  return reach(views, serving.length > 0 ? serving : hosts)
 }
 
 export function firstEndpoint(client: Client): string {

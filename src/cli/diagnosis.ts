@@ -60,7 +60,7 @@ const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated'
   waiting: {
     problem: 'with a missing replica',
     nextStep:
-      'Start the missing host, or move each replica with `quorate group move GROUP --from HOST --to HOST`. If that host is up, its log says why the replica has stopped.',
+      'Start the missing host, or move each replica with `quorate group move GROUP --from HOST --to HOST`.',
   },
   copying: { problem: 'being copied to a new replica', nextStep: 'Wait until that is complete.' },
 }
@@ -88,6 +88,13 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     ...ofGroups(own),
     ...ofVersions(best),
   ]
+  const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
+  if (diverged.length > 0)
+    findings.unshift({
+      problem: `The replicas' states have diverged, according to ${diverged.join(', ')}.`,
+      nextStep:
+        'Their logs name the member that differs. Make `apply` deterministic, and start that member with an empty directory. A restart clears this report.',
+    })
   for (const { name, health } of own)
     if (health === 'removed')
       findings.push({
@@ -183,9 +190,15 @@ function ofGroups(views: readonly Reached[]): Finding[] {
   const list = (names: readonly string[]): string =>
     `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
   const degraded = views.flatMap(({ groups }) => groups?.degraded ?? [])
+  // A replica that has failed on a live host is reported below, with other advice.
+  const failed = new Set(degraded.filter(({ stale }) => stale === 'failed').map(({ name }) => name))
   const findings = Object.entries(groupFindings).flatMap(([state, { problem, nextStep }]) => {
     const names = [
-      ...new Set(degraded.filter((group) => group.underReplicated === state).map(({ name }) => name)),
+      ...new Set(
+        degraded
+          .filter((group) => group.underReplicated === state && !failed.has(group.name))
+          .map(({ name }) => name),
+      ),
     ]
     return names.length === 0
       ? []
@@ -197,11 +210,16 @@ function ofGroups(views: readonly Reached[]): Finding[] {
         problem: `${name} has been drained, and accepts no leadership.`,
         nextStep: 'Restart it.',
       })
-    const stale = groups?.degraded.filter((group) => group.underReplicated === null) ?? []
+    const stale =
+      groups?.degraded.filter(
+        (group) => group.stale !== null && (group.underReplicated === null || group.stale === 'failed'),
+      ) ?? []
     if (stale.length > 0)
       findings.push({
         problem: `${name} has ${plural(stale.length, 'replica')} that cannot serve: ${list(stale.map((group) => `${group.name} (${group.stale})`))}.`,
-        nextStep: 'If this persists, check its log.',
+        nextStep: stale.some((group) => group.stale === 'failed')
+          ? 'Its log has the error. Correct the cause, and restart it.'
+          : 'If this persists, check its log.',
       })
   }
   return findings

@@ -15,24 +15,22 @@ export const hostCommands: Commands = {
     example: 'group list',
     async run(invocation) {
       const { client, views } = await connect(invocation)
-      const problems = new Map<string, string>()
+      const problems = new Map<string, Set<string>>()
       for (const view of views)
-        for (const { name, stale, underReplicated, missing } of view.groups?.degraded ?? [])
-          if (underReplicated !== null)
-            problems.set(
-              name,
-              underReplicated === 'waiting'
-                ? `waiting for ${missing.join(',')}`
-                : `${underReplicated}, missing ${missing.join(',')}`,
-            )
-          else if (!problems.has(name)) problems.set(name, `${stale} on ${view.name}`)
+        for (const { name, stale, underReplicated, missing } of view.groups?.degraded ?? []) {
+          const found = problems.get(name) ?? new Set()
+          problems.set(name, found)
+          if (underReplicated === null || stale === 'failed') found.add(`${stale} on ${view.name}`)
+          else if (underReplicated === 'waiting') found.add(`waiting for ${missing.join(',')}`)
+          else found.add(`${underReplicated}, missing ${missing.join(',')}`)
+        }
       const groups = (await client.call(views[0].endpoint, { type: 'listGroups' })).map((group) =>
-        Object.assign(group, { problem: problems.get(group.name) ?? null }),
+        Object.assign(group, { problems: [...(problems.get(group.name) ?? [])] }),
       )
-      const rows = groups.map(({ name, hosts, target, isMoving, problem }) => [
+      const rows = groups.map(({ name, hosts, target, isMoving, problems: found }) => [
         name,
         hosts.join(','),
-        problem ?? (isMoving ? `moving to ${target.join(',')}` : 'ok'),
+        found.join('; ') || (isMoving ? `moving to ${target.join(',')}` : 'ok'),
       ])
       return { json: groups, lines: table([['GROUP', 'HOSTS', 'STATE'], ...rows]) }
     },

@@ -9,6 +9,7 @@ import { inspectLog, recoverCluster, restoreBackup } from '../server/offline.ts'
 import { assertUnlocked } from '../storage/fs/lock.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runSync } from '../storage/fs/steps.ts'
+import { manifestFile } from '../storage/wal/format.ts'
 import { inspect, type Inspection, type InspectOptions } from '../storage/wal/inspect.ts'
 import { describeBackup, readBackup } from './backup-file.ts'
 import type { Commands } from './command.ts'
@@ -47,6 +48,10 @@ export const offlineCommands: Commands = {
     async run({ args: [file, directory], values, terminal }) {
       const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values
       const log = join(directory, 'raft')
+      if (existsSync(join(directory, manifestFile)))
+        throw usageError(
+          `${directory} is the log of a member. Pass the member's \`directory\`, without a log`,
+        )
       if (existsSync(log)) {
         assertUnlocked(log)
         throw usageError(`${directory} already has a log. Move ${log} away, or choose another directory`)

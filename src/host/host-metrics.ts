@@ -28,6 +28,8 @@ export interface HostMetrics {
   readonly leaderless: number
   /** The replicas that have stopped because of an error. Any value above 0 needs attention. */
   readonly failed: number
+  /** {@link Metrics.stateMismatches} over the running replicas. */
+  readonly stateMismatches: number
   /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
   readonly pendingBytes: number
   /** The snapshots in progress, each of which `maxConcurrentSnapshots` limits. */
@@ -45,7 +47,7 @@ export interface HostMetrics {
 }
 
 export function metricsOf({ config, catalog, replicas, multiplexer, health }: HostParts): HostMetrics {
-  const counts = { leaders: 0, quiesced: 0, dormant: 0, leaderless: 0, failed: 0 }
+  const counts = { leaders: 0, quiesced: 0, dormant: 0, leaderless: 0, failed: 0, stateMismatches: 0 }
   for (const { id, state, running } of replicas.all.values()) {
     if (state === 'failed') counts.failed++
     if (running === null) continue
@@ -54,6 +56,7 @@ export function metricsOf({ config, catalog, replicas, multiplexer, health }: Ho
     if (needsNoLeader) counts.dormant++
     else if (activeLeader === null) counts.leaderless++
     if (running.ticker.isQuiesced) counts.quiesced++
+    counts.stateMismatches += running.checksums.mismatches
   }
   const { snapshotSlots, pendingBytes, latencies } = config
   const { taking, sending, receiving } = snapshotSlots

@@ -9,6 +9,8 @@ import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 export interface MemberView extends ClusterStatus {
   readonly name: string
   readonly health: Health
+  /** The checksums of other replicas that have differed from this member's since it started. */
+  readonly stateMismatches: number
   /** `null` unless the member is a host. */
   readonly groups: {
     readonly count: number

@@ -33,6 +33,7 @@ const handlers: Handlers = {
       name: member.name,
       health: member.health(),
       ...member.clusterStatus(),
+      stateMismatches: member.metrics().stateMismatches,
       groups:
         member instanceof RaftHost
           ? {

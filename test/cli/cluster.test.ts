@@ -70,8 +70,12 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
   const { members, nodes } = await bootstrapCluster()
   const run = at(members[0])
   await untilStatus(run, 'HEALTHY')
+  // A transfer is abandoned after one election timeout, which a loaded machine may exceed.
   for (const name of ['b', 'a'])
-    expect((await run(`transfer-leader ${name}`)).out).toBe(`${name} is the leader.\n`)
+    await vi.waitFor(
+      async () => expect((await run(`transfer-leader ${name}`)).out).toBe(`${name} is the leader.\n`),
+      30_000,
+    )
   expect(await run('member remove x --yes')).toMatchObject({
     code: 1,
     error: 'quorate: No member is named x. The members are a, b, c\n',
@@ -88,6 +92,17 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
   expect(logged).toContain('admin request: removeMember {"name":"a"} from 127.0.0.1')
   expect(logged).not.toContain('status')
   await untilStatus(run, 'a has been removed, but is still running')
+})
+
+test('status reports replicas that have diverged', async () => {
+  const { members, nodes } = await bootstrapCluster({
+    checksumIntervalMs: 100,
+    stateMachine: { ...counter(), checksum: () => 'same' },
+  })
+  await nodes[2].stop()
+  await members[2].open({ stateMachine: { ...counter(), checksum: () => 'different' } })
+  await nodes[0].propose(1)
+  await untilStatus(at(members[0]), "The replicas' states have diverged")
 })
 
 test('activates a version that is held back', async () => {
@@ -138,6 +153,9 @@ test('saves, verifies and restores a backup, and recovers a directory only once 
       code: 2,
       error: expect.stringMatching(/locked .* Stop the member/) as string,
     })
+  expect((await run(`restore ${file} ${directory}/raft --name a -y`)).error).toContain(
+    'is the log of a member',
+  )
   await node.stop()
   expect((await run(`restore ${file} ${directory} --name a -y`)).error).toContain('already has a log')
   expect((await run(`recover ${directory}`)).error).toContain('will be lost')

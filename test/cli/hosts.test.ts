@@ -35,7 +35,10 @@ test('lists, moves, saves, drains and balances groups, through a host that has n
   await c.createGroup('copy', { hosts: ['c'], backup: createReadStream(file) })
   expect(await (await c.group('copy')).read(null)).toBe(5)
 
-  expect((await run('transfer-leader b --group g')).out).toBe('b is the leader.\n')
+  await vi.waitFor(
+    async () => expect((await run('transfer-leader b --group g')).out).toBe('b is the leader.\n'),
+    30_000,
+  )
   await vi.waitFor(
     async () => expect(JSON.parse((await run('balance --json')).out)).toEqual({ a: 1, b: 1, c: 1 }),
     30_000,

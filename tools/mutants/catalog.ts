@@ -677,7 +677,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N22',
     description: 'messages are accepted without the cluster fingerprint',
-    file: 'src/node/formation/formation.ts',
+    file: 'src/node/formation/message-filter.ts',
     find: 'fingerprint === identity.fingerprint',
     replace: 'true',
   },
@@ -706,9 +706,9 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N26',
     description: 'a member accepts messages from a removed node',
-    file: 'src/node/formation/formation.ts',
-    find: ' || applier.membership.removed.has(peer)) return false',
-    replace: ') return false',
+    file: 'src/node/formation/message-filter.ts',
+    find: ' || applier.membership.removed.has(peer))',
+    replace: ')',
   },
   {
     id: 'N27',
