@@ -167,6 +167,7 @@ describe('changeMembership', () => {
     await (await cluster.leader([2, 3])).changeMembership({ add: 5, as: 'learner' })
     cluster.network.heal()
     expect(await change).toMatchObject({ name: 'IncompleteChangeError', reason: 'membership-changed' })
+    await leader.barrier()
     expect(leader.status().confState.learners).toEqual([4, 5])
   })
 

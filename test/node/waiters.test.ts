@@ -50,6 +50,8 @@ clusterTest('a mass timeout is not delayed by a long tick', async (cluster) => {
 for (const cause of ['abort', 'stop'])
   clusterTest(`one ${cause} creates one error for each outcome, not for each request`, async (cluster) => {
     const node = await cluster.bootstrap(3)
+    // A node that has never applied a command submits only a few at first.
+    await node.propose(0)
     const controller = new AbortController()
     const { signal } = controller
     cluster.network.isolate(1)

@@ -68,7 +68,7 @@ clusterTest('a leader with a stalled disk transfers leadership', async (cluster)
   await cluster.sleep(950)
   expect(leader.leader).toBe(1)
   await cluster.until(() => ![null, 1].includes(cluster.node(2).leader), 200)
-  expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('stalled for 1000 ms'))
+  expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('a write has stalled'))
 })
 
 clusterTest('a leader with a stalled disk falls silent if no transfer is possible', async (cluster) => {

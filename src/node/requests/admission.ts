@@ -94,7 +94,7 @@ export class Admission {
     this.saturated()
     // A new estimate may refuse a whole queue, and creating an error per request would block for seconds.
     return (this.#error ??= overloadedError(
-      `The request cannot complete within its timeout, because earlier ones need about ${Math.ceil(waitMs)} ms`,
+      `The request cannot complete within its timeout, because it would wait about ${Math.ceil(waitMs)} ms for earlier ones, and has ${Math.max(0, Math.floor(waitMs - excessMs))} ms left`,
       Math.max(this.#intervalMs, excessMs),
     ))
   }
