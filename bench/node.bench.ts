@@ -76,8 +76,8 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
         const all = [...libraries]
-        for (const name of workload.variants ?? [])
-          if (options.libraries.includes(name)) all.push({ name, ...variants[name] })
+        const selected = (workload.variants ?? []).filter((name) => options.libraries.includes(name))
+        for (const name of selected) all.push({ name, ...variants[name] })
         report({ bench: 'node', part, workload, samples: await runTurns(all, workload, plan) })
       }
     }

@@ -30,7 +30,7 @@ export interface BalanceRequest {
  * Asks for the position of each replica: its applied index if it is dormant and idle, 0 if it has a leader or needs one, and
  * `null` if it is not running or is still replaying its log.
  */
-export interface PositionsRequest {
+interface PositionsRequest {
   readonly type: 'positions'
   readonly replicas: readonly NodeId[]
 }

@@ -212,7 +212,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       } as const
       return proposals.propose(operation, context) as Promise<Applied<Result>>
     } catch (error) {
-      return Promise.reject(error as Error)
+      return Promise.reject(error)
     }
   }
 
@@ -259,7 +259,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       const context = this.#begin(options, readOptions)
       return this.#node.reads.query(readTarget(options), context, query) as Promise<QueryResult>
     } catch (error) {
-      return Promise.reject(error as Error)
+      return Promise.reject(error)
     }
   }
 
@@ -542,7 +542,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
 const noOptions = {}
 const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId']
-const consistencies = ['linearizable', 'lease', 'local']
+const consistencies = /* @__PURE__ */ new Set(['linearizable', 'lease', 'local'])
 const readOptions = ['signal', 'timeoutMs', 'consistency']
 
 function checkRequestId(requestId: RequestId): RequestId {
@@ -562,7 +562,7 @@ function checkIdempotencyKey({ idempotencyKey: key, requestId }: ProposeOptions)
 }
 
 function readTarget({ consistency = 'linearizable' }: ReadOptions): ReadTarget {
-  if (!consistencies.includes(consistency))
+  if (!consistencies.has(consistency))
     throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
   return consistency === 'local' ? 0 : consistency
 }
