@@ -228,7 +228,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     migrations.set(Number(version), migrate)
   }
   assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
-  const { maxEvents = 10_000, maxBytes = 8 * 2 ** 20 } = history
+  const { maxEvents = 4000, maxBytes = 4 * 2 ** 20 } = history
   assertInteger('history.maxEvents', maxEvents, 1)
   assertInteger('history.maxBytes', maxBytes, 1)
 

@@ -5,25 +5,27 @@
 
 import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 
 /** The limits of a machine's history. The latest event is always retained. Members may have different limits. */
 export interface HistoryOptions {
   /**
    * The maximum number of events.
-   * @defaultValue 10,000
+   * @defaultValue 4,000
    */
   readonly maxEvents?: number | undefined
   /**
-   * The maximum size of the encoded events, counted as one byte per character.
-   * @defaultValue 8 MiB
+   * The approximate maximum size of the events, counted as one byte per character.
+   * @defaultValue 4 MiB
    */
   readonly maxBytes?: number | undefined
 }
 
 interface StoredEvent {
   readonly key: string
-  /** The encoded event, which later commands cannot change. */
-  readonly text: string
+  /** The encoded event, or a copy of it. Later commands cannot change either. */
+  readonly data: string | object
+  readonly bytes: number
   /** The revision and the timestamp of the command that emitted it. */
   readonly revision: number
   readonly timestamp: number
@@ -31,12 +33,14 @@ interface StoredEvent {
 
 export interface StoredEvents {
   readonly keys: readonly string[]
-  readonly texts: readonly string[]
+  /** A JSON array. */
+  readonly data: string
+  readonly bytes: readonly number[]
   readonly revisions: readonly number[]
   readonly timestamps: readonly number[]
 }
 
-export const noEvents: StoredEvents = { keys: [], texts: [], revisions: [], timestamps: [] }
+export const noEvents: StoredEvents = { keys: [], data: '[]', bytes: [], revisions: [], timestamps: [] }
 
 export class History {
   readonly #limits: { readonly maxEvents: number; readonly maxBytes: number }
@@ -65,7 +69,8 @@ export class History {
     const events = this.#events.slice(this.#start) as StoredEvent[]
     return {
       keys: events.map(({ key }) => key),
-      texts: events.map(({ text }) => text),
+      data: JSON.stringify(events.map(({ data }) => data)),
+      bytes: events.map(({ bytes }) => bytes),
       revisions: events.map(({ revision }) => revision),
       timestamps: events.map(({ timestamp }) => timestamp),
     }
@@ -76,15 +81,27 @@ export class History {
     return sequence < this.first ? undefined : this.#events[this.#start + sequence - this.first]
   }
 
-  append(event: StoredEvent): void {
+  /** @throws UsageError if the default codec cannot encode the event */
+  emit(
+    key: string,
+    event: unknown,
+    { revision, timestamp }: Pick<StoredEvent, 'revision' | 'timestamp'>,
+  ): void {
+    // Most events are flat. A copy is much cheaper than their encoding, and shares its strings with the state.
+    const bytes = flatSize(event)
+    const data = bytes === null ? stringifyValue(event) : { ...(event as object) }
+    this.#append({ key, data, bytes: bytes ?? (data as string).length, revision, timestamp })
+  }
+
+  #append(event: StoredEvent): void {
     const { maxEvents, maxBytes } = this.#limits
     const events = this.#events
     events.push(event)
     this.#last++
-    this.#bytes += event.text.length
+    this.#bytes += event.bytes
     for (let count = events.length - this.#start; count > 1; count--) {
       if (count <= maxEvents && this.#bytes <= maxBytes) break
-      this.#bytes -= (events[this.#start] as StoredEvent).text.length
+      this.#bytes -= (events[this.#start] as StoredEvent).bytes
       events[this.#start++] = undefined
     }
     if (2 * this.#start < events.length) return
@@ -93,13 +110,21 @@ export class History {
   }
 
   /** Replaces the history with events that end at the sequence number `last`. */
-  restore(last: number, { keys, texts, revisions, timestamps }: StoredEvents): void {
+  restore(last: number, { keys, data, bytes, revisions, timestamps }: StoredEvents): void {
     this.#events = []
     this.#start = 0
     this.#bytes = 0
     this.#last = last - keys.length
-    for (const [i, key] of keys.entries())
-      this.append({ key, text: texts[i], revision: revisions[i], timestamp: timestamps[i] } as StoredEvent)
+    for (const [i, item] of (JSON.parse(data) as unknown[]).entries()) {
+      const event = {
+        key: keys[i],
+        data: item,
+        bytes: bytes[i],
+        revision: revisions[i],
+        timestamp: timestamps[i],
+      }
+      this.#append(event as StoredEvent)
+    }
   }
 
   /**
@@ -111,10 +136,30 @@ export class History {
    */
   positionOf(sequence: number): string {
     if (sequence === 0) return '0'
-    const { revision, timestamp, text } = this.at(sequence) as StoredEvent
+    const { revision, timestamp, data } = this.at(sequence) as StoredEvent
+    const text = typeof data === 'string' ? data : JSON.stringify(data)
     const checksum = crc32(encodeText(`${timestamp} ${text.slice(0, 256)}`))
     return `${sequence}-${revision}-${checksum.toString(36)}`
   }
+}
+
+/** Returns a new copy of the event. */
+export function eventOf({ data }: StoredEvent): unknown {
+  return typeof data === 'string' ? parseValue(data) : { ...data }
+}
+
+/** Returns the approximate encoded size of a plain object of strings, booleans and ordinary numbers, or else `null`. */
+function flatSize(value: unknown): number | null {
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
+    return null
+  let bytes = 0
+  for (const name in value) {
+    const item = (value as Record<string, unknown>)[name]
+    if (typeof item === 'string') bytes += item.length
+    else if (typeof item !== 'boolean' && (!Number.isFinite(item) || Object.is(item, -0))) return null
+    bytes += name.length + 8
+  }
+  return Object.getOwnPropertySymbols(value).length === 0 ? bytes : null
 }
 
 /** Returns the sequence number in a position, or `null` if the position is malformed. */

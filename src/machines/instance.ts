@@ -135,10 +135,10 @@ export class Instance {
   }
 
   readonly #emit = (event: unknown): void => {
-    const { revision, timestamp } = this.#currentEntry('emit')
+    const entry = this.#currentEntry('emit')
     const key = this.machine.eventKey === undefined ? '' : this.machine.eventKey(event)
     if (typeof key !== 'string') throw unexpectedArgumentError('eventKey()', 'a string', '', key)
-    this.history.append({ key, text: stringifyValue(event), revision, timestamp })
+    this.history.emit(key, event, entry)
     this.waiting.emitted(key, this.history.last)
   }
 

@@ -4,12 +4,11 @@
  */
 
 import { describeValue, OptionsError } from '../core/errors.ts'
-import { parseValue } from '../node/api/codecs.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
 import { checkSignal } from '../node/operations/call-options.ts'
 import { type Deferred, deferred } from '../node/util/async.ts'
 import { PositionError } from './errors.ts'
-import { type History, sequenceOf } from './history.ts'
+import { eventOf, type History, sequenceOf } from './history.ts'
 import type { TimeSlice } from './time-slice.ts'
 
 /** Options of `watch`. */
@@ -150,7 +149,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
         this.#seek(sequence + 1)
         return {
           done: false,
-          value: { event: parseValue(stored.text), position: history.positionOf(sequence) },
+          value: { event: eventOf(stored), position: history.positionOf(sequence) },
         }
       }
     }

@@ -1,4 +1,4 @@
-import { map } from 'quorate'
+import { defineMachine, map } from 'quorate'
 import { expect } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start, take } from './cluster.ts'
@@ -41,6 +41,27 @@ clusterTest(
       expect((await watcher.next()).value).toMatchObject({ event: { value: 1 } })
   },
 )
+
+clusterTest('events are copies, which a snapshot preserves', async (cluster) => {
+  const echo = defineMachine({
+    state: () => ({}),
+    commands: {
+      send({ emit }, event: object) {
+        emit(event)
+        Object.assign(event, { isChanged: true })
+      },
+    },
+  })
+  const on = await start(cluster, { echo })
+  const events = [{ a: 1 }, { a: -0 }, { a: [new Date(0)] }, ['text']]
+  for (const event of events) await on(1).echo.send(event)
+  for (const { event } of await take(on(1).echo.watch({ after: '0' }), 4))
+    Object.assign(event as object, { a: 2 })
+  await cluster.node(1).snapshot()
+  await cluster.restart(1)
+  await cluster.node(1).barrier()
+  expect((await take(on(1).echo.watch({ after: '0' }), 4)).map(({ event }) => event)).toEqual(events)
+})
 
 clusterTest('a position from elsewhere or from the future is refused', async (cluster) => {
   const { a, b } = (await start(cluster, { a: map(), b: map() }))(2)
