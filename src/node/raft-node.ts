@@ -212,7 +212,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       } as const
       return proposals.propose(operation, context) as Promise<Applied<Result>>
     } catch (error) {
-      return Promise.reject(error)
+      const reason = error as Error
+      return Promise.reject(reason)
     }
   }
 
@@ -259,7 +260,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       const context = this.#begin(options, readOptions)
       return this.#node.reads.query(readTarget(options), context, query) as Promise<QueryResult>
     } catch (error) {
-      return Promise.reject(error)
+      const reason = error as Error
+      return Promise.reject(reason)
     }
   }
 
