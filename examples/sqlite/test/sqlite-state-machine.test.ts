@@ -7,7 +7,11 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { type Application, type Call, SqliteStateMachine } from '../sqlite-state-machine.ts'
 
-vi.mock('node:fs', { spy: true })
+// `spy: true` would also wrap the methods of `ReadStream`, and streams would never open in the other files of this worker.
+vi.mock(import('node:fs'), async (importOriginal) => {
+  const fs = await importOriginal()
+  return { ...fs, fsync: vi.fn(fs.fsync) as unknown as typeof fs.fsync }
+})
 
 const application: Application = {
   schema: 'CREATE TABLE IF NOT EXISTS items (id INTEGER PRIMARY KEY, data BLOB, at INTEGER) STRICT',
