@@ -45,7 +45,7 @@ runs once with single RaftNodes and once with RaftHosts.
   --seed S        first seed (default: 1)
   --seconds T     length of the fault phase in simulated seconds (default: 10,
                   or 20 with --raw-node)
-  --machine M     state machine of the full stack: sync, async or disk
+  --machine M     state machine of the full stack: sync, async, disk or machines
                   (default: chosen by the seed)
   --workers W     number of worker processes (default: one per core)
   --twice         run each seed twice and compare the traces
