@@ -223,3 +223,18 @@ clusterTest('a late initial member joins although an address in `members` has ch
   await cluster.sleep(5000)
   expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter moved'])
 })
+
+clusterTest('a node asks again if the leader evicts it before it is admitted', async (cluster) => {
+  cluster.options = { autopilot: { removalTimeoutMs: 150 } }
+  const leader = await bootstrapNamed(cluster)
+  const { transport } = cluster.host(1)
+  const [send, request] = [transport.send.bind(transport), transport.request.bind(transport)]
+  transport.send = (messages) => send(messages.filter(({ to }) => to <= 3))
+  transport.request = (to, ...rest) =>
+    to <= 3 ? request(to, ...rest) : Promise.reject(new Error('unreachable'))
+  const joined = start(cluster, 4, { join: ['host-1'] })
+  await cluster.until(() => leader.members().length === 4)
+  await cluster.until(() => leader.members().length === 3)
+  Object.assign(transport, { send, request })
+  await joined
+})

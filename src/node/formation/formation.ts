@@ -241,6 +241,8 @@ export class Formation {
     else if (verdict.type === 'removed') lifecycle.markRemoved()
     else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
     else if (verdict.type === 'peer-needs-admission' && core.leader === id) {
+      // The peer sends no messages or reports until it is admitted, and the autopilot would evict it as silent.
+      peers.recordMessage(peer)
       const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
       // After a failure the peer sends another hello.
       await promiseTry(() => proposals.propose(admission, tasks.context(2 * electionTimeoutMs))).catch(

@@ -135,7 +135,8 @@ export async function joinCluster(
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
   if (options.seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
   const context = tasks.context(joinTimeoutMs)
-  for (;;) {
+  const isAdmitted = (): boolean => identity.cluster !== null
+  while (!isAdmitted()) {
     const { responses, problems, isReachable } = await discover(options, accepts)
     const [response] = responses
     if (response !== undefined && lifecycle.isRunning) await tasks.spawn(identity.markClusterSeen())
@@ -156,7 +157,10 @@ export async function joinCluster(
       try {
         const request = { type: 'join', kind, name, address, timeoutMs } as const
         await rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
-        break
+        // The request is repeated if the admission does not follow, because the leader may have evicted this node as silent.
+        const retryAt = clock.now() + 5 * electionTimeoutMs
+        await tasks.when(() => isAdmitted() || clock.now() >= retryAt)
+        problem = `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`
       } catch (error) {
         if (
           error instanceof RefusedError &&
@@ -170,6 +174,7 @@ export async function joinCluster(
         problem = withoutFix(error)
       }
     }
+    if (isAdmitted()) break
     if (clock.now() >= context.deadline)
       throw new JoinError(
         isReachable ? 'timeout' : 'unreachable',
@@ -179,15 +184,6 @@ export async function joinCluster(
     await tasks.sleep(electionTimeoutMs / 2)
     lifecycle.assertServing()
   }
-  await tasks.until(
-    () => identity.cluster !== null,
-    { ...context, deadline: Math.max(context.deadline, clock.now() + 5 * electionTimeoutMs) },
-    ({ message }) =>
-      new JoinError(
-        'timeout',
-        `the leader has not reached this node at ${address}: ${message}. The node remains a learner until it joins again or is removed`,
-      ),
-  )
   options.log('info', 'joined the cluster as a learner', { id: options.id })
 }
 
