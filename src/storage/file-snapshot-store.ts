@@ -211,10 +211,7 @@ export class FileSnapshotStore implements SnapshotStore {
       }
       if (actualChecksum !== checksum) throw this.#corrupt(name, 'The snapshot does not match its checksum')
     } finally {
-      const others = (this.#readers.get(name) as number) - 1
-      if (others > 0) this.#readers.set(name, others)
-      else this.#readers.delete(name)
-      await this.#cleanUp(file)
+      await this.#cleanUp(file, name)
     }
   }
 
@@ -282,8 +279,14 @@ export class FileSnapshotStore implements SnapshotStore {
     if (errors.length > 0) throw errors[0]
   }
 
-  *#release(files: readonly (FileHandle | null)[]): FileSteps {
+  /** @param reading - the file whose read ends. It counts as read until it is closed, or a concurrent call could delete it first */
+  *#release(files: readonly (FileHandle | null)[], reading?: string): FileSteps {
     for (const file of files) yield* this.#closeFile(file)
+    if (reading !== undefined) {
+      const others = (this.#readers.get(reading) as number) - 1
+      if (others > 0) this.#readers.set(reading, others)
+      else this.#readers.delete(reading)
+    }
     try {
       yield* this.#removeObsolete()
     } catch {
@@ -295,8 +298,8 @@ export class FileSnapshotStore implements SnapshotStore {
    * Ends a read or a failed save. It does nothing after `close`, which has released the lock. Another store may have
    * opened the directory since, and a late deletion could remove one of its files.
    */
-  async #cleanUp(file: FileHandle | null): Promise<void> {
-    if (this.#closing === null) await this.#run('delete', '', this.#release([file]))
+  async #cleanUp(file: FileHandle | null, reading?: string): Promise<void> {
+    if (this.#closing === null) await this.#run('delete', '', this.#release([file], reading))
   }
 
   async #close(shouldDelete: boolean): Promise<void> {

@@ -4,7 +4,7 @@ import { deepStrictEqual } from 'node:assert'
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { OptionsError } from 'quorate'
-import { FileSnapshotStore, type FileSnapshotStoreOptions } from 'quorate/wal'
+import { FileSnapshotStore, type FileSnapshotStoreOptions, type FileSystem } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -238,4 +238,35 @@ describe('WalStorage.snapshotStore', () => {
     expect(await errorCodeOf(snapshotStore.delete(ref))).toBe('ERR_WAL_FAILED')
     deepStrictEqual(await collect(successor.snapshotStore.read(ref)), body)
   })
+})
+
+test('does not delete a file while its last reader is closing it', async () => {
+  const disk = new SimulatedFileSystem()
+  const calls: string[] = []
+  let onClose: ((resume: () => void) => void) | null = null
+  const fileSystem: FileSystem = {
+    call(call, done) {
+      const run = (): void => {
+        calls.push(call.op)
+        disk.call(call, done)
+      }
+      if (call.op === 'close' && onClose !== null) onClose(run)
+      else run()
+    },
+    callSync: (call) => disk.callSync(call),
+    lock: (directory) => disk.lock(directory),
+  }
+  const store = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem })
+  const ref = await store.save([Uint8Array.of(1)])
+  const closing = new Promise<() => void>((resolve) => (onClose = resolve))
+  const read = (async () => {
+    for await (const _ of store.read(ref));
+  })()
+  const resume = await closing
+  onClose = null
+  await store.delete(ref)
+  expect(calls).not.toContain('remove')
+  resume()
+  await read
+  expect(calls).toContain('remove')
 })

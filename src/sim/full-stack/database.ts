@@ -30,6 +30,8 @@ export class Database {
   syncedIndex: LogIndex = 0
   /** Whether a restore has begun and no command has been applied since, so that the node may repeat it. */
   mayBeIncomplete = false
+  /** The index to which a recovery has skipped. Until a commit reaches it, the node restores the copy that it made then. */
+  recoveredAt: LogIndex = 0
 
   open(signal: AbortSignal): SimulatedDisk {
     const disk: SimulatedDisk = {

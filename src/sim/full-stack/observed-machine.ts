@@ -316,7 +316,8 @@ export class ObservedMachine {
     const { position, index, data } = parseHeader(snapshot)
     const { database } = this.#owner
     // The replicas of a new group restore the initial state of their first leader, which has index 1.
-    if (index > 1 && index <= this.#committedIndex && !database.mayBeIncomplete)
+    const isBehind = database.mayBeIncomplete || this.#committedIndex < database.recoveredAt
+    if (index > 1 && index <= this.#committedIndex && !isBehind)
       this.#world.violated(
         'DurableState',
         `node ${node} restored the snapshot at index ${index}, although its database is at index ${this.#committedIndex}`,

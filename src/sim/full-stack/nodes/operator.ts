@@ -109,6 +109,7 @@ export class Operator {
     if (computer.history === parent)
       this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${number}`)
     this.#world.identifiers.skipped({ index: target, term: image.last.term }, used)
+    computer.disk.database.recoveredAt = target
     computer.history?.inherit(parent, image, lastIndex, target)
     return true
   }
