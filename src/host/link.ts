@@ -32,6 +32,8 @@ export interface HostPeerMetrics {
 export interface BulkItem {
   readonly from: NodeId
   readonly bytes: Uint8Array
+  /** The recipient, if the item is a MsgApp without entries. */
+  readonly probed?: NodeId | undefined
   /** Sends a request by itself. Absent for a message. Must not reject. */
   readonly send?: () => Promise<void>
   /** Reports that the item was dropped, or that its batch failed. */
@@ -153,6 +155,11 @@ export class Link {
   /** Queues an item. It fails if the peer is down, or the replica has used up its share of the queue. */
   sendBulk(item: BulkItem): void {
     const queue = this.#queues.get(item.from) ?? { items: [], bytes: 0 }
+    // A leader sends an empty MsgApp for each heartbeat response of a follower that is behind. If these arrived faster than
+    // the window admits them, the next entries would wait behind ever more of them, and the follower would stay behind. The
+    // latest one serves the purpose of the previous one, so it takes its place.
+    if (item.probed !== undefined && queue.items.at(-1)?.probed === item.probed)
+      this.#release(queue, queue.items.pop() as BulkItem)
     if (!this.isUp || !this.#budget.reserve(queue.bytes, item.bytes.length)) {
       // After a failure the leader sends all unacknowledged entries again, so those in the queue would be sent twice.
       const dropped = item.send === undefined ? this.#dropMessages(item.from, queue) : []

@@ -179,7 +179,8 @@ export class Multiplexer {
     const { type, to } = message
     const bytes = this.#codec.encode(message)
     if (type !== 'MsgApp') return link.sendUrgent(isCovered ? itemType.covered : itemType.message, bytes)
-    link.sendBulk({ from, bytes, fail: () => this.#endpoints.get(from)?.handler.unreachable(to) })
+    const probed = message.entries.length === 0 ? to : undefined
+    link.sendBulk({ from, bytes, probed, fail: () => this.#endpoints.get(from)?.handler.unreachable(to) })
   }
 
   request(

@@ -49,6 +49,18 @@ describe('a host under load', () => {
     expect(request.mock.calls.length).toBeLessThan(20)
   })
 
+  hostTest('empty appends do not accumulate behind a full window', async (cluster) => {
+    cluster.options = limits({ linkWindowBytes: 500 })
+    const [a] = await bootstrap(cluster, 4)
+    // The window admits one message per round trip, which is less than one per heartbeat.
+    cluster.latencyMs = 200
+    const write = async (node: TestNode): Promise<void> => {
+      for (let i = 0; i < 5; i++) await node.propose('x', { timeoutMs: 8000 })
+    }
+    await Promise.all(nodesOf(a).map(write))
+    await cluster.quiesced()
+  })
+
   hostTest('few groups wake at a time, and stuck ones let the others pass', async (cluster) => {
     const stuck = () => Object.assign(new ListMachine(), { apply: () => new Promise(() => {}) })
     cluster.options = {
