@@ -1,6 +1,6 @@
 /** Starts the parts of a host, ticks them, and stops them in order. */
 
-import { ShutdownTimeoutError } from '../node/api/errors.ts'
+import { RefusedError, ShutdownTimeoutError } from '../node/api/errors.ts'
 import { resolveStopOptions } from '../node/operations/call-options.ts'
 import { detached } from '../node/util/async-context.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
@@ -13,6 +13,8 @@ export class HostLifecycle {
   readonly #parts: HostParts
   readonly #onStopped: AnyHostOptions['onStopped']
   readonly #stopped = deferred()
+  /** Rejects each call in {@link HostLifecycle.untilStopped}. */
+  readonly #cancellations = new Set<() => void>()
   #stopping: Promise<void> | null = null
   #hasStarted = false
 
@@ -65,6 +67,18 @@ export class HostLifecycle {
     return (this.#stopping ??= this.#stop(options))
   }
 
+  /**
+   * Waits for an operation on a replica, and rejects if the host stops first. The operation may be queued behind a replica
+   * that is still starting, for which `stop` waits only until its timeouts.
+   */
+  untilStopped(action: string, operation: Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const cancel = (): void => reject(new RefusedError('stopped', `Cannot ${action}: the host has stopped`))
+      this.#cancellations.add(cancel)
+      operation.finally(() => this.#cancellations.delete(cancel)).then(resolve, reject)
+    })
+  }
+
   async #stop({ transfer, timeoutMs, writeTimeoutMs }: ResolvedStopOptions): Promise<void> {
     const { member, multiplexer, replicas, balancer } = this.#parts
     const { lifecycle, tasks, core, config, admin, shutdown } = member
@@ -86,6 +100,7 @@ export class HostLifecycle {
     })
     multiplexer.stop()
     await attempt(() => shutdown.stop(timeoutMs, writeTimeoutMs))
+    for (const cancel of this.#cancellations) cancel()
     if (this.#hasStarted) await attempt(() => detached(() => this.#onStopped?.()))
     if (lifecycle.failure === null) this.#stopped.resolve()
     else this.#stopped.reject(lifecycle.failure)

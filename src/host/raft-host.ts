@@ -162,7 +162,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   async stopGroup(name: string, options: StopOptions = {}): Promise<void> {
     const resolved = resolveStopOptions(options, 1000)
     await this.#parts.lookup.assertHosted(name)
-    await this.#parts.replicas.stop(name, (node) => node.stop(resolved))
+    const stopped = this.#parts.replicas.stop(name, (node) => node.stop(resolved))
+    await this.#lifecycle.untilStopped(`stop group ${name}`, stopped)
   }
 
   /**
@@ -172,7 +173,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   async startGroup(name: string): Promise<void> {
     await this.#parts.lookup.assertHosted(name)
-    await this.#parts.replicas.restart(name)
+    await this.#lifecycle.untilStopped(`start group ${name}`, this.#parts.replicas.restart(name))
     const error = this.#parts.replicas.all.get(name)?.error ?? null
     if (error !== null) throw error
   }

@@ -362,8 +362,11 @@ describe('isolation between groups', () => {
     const host = await cluster.start('a', { members: undefined, stateMachine: () => new Promise(() => {}) })
     await host.createGroup('g')
     await cluster.until(() => host.replicas().length === 1)
+    const queued = Promise.allSettled([host.stopGroup('g'), host.startGroup('g')])
     await expect(host.stop({ writeTimeoutMs: 1000 })).rejects.toMatchObject({ name: 'ShutdownTimeoutError' })
     await host.stopped
+    const refused = { status: 'rejected', reason: { reason: 'stopped' } }
+    expect(await queued).toMatchObject([refused, refused])
   })
 
   hostTest('a snapshot that hangs does not block those of other groups for long', async (cluster) => {
