@@ -177,8 +177,13 @@ export class Departures {
       return
     // A creation whose outcome is unknown may have any hosts.
     if (missing.length > 0 && [...this.#operator.names.values()].includes('unknown')) return
-    for (const { replicas } of history.groups.values())
+    for (const { replicas } of history.groups.values()) {
       if (replicas.filter(({ host }) => host.id === id || lostIds.has(host.id)).length > 1) return
+      // The catalog drops a lost replica before its replacement has the data. Until then, the group may have only two
+      // voters, and the loss of either would destroy its quorum.
+      const members = replicas.filter(({ state }) => state !== 'joining')
+      if (members.length < 3 && members.some(({ host }) => host.id === id)) return
+    }
     if (lostIds.size > 0) this.#world.cover('several hosts lost')
     lostIds.add(id)
     computer.wasWiped = true
