@@ -473,6 +473,11 @@ export function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): s
   // A named node without a log takes a new id and identity for each attempt to join.
   if (before.last.index === 0 && identityAfter !== null && identityAfter.node !== identityBefore.node)
     return null
+  // A restore replaces the identity of an empty log that belongs to no cluster, or to an interrupted restore. Like any
+  // write in flight, the new identity may be durable before it is acknowledged.
+  const isRestorable =
+    before.last.index === 0 && (identityBefore.cluster === null || identityBefore.isFromBackup === true)
+  if (isRestorable && last.index === 0 && identityAfter?.isFromBackup === true) return null
   const isKept =
     identityAfter?.storageId === identityBefore.storageId &&
     (identityBefore.cluster === null || identityAfter.cluster !== null)
