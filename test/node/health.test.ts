@@ -121,6 +121,21 @@ clusterTest(
   },
 )
 
+clusterTest('the reports of many members fit in a small message', async (cluster) => {
+  const leader = await cluster.bootstrap(9)
+  const { transport } = cluster.host(1)
+  const request = transport.request.bind(transport)
+  let largest = 0
+  transport.request = async (...args) => {
+    const response = await request(...args)
+    largest = Math.max(largest, response.length)
+    return response
+  }
+  await cluster.sleep(1000)
+  expect(leader.clusterStatus().failureTolerance).toBe(4)
+  expect(largest).toBeLessThan(4096)
+})
+
 clusterTest('the silence of a dead member carries over a rolling restart', async (cluster) => {
   await cluster.bootstrap(5)
   cluster.latencyMs = 20

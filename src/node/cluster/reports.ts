@@ -15,7 +15,7 @@ import type { Applier } from '../state/applier.ts'
 import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
 import type { RpcClient } from './rpc.ts'
 
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'watchesPeers'>
+type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'watchesPeers' | 'maxMessageBytes'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -35,6 +35,9 @@ interface Known {
 
 /** A report may be relayed once, and one exchange may be lost. */
 const aliveTimeouts = 4
+
+/** The share of a response that is reserved for each relayed report. It leaves room for the sender's own. */
+const maxRelayedBytes = 640
 
 export class Reports {
   readonly #options: Options
@@ -109,9 +112,11 @@ export class Reports {
     const others = Array.from(this.#known, ([id, known]): RelayedReport => [
       id,
       Math.ceil(now - known.at),
-      known.report,
+      // Only a member's own word confirms a voter, and the lists would make the response grow with the square of the members.
+      known.report && { ...known.report, voters: [] },
     ])
-    return { report: this.#own(), others: others.filter(([id]) => id !== peer) }
+    const limit = Math.floor(this.#options.maxMessageBytes / maxRelayedBytes)
+    return { report: this.#own(), others: others.filter(([id]) => id !== peer).slice(0, limit) }
   }
 
   #own(): MemberReport {

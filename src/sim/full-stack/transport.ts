@@ -30,6 +30,8 @@ interface Throttle {
   /** The time at which each connection has sent its queue. As with TCP, a large packet delays only its own connection. */
   readonly idleAt: Map<string, number>
   bulkBytes: number
+  /** The number of times that a sender was told that it has lost a message to this computer. */
+  lossReports: number
 }
 
 export const firstPort = 7000
@@ -65,7 +67,7 @@ export class Wire {
   }
 
   throttle(computer: number, bytesPerMs: number): Throttle {
-    const throttle = { bytesPerMs, idleAt: new Map(), bulkBytes: 0 }
+    const throttle = { bytesPerMs, idleAt: new Map(), bulkBytes: 0, lossReports: 0 }
     this.throttles.set(computer, throttle)
     return throttle
   }
@@ -158,7 +160,7 @@ export class SimulatedTransport implements Transport {
       this.fingerprint = message.fingerprint
       const bytes = encodeMessage(message)
       const address = this.#addressOf(to)
-      const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
+      const lost = (): void => this.#maybeReport(() => this.#reportUnreachable(to, address))
       const deliver = (peer: SimulatedTransport): void => {
         const copy = decodeMessage(bytes)
         const receiver = peer.#endpoint.observer
@@ -187,7 +189,7 @@ export class SimulatedTransport implements Transport {
   notify(to: NodeId, request: Uint8Array, isUrgent: boolean): void {
     const { number, name } = this.#endpoint
     const [address, bytes] = [this.#addressOf(to), request.slice()]
-    const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
+    const lost = (): void => this.#maybeReport(() => this.#reportUnreachable(to, address))
     const deliver = (peer: SimulatedTransport): void =>
       void peer.handler?.handleRequest?.(this.#id, bytes, name)
     const arrive = (): void => this.#atPeer(address, to, deliver, lost)
@@ -262,11 +264,20 @@ export class SimulatedTransport implements Transport {
         if (isDelivered || peer.handler === null) return
         isDelivered = true
         if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, number)) this.#disconnect()
-        handle(peer.handler)?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
+        // A violation throws, after the world has recorded it.
+        handle(peer.handler)
+          ?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
+          .catch(() => {})
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
       this.#transmit(number, request, { type: 'request', to: computer, isBulk, lost, arrive }, signal)
     })
+  }
+
+  #reportUnreachable(to: NodeId, address: string): void {
+    const throttle = this.#wire.throttles.get(computerOf(address))
+    if (throttle !== undefined) throttle.lossReports++
+    this.handler?.unreachable(to)
   }
 
   #disconnect(): void {
