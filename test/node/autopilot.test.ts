@@ -214,6 +214,25 @@ describe('leave', () => {
       expect(await cluster.converged()).toEqual(['a'])
     })
 
+  clusterTest('is not taken for a removal by another change of the same node', async (cluster) => {
+    await bootstrap(cluster, 4)
+    const node = cluster.node(4)
+    const { transport } = cluster.host(4)
+    const request = transport.request.bind(transport)
+    const left = cluster.until(() => cluster.node(1).members().length === 3)
+    transport.request = async (to, bytes, signal) => {
+      if (!Buffer.from(bytes).includes('"revoke"'))
+        return request(to, bytes, signal).finally(() => cluster.sleep(100))
+      await left
+      const { confState, applied } = cluster.node(1).status()
+      return Buffer.from(JSON.stringify({ value: { confState, index: applied } }))
+    }
+    const leaving = node.leave()
+    await node.revoke('n9')
+    expect(node.health()).not.toBe('removed')
+    await leaving
+  })
+
   clusterTest('repeats a request whose connection was lost', async (cluster) => {
     await bootstrap(cluster, 3)
     const { transport } = cluster.host(2)

@@ -76,12 +76,15 @@ export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
 
 /** Returns why two clusters have separate histories, or `null` if they are views of one cluster. */
 export function describeDifference(ours: Cluster, theirs: Cluster): string | null {
+  const haveSameNames = haveSameMembers(ours.initialMembers, theirs.initialMembers)
   const replaced = ours.initialMembers.find(({ id, storageId }) => {
+    // Nodes that bootstrap by `expectedSize` draw new ids each time, although their names and addresses stay.
+    if (haveSameNames && initialMemberOf(theirs, id) === undefined) return true
     const other = initialMemberOf(theirs, id)?.storageId ?? null
     return storageId !== null && other !== null && storageId !== other
   })
   if (replaced !== undefined) return `the storage of node ${replaced.id} was wiped or recovered`
-  if (haveSameMembers(ours.initialMembers, theirs.initialMembers)) return null
+  if (haveSameNames) return null
   return `their initial members are ${formatInitialMembers(theirs.initialMembers)} and ${formatInitialMembers(ours.initialMembers)}`
 }
 

@@ -342,7 +342,13 @@ export class Admin {
   /** Waits until this node has applied a change, since the caller may go on to stop the members that it removed. */
   async #awaitLocally({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
     const { lifecycle, tasks, applier } = this.#parts
-    if (!isMember(confState, this.#options.id)) return lifecycle.markRemoved()
+    const { id } = this.#options
+    if (!isMember(confState, id)) {
+      // A node that has left during the call may rejoin, so it is not removed for good.
+      const { evicted, names } = applier.membership
+      const hasLeft = evicted.has(id) || (lifecycle.isLeaving && names.has(id))
+      return hasLeft ? undefined : lifecycle.markRemoved()
+    }
     await tasks.until(
       () => applier.index >= index,
       context,

@@ -367,6 +367,8 @@ export class NodeProcess extends Process implements MessageObserver {
     if (error instanceof StateMachineError) return error.cause === injectedFailure
     return error instanceof WipedNodeError
       ? this.computer.wasWiped ||
+          // Different `members` options can give two nodes the same id. The later one is told to join.
+          (hasOperatorMistake && this.name !== undefined) ||
           histories.length > 1 ||
           histories.some(({ removedAt }) => removedAt.has(this.id))
       : super.isExpected(error)
