@@ -221,8 +221,11 @@ describe('leave', () => {
     const request = transport.request.bind(transport)
     const left = cluster.until(() => cluster.node(1).members().length === 3)
     transport.request = async (to, bytes, signal) => {
-      if (!Buffer.from(bytes).includes('"revoke"'))
-        return request(to, bytes, signal).finally(() => cluster.sleep(100))
+      if (!Buffer.from(bytes).includes('"revoke"')) {
+        const response = await request(to, bytes, signal)
+        await cluster.sleep(100)
+        return response
+      }
       await left
       const { confState, applied } = cluster.node(1).status()
       return Buffer.from(JSON.stringify({ value: { confState, index: applied } }))
