@@ -361,18 +361,21 @@ function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
   return { text, writes: commands.flatMap(({ write }) => write ?? []) }
 }
 
+/** A command is the JSON array `[machine, method, key, ...rest]`. It is matched as text, because the feed may have cut it off. */
 function describeCommand(bytes: Uint8Array): { text: string; write?: Effect } | null {
-  const [type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
-  if (type === undefined || type > 3 || condition === undefined) return null
-  const keyLength = 256 * keyLengthHigh + keyLengthLow
-  const key = printableText(bytes.subarray(4, 4 + keyLength))
-  if (type === 2) return { text: 'address' }
-  if (type === 3) return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
+  const json = new TextDecoder().decode(bytes)
+  const match = /^\["(\w+)","(\w+)",("(?:[^"\\]|\\.)*")(?:,"([\w+/]{0,32}))?/.exec(json)
+  if (match === null) return null
+  const [, machine, method, quotedKey = '', base64 = ''] = match
+  if (machine === 'addresses') return { text: 'address' }
+  const key = printableText(new TextEncoder().encode(JSON.parse(quotedKey) as string))
+  if (method === 'deletePrefix') return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
   // The feed does not report whether a condition held.
-  if (condition !== 0)
-    return { text: type === 1 ? `del ${key} if…` : `${key}=… if…`, write: { key, value: '?' } }
-  if (type === 1) return { text: `del ${key}`, write: { key, value: null } }
-  const value = printableText(bytes.subarray(4 + keyLength))
+  if (/,\{"type":"(?!none)/.test(json))
+    return { text: method === 'delete' ? `del ${key} if…` : `${key}=… if…`, write: { key, value: '?' } }
+  if (method === 'delete') return { text: `del ${key}`, write: { key, value: null } }
+  // A single character of base64 is not a whole byte.
+  const value = printableText(fromBase64(base64.length % 4 === 1 ? base64.slice(0, -1) : base64))
   return { text: `${key}=${value}`, write: { key, value } }
 }
 
