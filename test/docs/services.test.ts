@@ -76,7 +76,7 @@ test("the README's counter survives the loss of each node and of all nodes, and 
   await waitFor([3], '/', '3')
 })
 
-test('the service of the getting-started guide survives a lost disk, and is restored from a backup', async () => {
+test('the service of the tutorial survives a lost disk, and is restored from a backup', async () => {
   const cwd = join(project, 'docs/guide')
   const { start, kill } = cluster('server.ts', cwd)
   const sold = '{"state":"sold","customer":"ann"}'

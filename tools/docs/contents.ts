@@ -2,7 +2,11 @@
 export const contents: Readonly<Record<string, readonly string[]>> = {
   Guides: [
     'docs/guide/getting-started.md',
+    'docs/guide/locks.md',
+    'docs/guide/schedules.md',
+    'docs/guide/map.md',
     'docs/guide/machines.md',
+    'docs/guide/tutorial.md',
     'docs/guide/state-machine.md',
     'docs/guide/on-disk-state.md',
     'docs/guide/reads.md',
