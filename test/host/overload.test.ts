@@ -1,8 +1,9 @@
 import type { RefusedError } from 'quorate'
-import { describe, expect, vi } from 'vitest'
+import { describe, expect, onTestFinished, vi } from 'vitest'
 import { payloadsSize } from '../../src/core/entry-size.ts'
 import type { HostInternals } from '../../src/host/limits.ts'
 import { withInternals } from '../../src/node/api/internals.ts'
+import { Applier } from '../../src/node/state/applier.ts'
 import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
 import { groupNames, type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
 
@@ -115,6 +116,26 @@ describe('a host under load', () => {
       for (const [i, node] of nodesOf(cluster.machine(name).host as TestHost).entries())
         expect(await node.read(null, { consistency: 'local' })).toHaveLength(counts[i] as number)
     })
+
+  hostTest(
+    'the unapplied entries of stalled groups share one limit, and others continue',
+    async (cluster) => {
+      cluster.options = limits({ maxUnappliedBytes: 50_000, maxSharedEntryBytes: 1 })
+      const [a, , c] = await bootstrap(cluster, 6)
+      await c.stop()
+      const stuck = () => Object.assign(new ListMachine(), { apply: () => new Promise(() => {}) })
+      const restarted = await cluster.start('c', {
+        stateMachine: (group) => (group === 'g5' ? new ListMachine() : stuck()),
+      })
+      const enqueue = vi.spyOn(Applier.prototype, 'enqueue')
+      onTestFinished(() => enqueue.mockRestore())
+      for (const node of nodesOf(a)) for (let i = 0; i < 20; i++) await node.propose('x'.repeat(5000))
+      expect(await (await restarted.group('g5')).read(null)).toHaveLength(20)
+      const { calls, contexts } = enqueue.mock
+      const held = calls.flatMap(([entries], i) => ((contexts[i] as Applier).hasBacklog ? entries : []))
+      expect(payloadsSize(held)).toBeLessThan(50_000 + 5 * 5100)
+    },
+  )
 
   hostTest('the heartbeats to a host that is behind in all groups are paced', async (cluster) => {
     cluster.options = limits({ maxProbesPerTick: 1, minResumesPerTick: 1 })

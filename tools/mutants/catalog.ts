@@ -1791,7 +1791,7 @@ export const hostMutants: readonly Mutant[] = [
     id: 'H81',
     description: 'the entries that wait for the disk of a host have no limit',
     file: 'src/node/runtime/write-queue.ts',
-    find: 'this.#options.unwritten.bytes >= this.#options.limits.maxUnwrittenBytes',
+    find: 'this.#options.buffered.unwrittenBytes >= this.#options.limits.maxUnwrittenBytes',
     replace: 'false',
   },
 ]

@@ -44,6 +44,8 @@ export interface Limits {
   readonly maxGreetedPeers: number
   /** The size of the writes in flight to one disk, above which no entries are accepted. */
   readonly maxUnwrittenBytes: number
+  /** The size of the committed entries in the memory of one host, above which each node reads only `maxSharedEntryBytes` ahead. */
+  readonly maxUnappliedBytes: number
 }
 
 const MIB = 1024 * 1024
@@ -74,6 +76,7 @@ export const defaultLimits: Limits = {
   backupFrameBytes: 256 * 1024,
   maxGreetedPeers: 1024,
   maxUnwrittenBytes: 64 * MIB,
+  maxUnappliedBytes: 64 * MIB,
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */

@@ -168,15 +168,19 @@ export class Driver {
   }
 
   #handleReadys(): void {
-    const { applier, reads } = this.#parts
+    const { applier, backlog, reads } = this.#parts
     const raw = this.#raw
+    raw.setMaxCommittedSizePerReady(backlog.readAheadBytes)
     while (raw.hasReady()) {
       const { softState, storageAppend, messages, storageApply, readStates } = raw.ready()
       if (softState !== null) this.#setLeader(softState.leader)
       // The write starts first, so that it overlaps with the time spent sending.
       if (storageAppend !== null) this.#lastWrite = this.#write(storageAppend)
       this.#send(messages)
-      if (storageApply !== null) applier.enqueue(storageApply.entries)
+      if (storageApply !== null) {
+        applier.enqueue(storageApply.entries)
+        backlog.enqueued(storageApply.entries)
+      }
       for (const { context, index } of readStates) reads.confirm(context, index)
     }
   }
@@ -223,7 +227,7 @@ export class Driver {
     }
     this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: id, entries })
     const durationMs = clock.now() - batch.startedAt
-    backlog.applied(applier.revision - batch.previousRevision, durationMs)
+    backlog.applied(entries, applier.revision - batch.previousRevision, durationMs)
     proposals.applied(completions, applier.term)
     latencies.apply.record(durationMs)
     snapshots.recordApplied(batch.operations, bytes)

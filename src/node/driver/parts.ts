@@ -116,7 +116,7 @@ export function createParts(
   const agreedTime = config.agreedTime ?? new AgreedClock(config, { events, applier, reports })
   const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
 
-  const backlog = new Backlog(config, { writes, applier })
+  const backlog = new Backlog(config, { lifecycle, writes, applier })
   const proposals = new Proposals(config, incarnation, {
     backlog,
     lifecycle,

@@ -1,16 +1,19 @@
 /** Estimates the time that this node needs to apply its log, and slows down the peers that would add to it. */
 
+import { payloadsSize } from '../../core/entry-size.ts'
 import type { MsgApp } from '../../core/messages.ts'
-import type { LogIndex } from '../../core/types.ts'
+import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
 import { overloadedError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
-import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import { entryOverheadBytes, type WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { operationCount } from '../state/envelope.ts'
 
-type Options = Config<'maxPendingBytes' | 'limits'>
+type Options = Config<'maxPendingBytes' | 'limits' | 'buffered'>
 
 interface Parts {
+  readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'hasStopped'>
   readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
   readonly applier: Pick<
     Applier,
@@ -33,10 +36,25 @@ export class Backlog {
   #msPerCommand: number | null = null
   /** A follower with a backlog accepts further entries once it has reached this revision. */
   #resumeRevision = 0
+  /** This node's share of `buffered.unappliedBytes`. */
+  #heldBytes = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
+    parts.lifecycle.onStopped(() => (options.buffered.unappliedBytes -= this.#heldBytes))
+  }
+
+  /**
+   * The size of the committed entries that this node may hold in memory. The others stay in the storage.
+   *
+   * If the groups of a host apply to one database and it stalls, each of thousands would otherwise hold its full limit. Every
+   * node may still hold a little, so that stalled groups do not stop the others.
+   */
+  get readAheadBytes(): ByteCount {
+    const { buffered, limits } = this.#options
+    const room = Math.max(limits.maxUnappliedBytes - buffered.unappliedBytes, limits.maxSharedEntryBytes)
+    return Math.min(room, limits.maxCommittedBytesPerReady)
   }
 
   /** Whether this node has applied a batch of commands. */
@@ -54,7 +72,12 @@ export class Backlog {
     this.#commitIndex = index
   }
 
-  applied(commands: number, durationMs: number): void {
+  enqueued(entries: readonly Entry[]): void {
+    this.#hold(memorySize(entries))
+  }
+
+  applied(entries: readonly Entry[], commands: number, durationMs: number): void {
+    this.#hold(-memorySize(entries))
     if (commands > 0) this.#msPerCommand = durationMs / commands
   }
 
@@ -116,7 +139,17 @@ export class Backlog {
       : 0
   }
 
+  #hold(bytes: number): void {
+    if (this.#parts.lifecycle.hasStopped()) return
+    this.#heldBytes += bytes
+    this.#options.buffered.unappliedBytes += bytes
+  }
+
   #durationMs(): number {
     return this.#unapplied * this.msPerCommand
   }
+}
+
+function memorySize(entries: readonly Entry[]): number {
+  return payloadsSize(entries) + entries.length * entryOverheadBytes
 }

@@ -15,8 +15,8 @@ interface Environment {
   readonly scheduler: Scheduler
   readonly latencies: Latencies
   readonly snapshotSlots: SnapshotSlots
-  /** The size of the writes in flight, of all nodes that share `maxUnwrittenBytes`. */
-  readonly unwritten: { bytes: number }
+  /** The size of the entries in memory, of all nodes that share `maxUnwrittenBytes` and `maxUnappliedBytes`. */
+  readonly buffered: { unwrittenBytes: number; unappliedBytes: number }
   /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
   readonly proposalQuota: {
     /** @throws RefusedError if the bytes are not available */
@@ -95,7 +95,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     latencies,
     countWrites: () => latencies.fsync.count,
     diskLatencyMs: () => latencies.fsync.summary().p99Ms,
-    unwritten: { bytes: 0 },
+    buffered: { unwrittenBytes: 0, unappliedBytes: 0 },
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
     watchesPeers: true,

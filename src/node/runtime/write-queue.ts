@@ -6,11 +6,11 @@ import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages
 import type { Snapshot } from '../../core/types.ts'
 import type { Config } from './config.ts'
 
-type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'unwritten' | 'limits'>
+type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'buffered' | 'limits'>
 
 /** Estimates of the memory that a write and each of its entries hold, apart from the payloads. */
 const writeOverheadBytes = 1024
-const entryOverheadBytes = 128
+export const entryOverheadBytes = 128
 
 /** A durable write that has not been acknowledged to the core. */
 interface DurableWrite {
@@ -37,7 +37,7 @@ export class WriteQueue {
 
   /** Whether so much is waiting for the disk that the node must accept no more entries. */
   get isFull(): boolean {
-    return this.#options.unwritten.bytes >= this.#options.limits.maxUnwrittenBytes
+    return this.#options.buffered.unwrittenBytes >= this.#options.limits.maxUnwrittenBytes
   }
 
   /** The age of the oldest write in flight in milliseconds, or `null` if there is none. */
@@ -66,7 +66,7 @@ export class WriteQueue {
 
   /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
-    const { id, clock, storage, latencies, unwritten } = this.#options
+    const { id, clock, storage, latencies, buffered } = this.#options
     const { snapshot, entries, responses } = write
     const bytes = payloadsSize(entries)
     if (snapshot !== null) this.#snapshots.push(snapshot)
@@ -76,11 +76,11 @@ export class WriteQueue {
     }
     this.#startTimes.push(clock.now())
     const size = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
-    unwritten.bytes += size
+    buffered.unwrittenBytes += size
     try {
       await storage.write(write)
     } finally {
-      unwritten.bytes -= size
+      buffered.unwrittenBytes -= size
     }
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) latencies.fsync.record(clock.now() - startTime)

@@ -31,6 +31,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   backupFrameBytes: [64, 500],
   maxGreetedPeers: [8],
   maxUnwrittenBytes: [2_000, 20_000],
+  maxUnappliedBytes: [1, 2_000],
   linkWindowBytes: [500, 5_000],
   maxQueuedBytes: [6_000, 30_000],
   linkBatchBytes: [1, 300],
