@@ -321,6 +321,15 @@ export class ByteWriter {
   }
 
   /**
+   * Copies the contents to the start of `target`. For a few bytes, this is faster than creating a view.
+   * @internal
+   */
+  copyTo(target: Uint8Array): void {
+    const buffer = this.#buffer
+    for (let i = 0; i < this.#length; i++) target[i] = buffer[i] as number
+  }
+
+  /**
    * Returns the contents and switches to a new, empty buffer, so the result stays valid.
    * @param capacity - size of the new buffer; the current capacity by default
    */
@@ -385,7 +394,8 @@ export function putVarint(bytes: Uint8Array, start: number, value: number): numb
 /** Encodes a value that is too large for the 32-bit shift operators. */
 function putLargeVarint(bytes: Uint8Array, start: number, value: number): number {
   if (!isUint(value)) throw encodeError('a safe integer >= 0', value)
-  bytes[start] = (value % 0x80) | 0x80
+  // A bitwise operator keeps the low 32 bits, which include the seven that are needed.
+  bytes[start] = value | 0x80
   return putVarint(bytes, start + 1, Math.floor(value / 0x80))
 }
 

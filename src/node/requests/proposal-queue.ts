@@ -1,5 +1,7 @@
 /** The order in which a node submits its proposals. */
 
+import { type Link, LinkedList } from '../util/linked-list.ts'
+
 /**
  * - `internal`: an operation of the node itself, which precedes all others.
  * - `patient`: the timeout is longer than the node's default. These take turns with the `normal` ones, which would otherwise
@@ -8,12 +10,14 @@
 export type Lane = 'internal' | 'normal' | 'patient'
 
 export interface Queued {
+  /** Belongs to the queue. Initially `null`. */
+  queueLink: Link<this> | null
   readonly lane: Lane
   readonly work: number
 }
 
 export class ProposalQueue<Item extends Queued> {
-  readonly #items: Partial<Record<Lane, Set<Item>>> = {}
+  readonly #items: Partial<Record<Lane, LinkedList<Item>>> = {}
   readonly #work: Record<Lane, number> = { internal: 0, normal: 0, patient: 0 }
   #size = 0
   #lastLane: Lane = 'internal'
@@ -29,13 +33,13 @@ export class ProposalQueue<Item extends Queued> {
   }
 
   add(item: Item): void {
-    ;(this.#items[item.lane] ??= new Set()).add(item)
+    item.queueLink = (this.#items[item.lane] ??= new LinkedList()).add(item)
     this.#work[item.lane] += item.work
     this.#size++
   }
 
   delete(item: Item): void {
-    if (this.#items[item.lane]?.delete(item) !== true) return
+    if (this.#items[item.lane]?.delete(item.queueLink) !== true) return
     this.#work[item.lane] -= item.work
     this.#size--
     this.#lastLane = item.lane
@@ -46,7 +50,7 @@ export class ProposalQueue<Item extends Queued> {
     const { internal = [], normal = [], patient = [] } = this.#items
     for (const item of internal) if (!visitor(item)) return
     const [first, second] = this.#lastLane === 'normal' ? [patient, normal] : [normal, patient]
-    const others = second.values()
+    const others = second[Symbol.iterator]()
     for (const item of first) {
       if (!visitor(item)) return
       const other = others.next()

@@ -47,6 +47,8 @@ import {
   setTime,
 } from '../state/envelope.ts'
 import { timeSliceMs } from '../util/clock.ts'
+import { IdTable } from '../util/id-table.ts'
+import { type Link, LinkedList } from '../util/linked-list.ts'
 import { Admission } from './admission.ts'
 import type { Backlog } from './backlog.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
@@ -67,6 +69,8 @@ interface Submission {
   index: LogIndex | null
   /** The index of a snapshot that was restored while `index` was unknown. It may include the entries. */
   snapshotIndex: LogIndex
+  /** Its place among the submissions in the window. */
+  link: Link<Submission> | null
 }
 
 interface Proposal extends Waiter, Queued {
@@ -127,11 +131,11 @@ export class Proposals {
   readonly #incarnation: number
   readonly #parts: Parts
   readonly #commitLatency: CommitLatency
-  readonly #pending = new Map<number, Proposal>()
+  readonly #pending = new IdTable<Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new ProposalQueue<Proposal>()
   /** The submissions that occupy the window until they are applied, even if their callers have stopped waiting. */
-  readonly #submitted = new Set<Submission>()
+  readonly #submitted = new LinkedList<Submission>()
   readonly #window: Window
   readonly #admission: Admission
   #submittedCommands = 0
@@ -140,7 +144,6 @@ export class Proposals {
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
-  #nextId = 1
   #appliedTerm: Term = 0
   /** Delays the next submission after a refusal. */
   #submitAt = -Infinity
@@ -192,7 +195,7 @@ export class Proposals {
     lifecycle.assertServing()
     ticker.recordRequest('proposal')
     tasks.wake()
-    const id = this.#nextId++
+    const id = this.#pending.nextId()
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
     const lane = isInternal(operation) ? 'internal' : this.#laneOf(context)
     try {
@@ -213,12 +216,14 @@ export class Proposals {
         isIdempotent: operation.type !== 'command' || operation.requestId !== null,
         submission: null,
         isInDoubt: false,
+        queueLink: null,
+        waiterLink: null,
         context,
         resolve,
         reject,
         cancel: (cancellation) => this.#cancel(proposal, cancellation),
       }
-      this.#pending.set(id, proposal)
+      this.#pending.add(proposal)
       this.#queue.add(proposal)
       tasks.requests.add(proposal)
     })
@@ -288,7 +293,11 @@ export class Proposals {
   /** Appends an operation ahead of the queued proposals, and never resubmits it. Returns its index, or `null` if it is refused. */
   appendAsLeader(operation: Operation): LogIndex | null {
     const { core, ticker } = this.#parts
-    const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: this.#nextId++, operation })
+    const data = encodeEnvelope({
+      incarnation: this.#incarnation,
+      proposal: this.#pending.nextId(),
+      operation,
+    })
     ticker.recordActivity()
     try {
       return core.request((raw) => this.#append(raw, [data], core.leaderTerm))
@@ -346,7 +355,7 @@ export class Proposals {
    * twice. Their outcome is reported as unknown instead.
    */
   restored({ index, term }: EntryId): void {
-    for (const submission of new Set([...this.#pending.values()].map((proposal) => proposal.submission))) {
+    for (const submission of new Set(this.#pending.values().map((proposal) => proposal.submission))) {
       if (submission === null || submission.term > term) continue
       if (submission.index === null) submission.snapshotIndex = index
       else if (submission.index <= index) this.#coveredBySnapshot(submission, index - submission.index + 1)
@@ -465,9 +474,10 @@ export class Proposals {
       submittedAt: this.#options.clock.now(),
       index: null,
       snapshotIndex: 0,
+      link: null,
     }
     for (const proposal of proposals) proposal.submission = submission
-    this.#submitted.add(submission)
+    submission.link = this.#submitted.add(submission)
     this.#submittedCommands += proposals.length
     return submission
   }
@@ -486,7 +496,7 @@ export class Proposals {
   }
 
   #leaveWindow(submission: Submission): void {
-    if (!this.#submitted.delete(submission)) return
+    if (!this.#submitted.delete(submission.link)) return
     this.#window.used -= submission.work
     this.#appliedWork = 0
     this.#submittedCommands -= submission.proposals.length

@@ -253,6 +253,7 @@ export class Reads {
       const [position, revision] = typeof target === 'object' ? [1, target.revision] : [target, 0]
       const isIndex = typeof position === 'number'
       const read: Read = {
+        waiterLink: null,
         context,
         group: isIndex ? this.#groupFor(kind, position) : this.#queued[position],
         index: isIndex ? position : null,

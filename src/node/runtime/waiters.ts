@@ -1,6 +1,7 @@
 /** Timeouts and cancellation of pending requests. */
 
 import { OutcomeUnknownError, RefusedError } from '../api/errors.ts'
+import { type Link, LinkedList } from '../util/linked-list.ts'
 
 /** Limits how long a request waits. */
 export interface RequestContext {
@@ -20,8 +21,10 @@ export interface Cancellation {
 
 /** A pending request. */
 export interface Waiter {
+  /** Belongs to {@link Waiters}. Initially `null`. */
+  waiterLink: Link<Waiter> | null
   readonly context: RequestContext
-  /** Rejects the request. Must delete the waiter from its {@link Waiters}. */
+  /** Rejects the request. Must delete this waiter from its {@link Waiters}, and no other. */
   cancel(cancellation: Cancellation): void
 }
 
@@ -54,7 +57,7 @@ export function abortCancellation(signal: AbortSignal): Cancellation {
 
 /** Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer per request. */
 export class Waiters {
-  readonly #waiters = new Set<Waiter>()
+  readonly #waiters = new LinkedList<Waiter>()
   /** One listener per signal, because many requests may share a signal and Node warns above ten listeners. */
   readonly #signals = new Map<AbortSignal, { readonly waiters: Set<Waiter>; readonly abort: () => void }>()
   /** A lower bound of all deadlines. */
@@ -70,13 +73,13 @@ export class Waiters {
     const { deadline, signal } = waiter.context
     if (this.#closed !== null) return waiter.cancel(this.#closed)
     if (signal?.aborted === true) return waiter.cancel(abortCancellation(signal))
-    this.#waiters.add(waiter)
+    waiter.waiterLink = this.#waiters.add(waiter)
     if (deadline < this.#earliest) this.#earliest = deadline
     if (signal !== null) this.#waitersOf(signal).add(waiter)
   }
 
   delete(waiter: Waiter): void {
-    this.#waiters.delete(waiter)
+    this.#waiters.delete(waiter.waiterLink)
     const { signal } = waiter.context
     if (signal === null) return
     const subscription = this.#signals.get(signal)
@@ -93,6 +96,7 @@ export class Waiters {
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = {
+        waiterLink: null,
         context,
         cancel: (cancellation) => {
           this.delete(waiter)

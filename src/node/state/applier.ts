@@ -662,6 +662,16 @@ export class Applier {
       return this.#commandThrew(error, operation, proposal, batch)
     }
     if (!isThenable(value)) return this.#commandReturned(value, operation, proposal, batch)
+    return this.#awaitCommand(value, operation, proposal, batch)
+  }
+
+  /** This is a separate method because its closures would cost an allocation for each synchronous command too. */
+  #awaitCommand(
+    value: PromiseLike<unknown>,
+    operation: CommandOperation,
+    proposal: number | null,
+    batch: AppliedBatch,
+  ): Promise<void> {
     return Promise.resolve(value).then(
       (resolved) => this.#commandReturned(resolved, operation, proposal, batch),
       (error: unknown) => this.#commandThrew(error, operation, proposal, batch),

@@ -80,10 +80,13 @@ const kinds = {
 
 /** An entry starts with two big-endian times of fixed size, so that the leader can fill them in without a copy. */
 const timeSize = 6
-const noTime = /* @__PURE__ */ new Uint8Array(2 * timeSize)
 /** The times are followed by one byte with the number of envelopes, and then by the envelopes. */
 const countOffset = 2 * timeSize
 const envelopesOffset = countOffset + 1
+/** The start of an entry that has no time yet, and one envelope. */
+const prefix = /* @__PURE__ */ Uint8Array.from({ length: envelopesOffset }, (_, i) =>
+  Number(i === countOffset),
+)
 
 /**
  * Returns whether an operation sets the cluster's time. Only those that the state machine sees do, so that a member with a
@@ -99,7 +102,7 @@ export function setTime(entries: readonly Uint8Array[], { timestamp, elapsed }: 
   if (first === undefined) return
   writeTime(first, 0, timestamp)
   writeTime(first, timeSize, elapsed)
-  for (const data of entries) for (let i = 0; i < noTime.length; i++) data[i] = first[i] as number
+  for (const data of entries) for (let i = 0; i < countOffset; i++) data[i] = first[i] as number
 }
 
 export function timestampOf(data: Uint8Array): number {
@@ -132,7 +135,7 @@ const header = /* @__PURE__ */ new ByteWriter()
 /** Returns an entry with one envelope. */
 export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
   header.clear()
-  header.raw(noTime).byte(1).uvarint(incarnation).uvarint(proposal)
+  header.raw(prefix).uvarint(incarnation).uvarint(proposal)
   switch (operation.type) {
     case 'openSession':
       return header.byte(kinds.openSession).view().slice()
@@ -172,7 +175,7 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
 function withPayload(payload: Uint8Array): Uint8Array {
   header.uvarint(payload.length)
   const data = allocate(header.length + payload.length)
-  data.set(header.view())
+  header.copyTo(data)
   data.set(payload, header.length)
   return data
 }
@@ -203,12 +206,15 @@ export function packEntries(
 
 function join(singles: readonly Uint8Array[], size: number): Uint8Array {
   const data = allocate(size)
-  data[countOffset] = singles.length
-  let offset = envelopesOffset
-  for (const single of singles) {
-    data.set(single.subarray(envelopesOffset), offset)
-    offset += single.length - envelopesOffset
+  // Creating a view costs more than the copy. Each entry is therefore copied whole, the last one first, and the previous one
+  // overwrites its prefix.
+  let end = size
+  for (const single of singles.toReversed()) {
+    data.set(single, end - single.length)
+    end -= single.length - envelopesOffset
   }
+  data.fill(0, 0, countOffset)
+  data[countOffset] = singles.length
   return data
 }
 

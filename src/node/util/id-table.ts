@@ -1,0 +1,56 @@
+/** Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why it is not a `Map`. */
+export class IdTable<Item extends { readonly id: number }> {
+  /** Each item is at its id modulo the length. */
+  #slots: (Item | undefined)[] = emptySlots(minSlots)
+  #size = 0
+  #lastId = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  /** Returns an id that is higher than all earlier ones. It is valid for {@link IdTable.add} until the next call. */
+  nextId(): number {
+    const { length } = this.#slots
+    if (2 * this.#size >= length) this.#resize(2 * length)
+    else if (this.#size === 0 && length > maxIdleSlots) this.#resize(minSlots)
+    do this.#lastId++
+    while (this.#slots[this.#lastId % this.#slots.length] !== undefined)
+    return this.#lastId
+  }
+
+  add(item: Item): void {
+    this.#slots[item.id % this.#slots.length] = item
+    this.#size++
+  }
+
+  get(id: number): Item | undefined {
+    const item = this.#slots[id % this.#slots.length]
+    return item?.id === id ? item : undefined
+  }
+
+  delete(id: number): void {
+    if (this.get(id) === undefined) return
+    this.#slots[id % this.#slots.length] = undefined
+    this.#size--
+  }
+
+  /** Returns the items in the order of their ids. */
+  values(): Item[] {
+    return this.#slots.filter((item) => item !== undefined).sort((a, b) => a.id - b.id)
+  }
+
+  /** Ids that differ modulo a length also differ modulo its double, so growing causes no collision. */
+  #resize(length: number): void {
+    const previous = this.#slots
+    this.#slots = emptySlots(length)
+    for (const item of previous) if (item !== undefined) this.#slots[item.id % length] = item
+  }
+}
+
+const minSlots = 2
+const maxIdleSlots = 4096
+
+function emptySlots(length: number): undefined[] {
+  return Array.from({ length }, () => undefined)
+}
