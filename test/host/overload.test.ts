@@ -149,6 +149,15 @@ describe('a host under load', () => {
     expect(heartbeats()).toBeLessThanOrEqual(100)
   })
 
+  hostTest('a host with seconds of work in its groups keeps its links and its leaders', async (cluster) => {
+    const [a] = await bootstrap(cluster, 30)
+    const { clock } = cluster.machine('a')
+    for (const node of nodesOf(a)) node.on('messageSent', () => clock.advance(30))
+    await Promise.all(nodesOf(a).map((node) => node.propose('x', { timeoutMs: 60_000 })))
+    expect(cluster.machine('b').logs.join()).not.toContain('lost contact')
+    expect(a.metrics().leaders).toBe(30)
+  })
+
   hostTest('keepalives do not keep a leader whose disk hangs', async (cluster) => {
     cluster.options = { diskStallTimeoutMs: 1000 }
     const [a, b, c] = await bootstrap(cluster, 1)

@@ -1,10 +1,17 @@
-/** Runs the passes and the timers of any number of nodes on one deferred callback and one timer. */
+/**
+ * Runs the passes and the timers of any number of nodes on one deferred callback and one timer.
+ *
+ * Each of the two runs for a limited time, and leaves the rest for the next turn of the event loop. If a busy host ran all
+ * that is due, a turn could outlast an election timeout. Its peers would miss its keepalives and hold an election in every
+ * group that it leads, and that work would make the next turns longer still.
+ */
 
 import { detached } from '../util/async-context.ts'
 import { type Clock, ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
 
 /** Added to the budget for each further node. With a fixed budget, the heartbeats of many nodes would starve their commands. */
 const extraBudgetMs = 0.05
+const maxTicksPerTurn = 2
 
 export class Scheduler {
   readonly #clock: Clock
@@ -12,7 +19,11 @@ export class Scheduler {
   readonly #timers = new Set<() => void>()
   /** Those of the timers that need every tick. */
   readonly #preciseTimers = new Set<() => void>()
+  /** The timers for which no time was left, and which wait among the deferred callbacks. */
+  readonly #overdue = new Set<() => void>()
   #budgetMs = timeSliceMs
+  /** Whether callbacks have been postponed for lack of time since the latest tick. */
+  #isBehind = false
   #isLate = false
   #postponed = 0
   #heartbeatAt = -Infinity
@@ -29,7 +40,7 @@ export class Scheduler {
     return this.#timers.size
   }
 
-  /** Whether the latest tick was more than a tick late. */
+  /** Whether the latest tick was more than a tick late, or the work before it did not fit in one turn. */
   get isLate(): boolean {
     return this.#isLate
   }
@@ -53,7 +64,7 @@ export class Scheduler {
     if (this.#deferred.push(callback) === 1) this.#clock.defer(this.#runDeferred)
   }
 
-  /** Invokes `callback` until it is removed: at each tick, or else once per heartbeat interval, together with all others. */
+  /** Invokes `callback` until it is removed: at each tick, or else once per heartbeat interval. The oldest ones run first. */
   add(callback: () => void, needsEveryTick = true): void {
     this.#timers.add(callback)
     if (needsEveryTick) this.#preciseTimers.add(callback)
@@ -63,6 +74,7 @@ export class Scheduler {
 
   remove(callback: () => void): void {
     this.#preciseTimers.delete(callback)
+    this.#overdue.delete(callback)
     if (this.#timers.delete(callback)) this.#updateTimer()
   }
 
@@ -71,7 +83,9 @@ export class Scheduler {
     this.#deferred = []
     this.#budgetMs = timeSliceMs + extraBudgetMs * (callbacks.length - 1)
     let next = 0
-    while (next < callbacks.length && this.hasBudget) detached(callbacks[next++] as () => void)
+    const startedAt = this.#clock.now()
+    do detached(callbacks[next++] as () => void)
+    while (next < callbacks.length && this.hasBudget && this.#hasTime(startedAt))
     this.#postponed = callbacks.length - next
     if (next === callbacks.length) return
     if (this.#deferred.length === 0) this.#clock.defer(this.#runDeferred)
@@ -81,12 +95,28 @@ export class Scheduler {
 
   readonly #tick = (): void => {
     const now = this.#clock.now()
-    this.#isLate = now - (this.#timer?.dueAt ?? now) > this.#tickMs
+    this.#isLate = now - (this.#timer?.dueAt ?? now) > this.#tickMs || this.#isBehind
+    this.#isBehind = false
     this.#timer = null
     const isHeartbeat = now >= this.#heartbeatAt - this.#tickMs / 2
     if (isHeartbeat) this.#heartbeatAt = now + ticksPerHeartbeat * this.#tickMs
     this.#updateTimer()
-    for (const callback of isHeartbeat ? this.#timers : this.#preciseTimers) detached(callback)
+    for (const callback of isHeartbeat ? this.#timers : this.#preciseTimers) {
+      if (this.#overdue.has(callback)) continue
+      if (this.#hasTime(now)) detached(callback)
+      else this.#postpone(callback)
+    }
+  }
+
+  #postpone(timer: () => void): void {
+    this.#overdue.add(timer)
+    this.defer(() => this.#overdue.delete(timer) && timer())
+  }
+
+  #hasTime(startedAt: number): boolean {
+    const hasTime = this.#clock.now() - startedAt < maxTicksPerTurn * this.#tickMs
+    this.#isBehind ||= !hasTime
+    return hasTime
   }
 
   #updateTimer(): void {
