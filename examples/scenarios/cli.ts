@@ -1,7 +1,10 @@
 /** The demo command, independent of `process` so that tests can call it directly. */
 
+import { RaftError } from 'quorate'
+
 import { jsonOutput } from './output/json.ts'
 import { helpText, listText, parseOptions } from './options.ts'
+import { runInRealTime } from './real-time.ts'
 import { type Output, runScenario, type Scenario } from './scenario.ts'
 import { type Colorize, textOutput, type Write } from './output/text.ts'
 import { verboseOutput } from './output/verbose.ts'
@@ -17,7 +20,7 @@ export function runCli(
   args: readonly string[],
   scenarios: readonly [Scenario, ...Scenario[]],
   terminal: Terminal,
-): 0 | 1 | 2 {
+): 0 | 1 | 2 | Promise<0 | 1> {
   const options = parseOptions(args, scenarios)
   switch (options.kind) {
     case 'error':
@@ -29,6 +32,15 @@ export function runCli(
     case 'list':
       for (const line of listText(scenarios)) terminal.out(line)
       return 0
+    case 'real-time':
+      return runInRealTime(options.nodes, options.directory, terminal.out).then(
+        () => 0,
+        (error: unknown) => {
+          if (!(error instanceof RaftError)) throw error
+          terminal.error(`error: ${error.message}`)
+          return 1
+        },
+      )
     case 'run': {
       const output = createOutput(options.output, terminal)
       return runScenario(options.scenario, options.nodes, options.seed, output).passed ? 0 : 1

@@ -13,7 +13,7 @@ stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit()
 })
 
-process.exitCode = runCli(process.argv.slice(2), scenarios, {
+process.exitCode = await runCli(process.argv.slice(2), scenarios, {
   out: (line) => stdout.write(`${line}\n`),
   error: (line) => stderr.write(`${line}\n`),
   // Use color only on a terminal. `validateStream` honors NO_COLOR.

@@ -6,6 +6,7 @@ import type { Scenario } from './scenario.ts'
 export type CliOptions =
   | { readonly kind: 'help' | 'list' }
   | { readonly kind: 'error'; readonly message: string }
+  | { readonly kind: 'real-time'; readonly nodes: number; readonly directory: string | undefined }
   | {
       readonly kind: 'run'
       readonly scenario: Scenario
@@ -17,7 +18,7 @@ export type CliOptions =
 type Scenarios = readonly [Scenario, ...Scenario[]]
 
 /** With this seed and the default cluster sizes, only the split-vote scenario has a split vote. */
-const defaultSeed = 9
+const defaultSeed = 11
 const maxSeed = 2 ** 32 - 1
 
 const flags = {
@@ -25,6 +26,8 @@ const flags = {
   seed: { type: 'string' },
   verbose: { type: 'boolean' },
   json: { type: 'boolean' },
+  'real-time': { type: 'boolean' },
+  data: { type: 'string' },
   list: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
 } as const
@@ -44,6 +47,8 @@ export function helpText(scenarios: Scenarios): readonly string[] {
     `  --seed S     random seed (default: ${defaultSeed}); the same seed reproduces a run`,
     '  --verbose    log every state change, message, vote and commit',
     '  --json       print every event as a line of JSON',
+    '  --real-time  run the basic scenario with one task per node, on real timers',
+    '  --data DIR   the same, with logs in files that the next run continues',
     '  --list       list the scenarios',
     '  -h, --help   show this help',
     '',
@@ -72,6 +77,11 @@ function parseOrThrow(args: readonly string[], scenarios: Scenarios): CliOptions
     throw new ArgumentError(
       `Unknown scenario '${name}'; choose from ${scenarios.map((s) => s.name).join(', ')}`,
     )
+  if (values['real-time'] === true || values.data !== undefined) {
+    if (scenario !== scenarios[0] || (values.seed ?? values.verbose ?? values.json) !== undefined)
+      throw new ArgumentError('Expected no other scenario and only --nodes with --real-time or --data')
+    return { kind: 'real-time', nodes: nodeCount(scenario, values.nodes), directory: values.data }
+  }
   if (values.verbose === true && values.json === true)
     throw new ArgumentError('Expected --verbose or --json, got both')
   const output = values.json === true ? 'json' : values.verbose === true ? 'verbose' : 'text'

@@ -102,6 +102,26 @@ test('runs the basic scenario by default', () => {
   expect(out.filter((line) => line.endsWith('greeting=hello'))).toHaveLength(3)
 })
 
+test.each(scenarios.filter(({ name }) => name !== 'split-vote'))(
+  '$name has no split vote by default',
+  ({ name }) => {
+    expect(run([name]).out.join(' ').replaceAll(/ +/g, ' ')).not.toContain('split vote')
+  },
+)
+
+test('--real-time starts anew, and --data continues the previous run', async () => {
+  const data = `--data=${join(folder, 'data')}`
+  for (const [flag, runs] of [
+    ['--real-time', 1],
+    [data, 1],
+    [data, 2],
+  ] as const) {
+    const { code, out } = run([flag])
+    expect([await code, out.filter((line) => line.endsWith(`runs=${runs}`)).length]).toEqual([0, 3])
+  }
+  expect(await run([data, '--nodes=5']).code).toBe(1)
+})
+
 test('--json prints exactly the documented event types', () => {
   const lines = runJson('drop-leader')
   const types = [
@@ -174,7 +194,7 @@ test.each([
   [['basic', 'partition'], 'error: Expected one scenario, got basic partition'],
   [
     ['--colour'],
-    "error: Unknown option '--colour'; the options are --nodes, --seed, --verbose, --json, --list, --help",
+    "error: Unknown option '--colour'; the options are --nodes, --seed, --verbose, --json, --real-time, --data, --list, --help",
   ],
   [['--nodes'], "error: Option '--nodes <value>' argument missing; the options are "],
   [['--nodes', 'many'], "error: Expected --nodes to be an integer, got 'many'"],
@@ -188,6 +208,7 @@ test.each([
     ['--seed', '4294967296'],
     "error: Expected --seed to be an integer from 0 to 4294967295, got '4294967296'",
   ],
+  [['partition', '--real-time'], 'error: Expected no other scenario and only --nodes with'],
   [['--verbose', '--json'], 'error: Expected --verbose or --json, got both'],
 ])('rejects %j with a one-line error', (args, message) => {
   const { code, out, error } = run(args)
