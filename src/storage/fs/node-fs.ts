@@ -16,7 +16,7 @@ const flags = { create: 'w+', read: 'r', write: O_RDWR, dsync: useDsync ? O_RDWR
 const emulatedDsync = new Set<FileHandle>()
 const fileMode = 0o600
 const directoryMode = 0o700
-// Windows cannot sync a directory. There, syncing a file also persists its name.
+// Windows cannot sync a directory. A power loss can undo a rename there, so it is supported only for development.
 const canSyncDirectory = process.platform !== 'win32'
 
 function callSync(call: FileCall): unknown {
