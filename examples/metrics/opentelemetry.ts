@@ -27,6 +27,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     pendingReads: gauge('pending.reads', '{read}', 'Reads that wait for the leader or the state machine'),
     pendingWrites: gauge('pending.writes', '{write}', 'Log writes in flight'),
     applyBacklog: gauge('apply.backlog', '{entry}', 'Entries that are committed but not applied'),
+    snapshotFailures: gauge('snapshot.failures', '{snapshot}', 'Failed snapshots since the last success'),
     leaderChanges: counter('leader.changes', '{change}', 'Leaders that this node has learned of'),
     snapshotsInstalled: counter('snapshots.installed', '{snapshot}', 'Snapshots received from a leader'),
     stateMismatches: counter('state.mismatches', '{mismatch}', 'Checksums of other replicas that differed'),

@@ -36,6 +36,7 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
   gauge('pending_reads', 'Reads that wait for the leader or the state machine', (m) => m.pendingReads)
   gauge('pending_writes', 'Log writes in flight', (m) => m.pendingWrites)
   gauge('apply_backlog_entries', 'Entries that are committed but not applied', (m) => m.applyBacklog)
+  gauge('snapshot_failures', 'Failed snapshots since the last success', (m) => m.snapshotFailures)
 
   const counter = (name: string, help: string, value: (metrics: Metrics) => number): Counter =>
     new Counter({

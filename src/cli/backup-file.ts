@@ -7,6 +7,7 @@ import { getSystemErrorMap } from 'node:util'
 import { type BackupInfo, decodeBackup } from '../node/snapshots/backup-format.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync, syncDirectory } from '../storage/fs/steps.ts'
+import { maxUploadBytes } from '../transport/tcp/admin-stream.ts'
 import type { Invocation, Outcome } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { formatBytes, type Progress, type Terminal, wrap } from './terminal.ts'
@@ -63,18 +64,18 @@ export async function saveBackup(
 }
 
 /** Passes the contents of a file to `read`, and shows the progress. */
-export function readBackup(
+export function readBackup<Result>(
   file: string,
   label: string,
   terminal: Terminal,
-  read: (backup: AsyncIterable<Uint8Array>) => Promise<BackupInfo>,
-): Promise<BackupInfo> {
+  read: (backup: AsyncGenerator<Uint8Array, void>) => Promise<Result>,
+): Promise<Result> {
   return terminal.showProgress(label, (progress) => {
     progress.total = statSync(file).size
-    async function* chunks(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of createReadStream(file, {
-        signal: terminal.signal,
-      }) as AsyncIterable<Buffer>) {
+    async function* chunks(): AsyncGenerator<Uint8Array, void> {
+      // Each chunk of an upload costs a round trip. A stream may join two chunks into one.
+      const options = { signal: terminal.signal, highWaterMark: maxUploadBytes / 2 }
+      for await (const chunk of createReadStream(file, options) as AsyncIterable<Buffer>) {
         progress.done += chunk.length
         yield chunk
       }

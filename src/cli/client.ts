@@ -105,7 +105,7 @@ export class Client {
     endpoint: string,
     request: AdminRequest<Type>,
     signal: AbortSignal = this.#signal,
-  ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result']> {
+  ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result'], Uint8Array | undefined> {
     const timeoutMs = this.#timeoutMs
     const bytes = yield* requestAdmin(
       this.#context,
@@ -123,8 +123,18 @@ export class Client {
   async call<Type extends AdminType>(
     endpoint: string,
     request: AdminRequest<Type>,
+    upload?: AsyncIterator<Uint8Array, void>,
   ): Promise<AdminRequests[Type]['result']> {
-    return (await this.stream(endpoint, request).next()).value as AdminRequests[Type]['result']
+    const stream = this.stream(endpoint, request)
+    try {
+      let step = await stream.next()
+      while (step.done !== true) step = await stream.next((await upload?.next())?.value ?? new Uint8Array())
+      return step.value
+    } finally {
+      // If one side has failed, the other is still open.
+      await stream.return(null)
+      await upload?.return?.()
+    }
   }
 
   /** Returns the view of the member at an address, or the reason why there is none. */

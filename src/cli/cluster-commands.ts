@@ -102,6 +102,20 @@ export const clusterCommands: Commands = {
     },
   },
 
+  'member promote': {
+    args: ['NAME'],
+    options: connectionOptions,
+    summary: 'Make a learner a voter',
+    details: "The cluster promotes learners when it needs voters, except those with `role: 'learner'`.",
+    example: 'member promote app-3',
+    async run(invocation) {
+      const [name] = invocation.args
+      const { client, views } = await connect(invocation)
+      await client.call(views[0].endpoint, { type: 'promote', name })
+      return { json: { promoted: name }, lines: [`${name} is a voter.`] }
+    },
+  },
+
   'member remove': {
     args: ['NAME'],
     options: ['yes', ...connectionOptions],

@@ -51,7 +51,7 @@ const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated'
   'no-quorum': {
     problem: 'without a quorum',
     nextStep:
-      'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local`, and create it again from that.',
+      'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local`, and then run `quorate group delete` and `quorate group restore`.',
   },
   'no-spare-host': {
     problem: 'with a missing replica and no host for another',
@@ -95,6 +95,12 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       nextStep:
         'Their logs name the member that differs. Make `apply` deterministic, and start that member with an empty directory. A restart clears this report.',
     })
+  const failing = own.filter(({ snapshotFailures }) => snapshotFailures > 0).map(({ name }) => name)
+  if (failing.length > 0)
+    findings.push({
+      problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
+      nextStep: `Search the logs for "could not take a snapshot", which has the cause${best.groups === null ? '' : ' and the group'}. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
+    })
   for (const { name, health } of own)
     if (health === 'removed')
       findings.push({
@@ -136,7 +142,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
     const recovery =
       best.groups === null
         ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
-        : 'save each group with `quorate group backup GROUP FILE --local`, and restore them in a new cluster'
+        : 'save each group with `quorate group backup GROUP FILE --local`, and run `quorate group restore` in a new cluster'
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,
@@ -208,7 +214,7 @@ function ofGroups(views: readonly Reached[]): Finding[] {
     if (groups?.isDraining === true)
       findings.push({
         problem: `${name} has been drained, and accepts no leadership.`,
-        nextStep: 'Restart it.',
+        nextStep: `Restart it, or run \`quorate undrain ${name}\`.`,
       })
     const stale =
       groups?.degraded.filter(

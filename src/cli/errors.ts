@@ -31,6 +31,7 @@ const advice: Readonly<Record<string, string>> = {
   'version-blocked': 'Upgrade, start or remove those members',
   'host-in-use': 'See `quorate group list` and `quorate group move`',
   'unknown-host': 'See `quorate member list`',
+  exists: 'Choose another name, or run `quorate group delete` first',
   unknown: 'See `quorate group list`',
   ERR_OUTCOME_UNKNOWN: `The change may still take effect. ${checkStatus}; the command is safe to repeat`,
   ERR_CHANGE_INCOMPLETE: `${checkStatus}, and repeat the command`,

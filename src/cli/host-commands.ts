@@ -1,6 +1,6 @@
 /** The commands for the groups of a running cluster of hosts. */
 
-import { saveBackup } from './backup-file.ts'
+import { readBackup, saveBackup } from './backup-file.ts'
 import { type Commands, connectionOptions } from './command.ts'
 import { connect, findMember, firstEndpoint, reach, reachReplica } from './connect.ts'
 import { CommandError } from './errors.ts'
@@ -61,7 +61,7 @@ export const hostCommands: Commands = {
     args: ['GROUP', 'FILE'],
     options: ['local', 'yes', ...connectionOptions],
     summary: 'Save a consistent backup of one group, and verify it',
-    details: 'It works like `backup`. To restore the group, pass the file to `host.createGroup`.',
+    details: 'It works like `backup`. See also `group restore`.',
     example: 'group backup tenant-42 tenant-42.backup',
     async run(invocation) {
       const [group, file] = invocation.args
@@ -72,12 +72,44 @@ export const hostCommands: Commands = {
     },
   },
 
+  'group restore': {
+    args: ['GROUP', 'FILE'],
+    options: connectionOptions,
+    summary: 'Create a group from a backup',
+    details:
+      'To replace a group, run `group delete` first. The group gets three hosts if there are that many, preferably live ones, and the command waits until all have the state.',
+    example: 'group restore tenant-42 tenant-42.backup',
+    async run(invocation) {
+      const [group, file] = invocation.args
+      const { client, views } = await connect(invocation)
+      const info = await readBackup(file, 'Restoring', invocation.terminal, (backup) =>
+        client.call(views[0].endpoint, { type: 'restoreGroup', group }, backup),
+      )
+      return { json: info, lines: wrap(`Restored ${group} on ${info.hosts.join(', ')}.`) }
+    },
+  },
+
+  'group delete': {
+    args: ['GROUP'],
+    options: ['yes', ...connectionOptions],
+    summary: 'Delete a group and its data',
+    details: 'It also works for a group that has lost its quorum.',
+    example: 'group delete tenant-42',
+    async run(invocation) {
+      const [group] = invocation.args
+      const { client, views } = await connect(invocation)
+      await invocation.terminal.confirm(`All data of ${group} will be lost.`, invocation.values.yes === true)
+      await client.call(views[0].endpoint, { type: 'deleteGroup', group })
+      return { json: { deleted: group }, lines: wrap(`Deleted ${group}.`) }
+    },
+  },
+
   drain: {
     args: ['HOST'],
     options: connectionOptions,
     summary: "Transfer a host's leaderships to the others",
     details:
-      'The host keeps serving requests, and accepts no transfer until it is restarted. Exits with 1 if it still leads a group.',
+      'The host keeps serving requests, and accepts no transfer until a restart or `undrain`. Exits with 1 if it still leads a group.',
     example: 'drain app-0',
     async run(invocation) {
       const [host] = invocation.args
@@ -91,6 +123,24 @@ export const hostCommands: Commands = {
           ? `${host} leads no group.`
           : `${host} still leads ${plural(stillLeads.length, 'group')}, whose other replicas are down, behind or on drained hosts: ${stillLeads.join(', ')}.`
       return { json: { stillLeads }, lines: wrap(text), isFailure: stillLeads.length > 0 }
+    },
+  },
+
+  undrain: {
+    args: ['HOST'],
+    options: connectionOptions,
+    summary: 'Let a drained host accept leaderships again',
+    details: 'It transfers none; run `balance` for that.',
+    example: 'undrain app-0',
+    async run(invocation) {
+      const [host] = invocation.args
+      const { client, views } = await connect(invocation)
+      findMember(views[0], host)
+      await client.call(reach(views, [host]), { type: 'undrain' })
+      return {
+        json: { undrained: host },
+        lines: wrap(`${host} accepts leaderships. See \`quorate balance\`.`),
+      }
     },
   },
 

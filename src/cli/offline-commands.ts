@@ -43,7 +43,7 @@ export const offlineCommands: Commands = {
     requiredOptions: ['name'],
     summary: 'Create the first member of a new cluster from a backup',
     details:
-      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it. Hosts restore a group with `createGroup` instead.",
+      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it. For hosts, see `group restore`.",
     example: 'restore app.backup data/app-0 --name app-0',
     async run({ args: [file, directory], values, terminal }) {
       const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values

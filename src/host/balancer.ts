@@ -46,10 +46,10 @@ export class Balancer {
     return reports
   }
 
-  /** Gives up this host's leaderships until it is restarted, and returns the groups that it still leads. */
+  /** Gives up this host's leaderships, and returns the groups that it still leads. */
   async drain(context: RequestContext): Promise<readonly string[]> {
     const name = this.#catalog.config.name as string
-    this.#replicas.drain()
+    this.#replicas.isDraining = true
     const reports = await this.balance(name, context)
     return reports.find(({ host }) => host === name)?.groups.map(([group]) => group) ?? []
   }

@@ -6,7 +6,7 @@ import type { HostParts } from './parts.ts'
 
 /** The result of {@link RaftHost.metrics}. Its size does not depend on the number of groups. */
 export interface HostMetrics {
-  /** Whether {@link RaftHost.drain} has been called. */
+  /** Whether {@link RaftHost.drain} is in effect. */
   readonly isDraining: boolean
   /** The groups in the cluster. */
   readonly groups: number
@@ -30,6 +30,8 @@ export interface HostMetrics {
   readonly failed: number
   /** {@link Metrics.stateMismatches} over the running replicas. */
   readonly stateMismatches: number
+  /** {@link Metrics.snapshotFailures} over the running replicas and the catalog. */
+  readonly snapshotFailures: number
   /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
   readonly pendingBytes: number
   /** The snapshots in progress, each of which `maxConcurrentSnapshots` limits. */
@@ -46,8 +48,16 @@ export interface HostMetrics {
   readonly peers: readonly HostPeerMetrics[]
 }
 
-export function metricsOf({ config, catalog, replicas, multiplexer, health }: HostParts): HostMetrics {
+export function metricsOf({
+  config,
+  member,
+  catalog,
+  replicas,
+  multiplexer,
+  health,
+}: HostParts): HostMetrics {
   const counts = { leaders: 0, quiesced: 0, dormant: 0, leaderless: 0, failed: 0, stateMismatches: 0 }
+  let snapshotFailures = member.snapshots.failures
   for (const { id, state, running } of replicas.all.values()) {
     if (state === 'failed') counts.failed++
     if (running === null) continue
@@ -57,6 +67,7 @@ export function metricsOf({ config, catalog, replicas, multiplexer, health }: Ho
     else if (activeLeader === null) counts.leaderless++
     if (running.ticker.isQuiesced) counts.quiesced++
     counts.stateMismatches += running.checksums.mismatches
+    snapshotFailures += running.snapshots.failures
   }
   const { snapshotSlots, pendingBytes, latencies } = config
   const { taking, sending, receiving } = snapshotSlots
@@ -68,6 +79,7 @@ export function metricsOf({ config, catalog, replicas, multiplexer, health }: Ho
     stale: degraded.filter(({ stale }) => stale !== null).length,
     replicas: replicas.all.size,
     ...counts,
+    snapshotFailures,
     pendingBytes: pendingBytes.total,
     snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
     undeliverableMessages: multiplexer.undeliverable,

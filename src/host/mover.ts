@@ -188,7 +188,7 @@ export class Mover {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
       const successor = await succession.findTransferee(staying)
       if (successor !== null) return void (await admin.transferAsLeader(successor, context))
-      // A draining host refuses a transfer until it is restarted, but still takes part in an election.
+      // A draining host refuses a transfer, but still takes part in an election.
       if (!staying.every((id) => peers.isActive(id)))
         throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
     }

@@ -213,7 +213,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Transfers this host's leaderships to the other hosts, and refuses transfers to it until it is restarted. Its replicas
+   * Transfers this host's leaderships to the other hosts, and refuses transfers to it until a restart or `undrain`. Its replicas
    * keep serving requests and voting, and may still win an election. {@link RaftHost.stop} calls it. The timeout is one
    * minute by default.
    * @returns the groups that it still leads, because no other replica could take over
@@ -221,6 +221,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   async drain(options: CallOptions = {}): Promise<readonly string[]> {
     const context = beginRequest(this.#parts.member, options, callOptionNames, defaultBalanceTimeoutMs)
     return this.#parts.balancer.drain(context)
+  }
+
+  /** Undoes {@link RaftHost.drain}, unless the host is stopping. {@link RaftHost.balanceLeaders} then gives it leaderships. */
+  undrain(): void {
+    if (!this.#lifecycle.isStopping) this.#parts.replicas.isDraining = false
   }
 
   /**

@@ -48,6 +48,8 @@ export interface UnusableReplica {
 type CatalogNode = Pick<StartedNode, 'config' | 'lifecycle' | 'incarnations'>
 
 export class Replicas {
+  /** Whether the replicas refuse leadership transfers. */
+  isDraining = false
   readonly dormancy: Dormancy
   readonly #callbacks: AnyHostOptions
   readonly #options: HostConfig
@@ -61,7 +63,6 @@ export class Replicas {
   #hostId: NodeId | null = null
   /** The groups whose replica on this host may differ from the catalog. */
   readonly #changed = new Set<string>()
-  #isDraining = false
   readonly #restoring = new Set<string>()
   /** The groups that may have an {@link UnusableReplica}. */
   readonly #unusable = new Set<string>()
@@ -98,15 +99,6 @@ export class Replicas {
   /** Whether the catalog has everything that was committed before this host started. */
   get isCatalogCurrent(): boolean {
     return this.#hostId !== null
-  }
-
-  get isDraining(): boolean {
-    return this.#isDraining
-  }
-
-  /** Makes the replicas refuse leadership transfers, until the host is restarted. */
-  drain(): void {
-    this.#isDraining = true
   }
 
   /** Has the groups that this host leads, and the dormant ones, activate the catalog's version, although they may be quiesced. */
@@ -497,7 +489,7 @@ export class Replicas {
   }
 
   readonly #assertCanLead = (): void => {
-    if (this.#isDraining)
+    if (this.isDraining)
       throw new RefusedError('invalid-transferee', `Host ${this.#options.name} is draining`)
   }
 

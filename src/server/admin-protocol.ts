@@ -11,6 +11,7 @@ export interface MemberView extends ClusterStatus {
   readonly health: Health
   /** The checksums of other replicas that have differed from this member's since it started. */
   readonly stateMismatches: number
+  readonly snapshotFailures: number
   /** `null` unless the member is a host. */
   readonly groups: {
     readonly count: number
@@ -23,6 +24,7 @@ export interface MemberView extends ClusterStatus {
 export interface AdminRequests {
   status: { args: object; result: MemberView }
   removeMember: { args: { name: string }; result: null }
+  promote: { args: { name: string }; result: null }
   revoke: { args: { name: string }; result: null }
   transferLeadership: { args: { name?: string | undefined; group?: string | undefined }; result: string }
   activateVersion: { args: object; result: number }
@@ -30,7 +32,11 @@ export interface AdminRequests {
   backup: { args: { isLocal: boolean; group?: string | undefined }; result: null }
   listGroups: { args: object; result: readonly GroupInfo[] }
   moveReplica: { args: { group: string; from: string; to: string }; result: GroupInfo }
+  /** The member asks for the parts of the backup, with `data` frames. */
+  restoreGroup: { args: { group: string }; result: GroupInfo }
+  deleteGroup: { args: { group: string }; result: null }
   drain: { args: object; result: readonly string[] }
+  undrain: { args: object; result: null }
   balance: { args: object; result: Readonly<Record<string, number>> }
 }
 

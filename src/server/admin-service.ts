@@ -21,7 +21,7 @@ type Handlers = {
       member: AdministeredMember,
       args: AdminRequests[Type]['args'],
       options: CallOptions,
-      send: AdminCall['send'],
+      call: AdminCall,
     ): AdminRequests[Type]['result'] | Promise<AdminRequests[Type]['result']>
   }
 }
@@ -29,26 +29,40 @@ type Handlers = {
 const handlers: Handlers = {
   status: {
     kind: 'query',
-    run: (member) => ({
-      name: member.name,
-      health: member.health(),
-      ...member.clusterStatus(),
-      stateMismatches: member.metrics().stateMismatches,
-      groups:
+    run(member) {
+      const { stateMismatches, snapshotFailures } = member.metrics()
+      const groups =
         member instanceof RaftHost
           ? {
               count: member.groups().length,
               isDraining: member.metrics().isDraining,
               degraded: member.degradedGroups(),
             }
-          : null,
-    }),
+          : null
+      const { name } = member
+      return {
+        name,
+        health: member.health(),
+        ...member.clusterStatus(),
+        stateMismatches,
+        snapshotFailures,
+        groups,
+      }
+    },
   },
   removeMember: {
     kind: 'change',
     async run(member, { name }, options) {
       if (member instanceof RaftHost) await member.removeHost(name, options)
       else await member.changeMembership({ remove: name }, options)
+      return null
+    },
+  },
+  promote: {
+    kind: 'change',
+    async run(member, { name }, options) {
+      if (member instanceof RaftHost) throw argumentError('Hosts choose their voters themselves', '', name)
+      await member.changeMembership({ promote: name }, options)
       return null
     },
   },
@@ -67,7 +81,7 @@ const handlers: Handlers = {
   activateVersion: { kind: 'change', run: (member, _, options) => member.activateVersion(options) },
   backup: {
     kind: 'download',
-    async run(member, { isLocal, group }, options, send) {
+    async run(member, { isLocal, group }, options, { send }) {
       const node = await nodeOf(member, group, options)
       for await (const chunk of node.backup({ ...options, consistency: isLocal ? 'local' : 'linearizable' }))
         await send(chunk)
@@ -80,7 +94,30 @@ const handlers: Handlers = {
     run: (member, { group, from, to }, options) =>
       hostOf(member).moveReplica(group, { from, to, ...options }),
   },
+  restoreGroup: {
+    kind: 'change',
+    async run(member, { group }, options, { upload }) {
+      const host = hostOf(member)
+      const { target } = await host.createGroup(group, { ...options, backup: upload, reuseName: true })
+      // The group has one replica until the others have copied the state.
+      return host.setReplicas(group, target, options)
+    },
+  },
+  deleteGroup: {
+    kind: 'change',
+    run: (member, { group }, options) =>
+      hostOf(member)
+        .deleteGroup(group, options)
+        .then(() => null),
+  },
   drain: { kind: 'change', run: (member, _, options) => hostOf(member).drain(options) },
+  undrain: {
+    kind: 'change',
+    run(member) {
+      hostOf(member).undrain()
+      return null
+    },
+  },
   balance: { kind: 'change', run: (member, _, options) => hostOf(member).balanceLeaders(options) },
 }
 
@@ -126,7 +163,8 @@ export class AdminService {
       : async (call) => Buffer.from(JSON.stringify(await this.#serve(call)))
   }
 
-  async #serve({ request, caller, signal, send }: AdminCall): Promise<AdminResponse<AdminType>> {
+  async #serve(call: AdminCall): Promise<AdminResponse<AdminType>> {
+    const { request, caller, signal } = call
     let action: string | null = null
     try {
       const { type, timeoutMs, ...args } = parse(request)
@@ -144,7 +182,7 @@ export class AdminService {
         throw new RefusedError('no-leader', `${this.#name} is still loading its data or joining its cluster`)
       // The default logger omits `info`.
       if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })
-      const result = await handler.run(this.member, args as never, { timeoutMs, signal }, send)
+      const result = await handler.run(this.member, args as never, { timeoutMs, signal }, call)
       if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
       return { result }
     } catch (err) {

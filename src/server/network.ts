@@ -71,8 +71,9 @@ export interface NetworkOptions {
    * A transport to use instead of TCP, or a function that wraps the TCP transport, for example to delay messages.
    *
    * A replacement needs `advertisedAddress`, `request`, `discover` and `setPeer`, and defines the form of the addresses in
-   * `members` and `join`. It must authenticate peers and reject other clusters itself, so `listen`, `advertise`,
-   * `secret`, `tls`, `insecure`, `admin` and `tcp` must be omitted. Its `stop` may be called before `start`, and more than once.
+   * `members` and `join`. It must authenticate peers and reject other clusters itself. Its `stop` may be called before
+   * `start`, and more than once. With a replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for
+   * the `quorate` command, to which `secret`, `insecure`, `admin` and `tcp` apply.
    */
   readonly transport?: Transport | ((tcp: Transport) => Transport) | undefined
 }
@@ -94,6 +95,8 @@ export async function resolveAddresses(
   name: string,
   options: NetworkOptions,
 ): Promise<Pick<TcpOptions, 'listen' | 'advertise'>> {
+  // The port for the `quorate` command is not published.
+  if (isObject(options.transport)) return { listen: bare(parse('listen', options.listen, false)) }
   const { members = {}, join = [] } = options
   if (!isObject(members) || Array.isArray(members))
     throw new OptionsError('members', 'an object of addresses by name', members)

@@ -79,7 +79,7 @@ export async function openMember<
   const closing = new AbortController()
   const close = async (): Promise<void> => {
     closing.abort()
-    await transport.stop()
+    await Promise.all([transport.stop(), network.adminPort?.stop()])
     await data.close()
   }
   const closeAndNotify = async (): Promise<void> => {
@@ -120,6 +120,7 @@ export async function openMember<
   }
   network.watchTls?.(closing.signal)
   try {
+    await network.adminPort?.startForAdmin()
     const member = await data.start({ ...kind, start })
     admin.member = member as AdministeredMember
     return member
@@ -147,6 +148,8 @@ export async function openMember<
 
 interface Network {
   readonly transport: Transport
+  /** Serves the `quorate` command if `transport` replaces TCP. */
+  readonly adminPort?: TcpTransport
   /** Whether the transport listens on a free loopback port, because the options give it no address. */
   readonly usesDefaultAddress: boolean
   /** Reloads the TLS files when they change, until `signal` aborts. */
@@ -160,12 +163,14 @@ async function createNetwork(
   admin: AdminService,
 ): Promise<Network> {
   const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
-  if (custom !== undefined && typeof custom !== 'function') {
+  const isReplaced = custom !== undefined && typeof custom !== 'function'
+  if (isReplaced) {
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
-    for (const option of tcpOptionNames)
+    // A port for the `quorate` command would not learn which certificates the cluster has revoked.
+    for (const option of listen === undefined ? tcpOptionNames : (['advertise', 'tls'] as const))
       if (options[option] !== undefined)
         throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
-    return { transport: custom, usesDefaultAddress: false }
+    if (listen === undefined) return { transport: custom, usesDefaultAddress: false }
   }
   const addresses = await resolveAddresses(name, options)
   const advertisedPort = addresses.advertise?.port
@@ -189,6 +194,7 @@ async function createNetwork(
     }),
   })
   transport.setAdminHandler(admin.handler)
+  if (isReplaced) return { transport: custom, adminPort: transport, usesDefaultAddress: false }
   return {
     transport: custom === undefined ? transport : custom(transport),
     usesDefaultAddress: listen === undefined && addresses.advertise === undefined,

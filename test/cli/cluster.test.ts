@@ -105,6 +105,20 @@ test('status reports replicas that have diverged', async () => {
   await untilStatus(at(members[0]), "The replicas' states have diverged")
 })
 
+test('status reports a state that cannot be serialized, before a snapshot is due', async () => {
+  const member = await Member.create('a')
+  const stateMachine = { ...counter(), checksum: () => 'same' }
+  const node = await member.open({ stateMachine, checksumIntervalMs: 50 })
+  const fail = () => Promise.reject(new Error('not serializable')) as never
+  const spies = (['snapshot', 'checksum'] as const).map((name) =>
+    vi.spyOn(stateMachine, name).mockImplementation(fail),
+  )
+  await node.propose(1)
+  expect((await untilStatus(at(member), 'Snapshots fail on a,')).code).toBe(1)
+  for (const spy of spies) spy.mockRestore()
+  await untilStatus(at(member), 'HEALTHY')
+})
+
 test('activates a version that is held back', async () => {
   const member = await Member.create('a')
   await (await member.open()).stop()
@@ -217,7 +231,7 @@ test.each([
   ['status --endpoints app-0', 'Expected host:port'],
   ['status --timeout soon', 'number of seconds'],
   ['status --local', 'status has no option --local'],
-  ['member', 'Use member list, member remove, member revoke'],
+  ['member', 'Use member list, member promote, member remove, member revoke'],
   ['group move g --to a', 'Usage: quorate group move GROUP --from HOST --to HOST'],
   ['status --endpoints CLOSED', 'ECONNREFUSED'],
   ['status --endpoints HTTP', 'did not send a quorate handshake'],

@@ -107,8 +107,10 @@ describe('transient store errors', () => {
         failSnapshotFiles(cluster, 1, op, code)
         expect(await write(cluster, 30)).toBe(0)
         expect(host.warnings).toEqual([expect.stringContaining('could not take a snapshot')])
+        expect(cluster.node(1).metrics().snapshotFailures).toBeGreaterThan(0)
         host.disk.fault = null
         await cluster.until(() => host.eventsOf('snapshotTaken').length === 1)
+        expect(cluster.node(1).metrics().snapshotFailures).toBe(0)
         await cluster.restart(1)
         expect(await cluster.converged()).toHaveLength(30)
         expect(host.snapshotFiles).toHaveLength(1)

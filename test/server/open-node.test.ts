@@ -68,6 +68,7 @@ test.each<[string, object, RegExp]>([
     { transport: {}, listen: undefined, secret },
     /`secret` to be omitted with `transport`/,
   ],
+  ['`tls` for the port of the command', { transport: {}, tls: {} }, /`tls` to be omitted with `transport`/],
   ['a short secret', { secret: 'horse' }, /at least 16 characters/],
   ['a derived option in `tcp`', { tcp: { secret } }, /`tcp.secret` to be omitted/],
   ['an invalid option in `tcp`', { tcp: { maxMessageBytes: 1 } }, /`maxMessageBytes`/],

@@ -13,12 +13,10 @@ interface ApiSettings {
 
 /** Replaces the TCP options with an HTTP transport. Throws if the options are inconsistent or insecure. */
 export function withHttpTransport(
-  { listen, tls, advertise, secret, ...options }: ServiceOptions,
+  { tls, advertise, secret, ...options }: ServiceOptions,
   { http, advertiseHttp, token }: ApiSettings,
 ): ServiceOptions & { readonly transport: HttpTransport } {
   const { name, cluster, members = {}, join = [] } = options
-  if (listen !== undefined)
-    throw new Error('--listen does not apply to --transport http; peers connect to --http')
   if (tls !== undefined) throw new Error('the --tls options do not apply to --transport http')
 
   const address = advertise ?? members[name] ?? formatAddress(advertiseHttp)
@@ -40,7 +38,9 @@ export function withHttpTransport(
 
   const onRejected = (error: Error): void =>
     console.warn(`node ${name} cannot connect to a peer: ${error.message}`)
-  return { ...options, transport: new HttpTransport(address, { cluster, secret, listen: false, onRejected }) }
+  const transport = new HttpTransport(address, { cluster, secret, listen: false, onRejected })
+  // `listen` opens a port for the `quorate` command, which the same secret protects.
+  return { ...options, transport, ...(options.listen !== undefined && { secret }) }
 }
 
 function parseReachable(text: string): Address {

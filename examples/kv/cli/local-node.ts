@@ -51,7 +51,8 @@ export function spawnNode(
   const args = [
     `--name=${nodeName(id)}`,
     `--members=${members.join(',')}`,
-    transport === 'http' ? '--transport=http' : `--listen=${formatAddress(raftAddress(port, id))}`,
+    `--transport=${transport}`,
+    `--listen=${formatAddress(raftAddress(port, id))}`,
     `--http=${formatAddress(httpAddress(port, id))}`,
     `--data=${dataDirectory(directory, id)}`,
     `--heartbeat-ms=${heartbeatMs}`,

@@ -68,9 +68,12 @@ export function addStartCommand(program: Command): Command {
         'QUORATE_KV_JOIN_ONLY',
       ),
     )
-    .option('--learner', 'join as a non-voting member')
+    .option('--learner', 'do not vote until `quorate member promote`')
     .addOption(transportOption)
-    .option('--listen <host:port>', 'Raft bind address (default: --advertise)')
+    .option(
+      '--listen <host:port>',
+      'Raft bind address (default: --advertise); with --transport http, only for `quorate`',
+    )
     .option('--advertise <host:port>', 'Raft address to publish (default: from --members, or --listen)')
     .addOption(
       new Option('--http <host:port>', 'HTTP bind address')

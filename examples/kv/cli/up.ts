@@ -51,12 +51,10 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
   )
   console.log(`Live view: npm run visualizer, then ${visualizerUrl}#live=${endpoints.join(',')}`)
   if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints.join(',')} to other commands.`)
-  if (options.transport === 'tcp') {
-    const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
-    console.log(
-      `For the quorate command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
-    )
-  }
+  const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
+  console.log(
+    `For the quorate command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
+  )
 
   const joiners = await findJoiners(directory, nodes)
   const thisProgram = [...process.execArgv, process.argv[1] as string]

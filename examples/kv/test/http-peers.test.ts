@@ -42,7 +42,7 @@ test('forwards requests, and recovers from a crash and from a lost disk', async 
   expect(await cluster.process(a).kill('SIGTERM')).toBe(0)
 })
 
-test('admits a node with the secret, but not with the token', async () => {
+test('admits a node and the quorate command with the secret, but not with the token', async () => {
   const cluster = await createCluster(1, 1)
   cluster.env = { QUORATE_SECRET: secret, QUORATE_KV_TOKEN: token }
   await cluster.startAll()
@@ -52,6 +52,7 @@ test('admits a node with the secret, but not with the token', async () => {
   expect(asClient.status).toBe(403)
 
   cluster.env = { QUORATE_SECRET: token }
+  expect((await cluster.quorate(1, 'status')).error).toContain('a different `secret`')
   const intruder = cluster.startNode(2)
   expectExit(
     { code: await intruder.exited, output: intruder.output },
@@ -60,8 +61,14 @@ test('admits a node with the secret, but not with the token', async () => {
   )
 
   cluster.env = { QUORATE_SECRET: secret }
-  cluster.startNode(2)
+  cluster.startNode(2, '--learner')
   await cluster.ready(2)
+  for (const args of [
+    ['member', 'promote', 'n2'],
+    ['status'],
+    ['backup', `${cluster.dataDirectory(1)}.backup`],
+  ])
+    expect(await cluster.quorate(2, ...args)).toMatchObject({ code: 0 })
   expect((await cluster.request(2, 'GET', '/status')).json['voters']).toEqual(['n1', 'n2'])
 })
 
@@ -76,7 +83,6 @@ test('explains why a node with another transport cannot join', async () => {
 const http = { host: '127.0.0.1', port: 8000 }
 
 test.each<[Partial<ServiceOptions>, string | undefined, string]>([
-  [{ listen: '127.0.0.1:9000' }, undefined, '--listen does not apply'],
   [{ tls: { ca: 'a', cert: 'b', key: 'c' } }, undefined, '--tls options do not apply'],
   [{ members: { n1: '127.0.0.1:9000' } }, undefined, '--members takes HTTP addresses'],
   [{ advertise: '0.0.0.0:8000', secret }, undefined, 'peers cannot connect to 0.0.0.0:8000'],

@@ -41,6 +41,8 @@ export interface Metrics {
   readonly snapshotsInstalled: number
   /** Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs attention. */
   readonly stateMismatches: number
+  /** The snapshots and backups that have failed since the last success. While it is above 0, the log may grow without bound. */
+  readonly snapshotFailures: number
   /** The time from the start of a log write until it is durable, including its wait for an earlier fsync. */
   readonly fsync: Latency
   /** On the leader, the time from appending a batch of proposals until it is committed. */

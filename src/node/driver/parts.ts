@@ -131,7 +131,6 @@ export function createParts(
   })
   const reads = new Reads(config, { lifecycle, tasks, core, ticker, applier })
   const leaderTasks = new LeaderTasks(config, { lifecycle, tasks, core, applier })
-  const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposals })
   const versions = new Versions(config, {
     lifecycle,
     tasks,
@@ -167,6 +166,7 @@ export function createParts(
     writes,
     proposals,
   })
+  const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposals, snapshots })
   const formation = new Formation(config, {
     strangers,
     lifecycle,

@@ -55,6 +55,7 @@ export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Met
     leaderChanges: monitor.leaderChanges,
     snapshotsInstalled: snapshots.installed,
     stateMismatches: checksums.mismatches,
+    snapshotFailures: snapshots.failures,
     fsync: latencies.fsync.summary(),
     commit: latencies.commit.summary(),
     apply: latencies.apply.summary(),

@@ -26,6 +26,7 @@ interface Parts {
   readonly applier: Pick<Applier, 'index' | 'revision' | 'checksum'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly proposals: Pick<Proposals, 'propose'>
+  readonly snapshots: { request(): void }
 }
 
 export class Checksums {
@@ -72,12 +73,14 @@ export class Checksums {
 
   async #report(index: LogIndex): Promise<void> {
     const { id: node, log, version } = this.#options
-    const { tasks, applier } = this.#parts
+    const { tasks, applier, snapshots } = this.#parts
     try {
       this.#own = { type: 'reportChecksum', node, index, version, checksum: await applier.checksum() }
       this.#propose(this.#own)
     } catch (error) {
       log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
+      // A state without a checksum often cannot be serialized either. The next snapshot may be days away, so find out now.
+      snapshots.request()
     }
     tasks.wake()
   }

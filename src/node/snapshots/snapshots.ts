@@ -87,6 +87,10 @@ export class Snapshots {
     return this.#installed
   }
 
+  get failures(): number {
+    return this.#snapshotter.failures
+  }
+
   get isSending(): boolean {
     return this.#outgoing.size > 0
   }
@@ -141,7 +145,7 @@ export class Snapshots {
     this.#snapshotter.recordApplied(operations, bytes)
   }
 
-  /** Makes a snapshot due, because a follower needs a newer one than the log has. */
+  /** Makes a snapshot due, for example because a follower needs a newer one than the log has. */
   request(): void {
     this.#snapshotter.request()
   }

@@ -69,7 +69,9 @@ export class Snapshotter {
   /** Samples of `#totalBytes` at earlier indexes, for estimating the size of the retained log. */
   #marks = [{ index: 0, totalBytes: 0 }]
   #isRequested = false
+  /** The failed attempts since the last success: at a snapshot for the log, which is retried, and at a copy. */
   #failures = 0
+  #copyFailures = 0
   #retryAt = -Infinity
   #isStopped = false
 
@@ -127,10 +129,21 @@ export class Snapshotter {
     return this.#lastSize
   }
 
+  get failures(): number {
+    return this.#failures + this.#copyFailures
+  }
+
   /** Stores a snapshot of the current state outside the log. The caller discards it, or passes it to `setCopy`. */
   async takeCopy(): Promise<Snapshot> {
     const { index, term, membership } = this.#applier
-    return { index, term, confState: membership.confState, data: await this.#save() }
+    const data = await this.#save().catch((error: unknown) => {
+      this.#copyFailures++
+      this.#warn('could not take a snapshot', error)
+      throw error
+    })
+    this.#failures = 0
+    this.#copyFailures = 0
+    return { index, term, confState: membership.confState, data }
   }
 
   /** Replaces the copy for followers, and deletes the data of the previous one. */
@@ -187,6 +200,8 @@ export class Snapshotter {
     this.#bytes = Math.max(0, this.#bytes - bytes)
     this.#isRequested = false
     this.#failures = 0
+    // A marker does not show that the state can be copied.
+    if (!isMarker(snapshot)) this.#copyFailures = 0
     this.#stored.push(snapshot)
     return { snapshot }
   }
@@ -312,16 +327,16 @@ export class Snapshotter {
   #failed(error: unknown): SnapshotResult {
     const { clock, electionTimeoutMs } = this.#options
     this.#retryAt = clock.now() + Math.min(electionTimeoutMs * 2 ** this.#failures++, maxRetryDelayMs)
-    if (!this.#isStopped)
-      this.#options.log('warn', `could not take a snapshot: ${describeCause(error)}`, { err: error })
+    this.#warn('could not take a snapshot', error)
     return { error }
   }
 
   #deleteFailed(error: unknown): void {
     // The next start deletes it.
-    if (!this.#isStopped)
-      this.#options.log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, {
-        err: error,
-      })
+    this.#warn('could not delete an obsolete snapshot', error)
+  }
+
+  #warn(problem: string, err: unknown): void {
+    if (!this.#isStopped) this.#options.log('warn', `${problem}: ${describeCause(err)}`, { err })
   }
 }

@@ -26,6 +26,8 @@ export class TransportContext {
   handler: TransportHandler | null = null
   /** `null` if admin connections are refused. */
   adminHandler: AdminHandler | null = null
+  /** Whether all other connections are refused. */
+  isAdminOnly = false
   listenAddress: PeerAddress | null = null
   /** The errors reported in each peer's current interval. */
   readonly #reports = new Map<NodeId | null, { readonly since: number; readonly messages: Set<string> }>()

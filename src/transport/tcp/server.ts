@@ -236,8 +236,15 @@ export class Listener {
     const { cluster, incarnation } = context.options
     const { self: from, name } = context
     const reply = encodeReply({ status: 'accepted', version, from, incarnation, cluster, name })
-    if (hello.stream === 'discovery') return this.#describe(socket, reply)
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
+    if (context.isAdminOnly) {
+      const problem = `This port of node ${name} serves only the quorate command`
+      return this.#reject(
+        socket,
+        rejection('unsupported', problem, 'All members must use the same transport'),
+      )
+    }
+    if (hello.stream === 'discovery') return this.#describe(socket, reply)
     const denied = this.#inbound.checkAdmission(hello)
     if (denied !== null) return this.#reject(socket, denied)
     socket.write(reply)

@@ -266,6 +266,12 @@ export class TcpTransport implements Transport {
     this.#context.adminHandler = handler
   }
 
+  /** @internal Starts listening for the `quorate` command only, next to another transport. */
+  startForAdmin(): Promise<void> {
+    this.#context.isAdminOnly = true
+    return this.start(1, { receive() {}, unreachable() {}, snapshotSent() {} })
+  }
+
   /** Returns the status of each peer, sorted by id. Omits released peers that have disconnected. */
   status(): readonly TcpPeerStatus[] {
     const peers = [...this.#peers.values()].filter(({ hasLeft }) => !hasLeft)

@@ -136,7 +136,10 @@ export class TestCluster {
   }
 
   raftAddress(id: number): string {
-    if (this.transport === 'http') return this.httpAddress(id)
+    return this.transport === 'http' ? this.httpAddress(id) : this.#listenAddress(id)
+  }
+
+  #listenAddress(id: number): string {
     return `${this.host(id).raft}:${this.#ports[2 * id - 1]}`
   }
 
@@ -176,7 +179,8 @@ export class TestCluster {
       this.#voters.includes(id)
         ? this.membersArg(this.#voters)
         : `--join=${this.#voters.map((voter) => this.raftAddress(voter)).join(',')}`,
-      this.transport === 'http' ? '--transport=http' : `--listen=${this.raftAddress(id)}`,
+      `--transport=${this.transport}`,
+      `--listen=${this.#listenAddress(id)}`,
       `--http=${this.httpAddress(id)}`,
       `--data=${this.dataDirectory(id)}`,
       // Small segments are quick to preallocate.
@@ -215,7 +219,7 @@ export class TestCluster {
 
   /** Runs the `quorate` command against node `id`. */
   quorate(id: number, ...args: string[]): Promise<CommandResult> {
-    const env = { QUORATE_CLUSTER: 'kv', QUORATE_ENDPOINTS: this.raftAddress(id) }
+    const env = { QUORATE_CLUSTER: 'kv', QUORATE_ENDPOINTS: this.#listenAddress(id), ...this.env }
     return runCommand([...args, '--yes'], { env })
   }
 
