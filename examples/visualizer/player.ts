@@ -5,14 +5,15 @@ import type { Source } from './source/source.ts'
 /** The limits of {@link Player.slowdown}. */
 export const maxSlowdown = 1000
 export const minSlowdown = 0.25
+export const defaultSlowdown = 14
 /** How far `stepTo` simulates ahead in search of an event. */
-const maxLookahead = 30_000_000
+const maxLookahead = 3_000_000
 
 export class Player {
   t = 0
   isPlaying = true
   /** Real time divided by simulated time. */
-  slowdown = 14
+  slowdown = defaultSlowdown
 
   /** Advances playback by `wallMs` of real time. */
   tick(wallMs: number, source: Source): void {
@@ -39,19 +40,15 @@ export class Player {
     const before = this.t
     const limit = before + maxLookahead
     for (let horizon = before; ;) {
-      const found = next(before)
+      const found = next(horizon)
       if (found !== null) {
         this.t = found
         return true
       }
       if (horizon >= limit || source.isFinished || source.kind === 'live') return false
-      horizon = Math.max(horizon, source.endTime) + 1000
-      source.advance(horizon)
+      horizon = Math.max(horizon, source.endTime)
+      source.advance(horizon + 1000)
     }
-  }
-
-  slowDownBy(factor: number): void {
-    this.slowdown = Math.min(maxSlowdown, Math.max(minSlowdown, this.slowdown * factor))
   }
 }
 

@@ -1,6 +1,7 @@
 import { OptionsError } from '../../src/core/errors.ts'
 import { Rng } from '../../src/sim/env/rng.ts'
 import type { Micros } from '../../src/sim/env/scheduler.ts'
+import type { Rule } from './env/rules.ts'
 import { randomFaultRates, faultKinds, type FaultRates, noFaults } from './faults/faults.ts'
 
 /** The `RawNode` options shared by all nodes of a run. */
@@ -43,6 +44,11 @@ export interface SimConfig {
   /** The tick interval in milliseconds. */
   readonly tickMs: number
   readonly raft: SimRaftOptions
+  /**
+   * The safety rules that the nodes ignore. If there are any, the run is `unchecked`: the stricter checkers would end it
+   * as soon as a rule is broken, before a safety property of figure 3 fails.
+   */
+  readonly disabledRules: readonly Rule[]
   /** Election priorities, starting with node 1. Missing values are 0. */
   readonly priorities: readonly number[]
   /** The number of applied entries between snapshots. */
@@ -96,6 +102,7 @@ export function randomConfig(seed: number): SimConfig {
     tickMs: 50,
     // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
     raft: fifo ? raft : { ...raft, maxInflightMsgs: Math.min(raft.maxInflightMsgs, 16) },
+    disabledRules: [],
     priorities: randomPriorities(rng.fork('priorities')),
     snapshotEvery: rng.pick([5, 10, 30, 100, 300, 1000]),
     trailingEntries: rng.pick([0, 0, 1, 5, 20, 100]),

@@ -74,13 +74,13 @@ export class Simulation implements World, CheckerContext {
     }: InternalOptions = {},
   ) {
     this.config = config
-    this.isChecked = !unchecked
+    this.isChecked = !unchecked && config.disabledRules.length === 0
     this.rng = new Rng(config.seed).fork('run')
     this.faults = new Faults(config.faults, excludedFaults ?? new Set(), recordFaults)
     const confState = initialConfState(config)
     this.oracle = new Oracle(this, 1, confState)
     this.recorder = new Recorder(this.scheduler, sink ?? null, maxTraceEvents)
-    const model = unchecked ? undefined : createModel(config, confState)
+    const model = this.isChecked ? createModel(config, confState) : undefined
     this.observer = combineObservers(
       [observer, this.recorder, this.oracle, model].filter((o) => o !== undefined),
     )

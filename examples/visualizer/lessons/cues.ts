@@ -2,7 +2,6 @@
 
 import type { PeerMessage, TraceEvent } from 'quorate'
 import type { Action, Target } from '../../../tools/core-sim/index.ts'
-import { encodeKey, encodeValue } from '../session/key-codec.ts'
 import type { TraceRecord } from '../trace/record.ts'
 
 export type EventFilter = (record: TraceRecord) => boolean
@@ -10,15 +9,13 @@ export type EventFilter = (record: TraceRecord) => boolean
 /** An action to perform, a number of milliseconds to wait, or an event to wait for. */
 export type Cue = Action | number | EventFilter
 
-/** Every lesson reads and writes the single variable `x`. */
-const key = encodeKey('x') as number
-
+/** Every lesson reads and writes the single key `x`. */
 export function write(value: number, node: Target = 'leader'): Action {
-  return { kind: 'submit', node, key, value: encodeValue(String(value)) as number }
+  return { kind: 'submit', node, key: 'x', value: String(value) }
 }
 
 export function read(node: Target): Action {
-  return { kind: 'read', node, key }
+  return { kind: 'read', node, key: 'x' }
 }
 
 export function crash(node: number): Action {
@@ -35,10 +32,10 @@ export function campaign(node: number): Action {
 
 /** Separates the given nodes from all others. */
 export function separate(...nodes: number[]): Action {
-  return { kind: 'partition', groups: [nodes] }
+  return { kind: 'partition', nodes }
 }
 
-export const heal: Action = { kind: 'heal' }
+export const heal = separate()
 
 /** Matches a record of the given type, optionally on one node. */
 export function recorded(type: TraceRecord['type'], node?: number): EventFilter {

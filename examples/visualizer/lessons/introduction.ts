@@ -1,121 +1,129 @@
 import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import {
+  allOf,
   carries,
   client,
   commitIndex,
   down,
+  highlight,
   holds,
   inFlight,
   knownToStore,
   members,
   role,
   value,
-  votes,
 } from './checks.ts'
-import { crash, traced, write } from './cues.ts'
+import { crash, restart, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
-const all = [1, 2, 3, 4, 5]
+const all = [1, 2, 3]
+const base = faultFreeConfig(5)
 
 export const introduction: Lesson = {
   name: 'introduction',
-  title: 'Introduction to Raft',
-  summary: 'Why servers need consensus, and how a leader, a log and a majority provide it.',
+  title: 'What is Raft?',
+  summary: 'From one server to a cluster that survives a crash.',
   section: '§2, §5.1',
-  config: faultFreeConfig(7),
+  config: { ...base, voters: 1 },
   steps: [
     {
-      title: 'Why consensus?',
-      cues: [1200, write(1), 400],
-      caption: [
-        'A service on one computer stops when that computer fails.',
-        ['This one runs on a *cluster* of five computers, called *nodes*.', members(all), down([])],
-        ['Each has a copy of the data, x=1, shown below it.', value(all, 1)],
-        'Keeping the copies in agreement despite failures is called *consensus*. Raft is an algorithm for it.',
-      ],
+      cues: [1500, write(1), 200],
+      reveals: ['values'],
+      caption: [['This *node* is a server that stores one value, x.', allOf([members([1]), value(1, 1)])]],
     },
     {
-      title: 'One node leads',
-      cues: [write(2), 1],
+      cues: [write(2), 120],
+      reveals: ['client'],
       caption: [
-        ['The nodes have elected n4 as their *leader*.', role(4, 'leader', 1)],
-        ['The others are *followers*.', role([1, 2, 3, 5], 'follower', 1)],
-        'A *client* is a program that uses the service. It changes the data by sending a *command* to the leader.',
-        ['The client has just sent x=2.', holds(4, 4, 1, 'x=2'), client('set x=2', 'waiting')],
-      ],
-    },
-    {
-      title: 'The log is replicated',
-      cues: [16],
-      caption: [
-        'Each row of the table is one node’s *log*: a list of *entries*, each at a numbered position called its *index*.',
-        ['Indexes 1 and 2 are Raft’s own records.', holds(all, 2, 1, 'no-op')],
-        ['The leader has put x=2 at index 4, after x=1.', holds(4, 4, 1, 'x=2'), holds(all, 3, 1, 'x=1')],
         [
-          'Now it *replicates* the entry: it sends a copy to every follower.',
-          inFlight('MsgApp', 4, [1, 2, 3, 5], carries(4)),
-        ],
-      ],
-    },
-    {
-      title: 'A majority commits the entry',
-      cues: [traced('committed', 4)],
-      caption: [
-        ['A *majority* is more than half of the nodes: here, any three of the five.', members(all)],
-        ['The leader has heard that a majority stores x=2, counting itself.', knownToStore(4, 4, [3, 4, 5])],
-        ['The entry is now *committed* (solid): no later leader can replace it.', commitIndex(4, 4)],
-        [
-          'The client gets its answer. Until the followers learn of the commit, their data is *stale* (out of date).',
+          'A *client* changes the value by sending the node a *command*.',
           client('set x=2', 'OK'),
-          commitIndex([1, 2, 3, 5], 3),
-          value([1, 2, 3, 5], 1),
+          value(1, 2),
         ],
       ],
     },
     {
-      title: 'Every node applies the entry',
-      cues: [150],
+      cues: [crash(1), 20],
+      caption: [['If the only node crashes, the whole service is down.', down(1)]],
+    },
+    {
+      config: { ...base, voters: 3 },
+      cues: [2000, write(2), 300],
       caption: [
-        'A node’s copy of the data is its *state machine*. The node *applies* committed entries to it, which means running their commands in log order.',
-        [
-          'The same commands in the same order give the same result, so every node now has x=2.',
-          holds(all, 4, 1, 'x=2'),
-          value(all, 2),
-        ],
+        ['So we run a *cluster* of three nodes, each with a copy.', value(all, 2)],
+        'Keeping the copies in agreement is called *consensus*.',
       ],
     },
     {
-      title: 'Two nodes crash',
-      cues: [crash(4), crash(1), 200],
+      reveals: ['roles'],
       caption: [
-        ['n1 and the leader, n4, have crashed.', down([1, 4])],
-        [
-          'The data is safe on the other three nodes, but they cannot commit new commands until they have elected a new leader.',
-          value([2, 3, 5], 2),
-          role([2, 3, 5], 'follower', 1),
-        ],
+        ['In Raft, the nodes elect one *leader*.', role(2, 'leader', 1)],
+        ['The others are its *followers*.', highlight([], role([1, 3], 'follower', 1))],
       ],
     },
     {
-      title: 'A new term begins',
-      cues: [traced('leaderElected'), 200],
+      cues: [write(3), 20],
       caption: [
-        'Raft divides time into numbered *terms*. Each begins with an election and has at most one leader.',
-        ['n5 has won term 2 with the votes of a majority.', role(5, 'leader', 2), votes(5, 2, [2, 3, 5])],
-        'Every entry is labeled with the term in which it was created.',
+        ['The client sends every command to the leader.', client('set x=3', 'waiting'), role(2, 'leader', 1)],
       ],
     },
     {
-      title: 'The service continues',
-      cues: [write(3), 250],
+      cues: [6],
+      reveals: ['logs'],
+      caption: [
+        ['The leader adds the command to its *log* as a new *entry*.', holds(2, 4, 1, 'x=3')],
+        ['Its value has not changed yet.', value(2, 2)],
+      ],
+    },
+    {
+      cues: [12],
       caption: [
         [
-          'Three nodes are still a majority, so x=3 has been committed and applied.',
-          down([1, 4]),
-          value([2, 3, 5], 3),
-          client('set x=3', 'OK'),
+          'It *replicates* the entry: it sends a copy to each follower.',
+          inFlight('MsgApp', 2, [1, 3], carries(4)),
         ],
-        'If one more failed, the cluster would stop committing rather than risk disagreement. The lessons show how each part works.',
+      ],
+    },
+    {
+      cues: [traced('committed', 2), 1],
+      caption: [
+        [
+          'Once a *majority*, two of the three nodes, has stored the entry, it is *committed* and cannot be lost.',
+          knownToStore(2, 4, [1, 2]),
+          commitIndex(2, 4),
+        ],
+      ],
+    },
+    {
+      cues: [120],
+      caption: [
+        ['Every node runs the committed commands in log order, so all reach the same value.', value(all, 3)],
+        ['The client has its answer.', client('set x=3', 'OK')],
+      ],
+    },
+    {
+      cues: [crash(2), 100],
+      caption: [
+        ['Now the leader crashes.', down(2)],
+        ['The data is safe on the other two nodes.', value([1, 3], 3)],
+      ],
+    },
+    {
+      cues: [traced('leaderElected'), 100, write(4), 200],
+      caption: [
+        [
+          'Two nodes are still a majority. They elect a new leader, and the service continues.',
+          value([1, 3], 4),
+          client('set x=4', 'OK'),
+        ],
+      ],
+    },
+    {
+      cues: [restart(2), 400],
+      reveals: ['controls'],
+      caption: [
+        ['The crashed node has returned and caught up.', value(2, 4), down([])],
+        'Your turn: submit a command below, and watch it spread.',
       ],
     },
   ],

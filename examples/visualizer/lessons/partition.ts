@@ -1,5 +1,5 @@
 import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
-import { client, commitIndex, count, each, happened, holds, reaches, role, value, votes } from './checks.ts'
+import { client, commitIndex, each, happened, holds, reaches, role, safe, value, votes } from './checks.ts'
 import { heal, recorded, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
@@ -7,107 +7,91 @@ const all = [1, 2, 3, 4, 5]
 
 export const partition: Lesson = {
   name: 'partition',
-  title: 'A network partition',
+  title: 'Network partitions',
   summary: 'The network splits in two. Only the side with a majority can commit.',
   section: '§5.2, §5.3, thesis §6.2',
   config: faultFreeConfig(7),
+  property: 'ElectionSafety',
   steps: [
     {
-      title: 'The network splits',
       cues: [2000, separate(4, 5), 40],
+      reveals: ['values', 'roles', 'terms', 'timers', 'votes'],
       caption: [
-        'A *partition* is a network failure that splits the nodes into groups. Messages between the groups are lost.',
-        ['The leader, n4, can now reach only n5.', role(4, 'leader', 1), reaches(4, [4, 5])],
-        ['The other three nodes can reach each other, and they are a majority.', reaches(1, [1, 2, 3])],
+        'A *partition* splits the network, and messages between the sides are lost.',
+        ['The leader, n4, can reach only n5.', reaches(4, [4, 5]), role(4, 'leader', 1)],
       ],
     },
     {
-      title: 'Two nodes cannot commit',
-      cues: [60, write(1, 4), 120],
+      cues: [35, write(1, 4), 145],
+      reveals: ['client', 'logs', 'indexes'],
       caption: [
         [
-          'n4 accepts x=1 from the client, but the entry reaches only two of five nodes.',
+          'n4 accepts x=1, but two of five nodes cannot commit it.',
           holds([4, 5], 3, 1, 'x=1'),
-        ],
-        [
-          'It is not committed, and the client keeps waiting.',
           commitIndex(all, 2),
-          client('set x=1', 'waiting'),
         ],
+        ['The client keeps waiting.', client('set x=1', 'waiting')],
       ],
     },
     {
-      title: 'The majority elects a leader',
-      cues: [traced('leaderElected'), 10],
+      cues: [traced('leaderElected')],
       caption: [
         [
-          'Without heartbeats, the timer of n2 has expired, and the three nodes have elected it for term 2.',
+          'The other side hears no heartbeats. It has a majority, so it elects n2 for term 2.',
           role(2, 'leader', 2),
           votes(2, 2, [1, 2, 3]),
         ],
-        [
-          'n4 still acts as the leader of term 1. That is safe, because it cannot commit anything new.',
-          role(4, 'leader', 1),
-          commitIndex(4, 2),
-        ],
       ],
     },
     {
-      title: 'The old leader steps down',
+      reveals: ['safety'],
+      caption: [
+        ['n4 does not know, and still leads term 1.', role(4, 'leader', 1)],
+        ['That is safe: the terms differ, and an old leader cannot commit.', safe, commitIndex(4, 2)],
+      ],
+    },
+    {
       cues: [traced('steppedDown'), 6],
       caption: [
         [
-          'n4 has not heard from a majority for some time, so it *steps down*: it becomes a follower.',
-          happened(traced('steppedDown', 4)),
+          'n4 has not heard from a majority for some time, so it *steps down* and stops accepting commands.',
           role(4, 'follower', 1),
+          happened(traced('steppedDown', 4)),
         ],
-        'Safety does not depend on this. It stops the node from accepting commands that it cannot commit.',
       ],
     },
     {
-      title: 'The majority commits',
-      cues: [1250, write(2), 150],
+      cues: [1225, write(2), 175],
       caption: [
-        ['n2 has committed x=2, and its side has applied it.', role(2, 'leader', 2), value([1, 2, 3], 2)],
+        ['The majority has committed x=2.', holds([1, 2, 3], 4, 2, 'x=2'), value([1, 2, 3], 2)],
         [
-          'The two sides have different entries at index 3. The one from term 2 is committed, so x=1 never will be.',
-          holds([1, 2, 3], 3, 2, 'no-op'),
+          'It has a different entry at index 3, so x=1 will never be committed.',
           holds([4, 5], 3, 1, 'x=1'),
-          commitIndex([1, 2, 3], 4),
-        ],
-        [
-          'Meanwhile, failed elections have raised the term of n4 and n5 to 3.',
-          each([4, 5], ({ status }) => status?.term, 3),
-          count(traced('leaderElected'), 0),
+          holds([1, 2, 3], 3, 2, 'no-op'),
         ],
       ],
     },
     {
-      title: 'The network is repaired',
       cues: [heal, traced('roleChanged', 2), 6],
       caption: [
-        ['All nodes can reach each other again.', reaches(2, all)],
         [
-          'n2 sees the higher term and has to step down, although it was working well.',
+          'The network is repaired. Failed elections on the small side have raised the term to 3, which makes n2 step down.',
           role(2, 'follower', 3),
+          reaches(2, all),
+          each([4, 5], ({ status }) => status?.term, 3),
         ],
-        'The next lesson shows how to avoid this interruption.',
       ],
     },
     {
-      title: 'The uncommitted entry is replaced',
-      cues: [recorded('responded'), 20],
+      cues: [recorded('responded'), 30],
       caption: [
         [
-          'Only a node with every committed entry can win an election, and n2 has won again.',
+          'n2 wins again, and its entries replace x=1.',
+          holds(all, 3, 2, 'no-op'),
           role(2, 'leader', 4),
-        ],
-        [
-          'n4 and n5 have replaced x=1 with the leader’s entries, so all nodes have x=2.',
-          each([4, 5], ({ truncatedFrom }) => truncatedFrom, 3),
           value(all, 2),
         ],
-        ['The client is finally told that x=1 failed.', client('set x=1', 'failed')],
+        ['The client finally learns that the command failed.', client('set x=1', 'failed')],
       ],
     },
   ],

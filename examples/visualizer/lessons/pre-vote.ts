@@ -3,45 +3,42 @@ import { count, happened, inFlight, reaches, role } from './checks.ts'
 import { heal, lost, received, separate, traced } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
-const all = [1, 2, 3]
 const base = faultFreeConfig(12)
 
 export const preVote: Lesson = {
   name: 'pre-vote',
-  title: 'Pre-vote prevents disruption',
+  title: 'Pre-vote',
   summary: 'A node that was cut off returns without forcing a new election.',
   section: 'thesis §9.6',
   config: { ...base, voters: 3, raft: { ...base.raft, preVote: true } },
   steps: [
     {
-      title: 'A node asks before it starts an election',
       cues: [traced('electionStarted'), 18],
+      reveals: ['roles', 'terms', 'timers', 'votes', 'heartbeats'],
       caption: [
-        'A *pre-vote* is a trial election that changes no node’s term or vote.',
+        'A *pre-vote* is a trial election that changes no term.',
         [
-          'The timer of n3 has expired. As a *pre-candidate*, it asks the others whether they would vote for it.',
+          'n3 first asks whether the others would vote for it.',
           inFlight('MsgPreVote', 3, [1, 2]),
+          role(3, 'pre-candidate', 0),
         ],
-        ['Its term is still 0.', role(3, 'pre-candidate', 0)],
       ],
     },
     {
-      title: 'The real election follows',
-      cues: [traced('leaderElected'), 10],
+      cues: [traced('leaderElected')],
       caption: [
         [
           'A majority said yes, so n3 started a real election and has won term 1.',
-          happened(received('MsgPreVoteResp', 3)),
           role(3, 'leader', 1),
+          happened(received('MsgPreVoteResp', 3)),
         ],
       ],
     },
     {
-      title: 'A follower is cut off',
-      cues: [500, separate(1), 300],
+      cues: [510, separate(1), 300],
       caption: [
         [
-          'A partition separates n1 from the others. The leader’s heartbeats no longer reach it, so its timer runs down.',
+          'A partition cuts off n1. No heartbeats reach it, so its timer runs down.',
           reaches(1, 1),
           role(1, 'follower', 1),
           happened(lost('MsgHeartbeat', 3)),
@@ -49,26 +46,25 @@ export const preVote: Lesson = {
       ],
     },
     {
-      title: 'Its pre-votes fail',
       cues: [traced('electionStarted', 1), traced('electionStarted', 1), traced('electionStarted', 1), 20],
       caption: [
         [
-          'The timer of n1 has expired three times, and no node has answered its requests.',
+          'Three pre-votes go unanswered, so n1 stays in term 1. Three real elections would have taken it to term 4.',
+          role(1, 'pre-candidate', 1),
           count(traced('electionStarted', 1), 3),
           count(received('MsgPreVoteResp', 1), 0),
-        ],
-        [
-          'It has started no real election, so it is still in term 1. Without pre-vote, it would be in term 4.',
-          role(1, 'pre-candidate', 1),
         ],
       ],
     },
     {
-      title: 'It returns without disruption',
       cues: [heal, 300],
       caption: [
-        ['The network is repaired, and n1 is a follower again.', reaches(1, all), role(1, 'follower', 1)],
-        ['It brought no higher term, so n3 is still the leader of term 1.', role(3, 'leader', 1)],
+        [
+          'The network is repaired. n1 brings no higher term, so n3 remains the leader.',
+          role(3, 'leader', 1),
+          role(1, 'follower', 1),
+          reaches(1, [1, 2, 3]),
+        ],
       ],
     },
   ],

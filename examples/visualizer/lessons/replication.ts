@@ -4,117 +4,123 @@ import {
   client,
   commitIndex,
   durable,
+  each,
+  highlight,
   holds,
   inFlight,
   knownToStore,
-  members,
-  role,
+  logEnds,
+  subjectsOf,
   value,
 } from './checks.ts'
-import { recorded, sent, write } from './cues.ts'
+import { recorded, sent, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
 const all = [1, 2, 3]
 
 export const replication: Lesson = {
   name: 'replication',
-  title: 'How a command is replicated',
-  summary: 'Follow one command from the client through the logs to the state machines.',
+  title: 'Log replication',
+  summary: 'Follow one command from the client through the logs and back.',
   section: '§5.3',
   config: { ...faultFreeConfig(5), voters: 3 },
   steps: [
     {
-      title: 'The leader appends an entry',
-      cues: [2200, write(5), 1],
+      cues: [2175],
+      reveals: ['values', 'roles', 'terms', 'logs', 'indexes'],
       caption: [
         [
-          'The client has sent x=5 to n2, the leader of this three-node cluster.',
-          role(2, 'leader', 1),
-          members(all),
+          'Each entry has a position, called its *index*, and records the term in which a leader created it.',
+          logEnds(all, 2, 1),
         ],
-        ['n2 *appends* the command: it adds an entry to the end of its log.', holds(2, 3, 1, 'x=5')],
+      ],
+    },
+    {
+      reveals: ['client'],
+      caption: [
         [
-          'The entry is not committed (dashed), and it is not on disk yet (hatched).',
+          'Index 1 lists the nodes.',
+          highlight(
+            subjectsOf('entry', all, 1),
+            each(all, ({ status }) => status?.confIndex, 1),
+          ),
+        ],
+        [
+          'Index 2 is a *no-op*, an entry without a command, which every new leader adds.',
+          holds(all, 2, 1, 'no-op'),
+        ],
+      ],
+    },
+    {
+      cues: [write(5), traced('entriesAppended')],
+      reveals: ['disks'],
+      caption: [
+        [
+          'The client sends x=5, and the leader *appends* it. The entry is not committed (dashed) and not on disk yet (hatched).',
+          holds(2, 3, 1, 'x=5'),
           commitIndex(2, 2),
           durable(2, 2),
         ],
       ],
     },
     {
-      title: 'The leader sends the entry',
       cues: [15],
       caption: [
         [
-          'n2 has saved the entry, and an *append message* (disc) is carrying it to each follower.',
-          durable(2, 3),
+          'The leader saves the entry to its disk and sends it to both followers.',
           inFlight('MsgApp', 2, [1, 3], carries(3)),
+          durable(2, 3),
         ],
-        [
-          'The message also identifies the preceding entry: index 2, term 1.',
-          inFlight(
-            'MsgApp',
-            2,
-            [1, 3],
-            ({ prevLogIndex, prevLogTerm }) => prevLogIndex === 2 && prevLogTerm === 1,
-          ),
-        ],
-        'A follower that lacks that entry rejects the message, and the leader tries again from an earlier index.',
       ],
     },
     {
-      title: 'A follower acknowledges',
       cues: [sent('MsgAppResp'), 12],
-      showsProgress: true,
       caption: [
+        ['n1 has saved the entry', durable(1, 3)],
         [
-          'n1 has saved the entry to disk and *acknowledges* it: it tells the leader that it has the entry.',
-          durable(1, 3),
+          'and *acknowledges* it. Until that message arrives, the leader cannot count this copy.',
           inFlight('MsgAppResp', 1, 2, ({ reject }) => !reject),
-        ],
-        [
-          'Two nodes store the entry, but the leader does not know that yet.',
-          holds([1, 2], 3, 1, 'x=5'),
           knownToStore(2, 3, 2),
           commitIndex(2, 2),
         ],
       ],
     },
     {
-      title: 'The leader commits and responds',
       cues: [recorded('responded')],
-      showsProgress: true,
       caption: [
         [
-          'The acknowledgement has arrived. Two of three nodes are a majority, so n2 commits the entry without waiting for n3.',
-          knownToStore(2, 3, [1, 2]),
-          holds([1, 2], 3, 1, 'x=5'),
+          'Two of three nodes are a majority, so the leader commits the entry without waiting for n3.',
           commitIndex(2, 3),
-        ],
-        [
-          'It applies x=5 and tells the client that the command succeeded.',
-          value(2, 5),
-          client('set x=5', 'OK'),
+          knownToStore(2, 3, [1, 2]),
         ],
       ],
     },
     {
-      title: 'The leader announces the commit',
-      cues: [12],
+      cues: [4],
       caption: [
-        'A node’s *commit index* is the last index that it knows to be committed. A vertical line marks it in each log.',
-        ['It is 3 on the leader, but still 2 on the followers.', commitIndex(2, 3), commitIndex([1, 3], 2)],
+        ['It *applies* the command to its copy of the data, called the *state machine*,', value(2, 5)],
+        ['and answers the client.', client('set x=5', 'OK')],
+      ],
+    },
+    {
+      cues: [11],
+      caption: [
+        'The vertical line marks the *commit index*, the last entry known to be committed.',
         [
-          'The leader is sending them the new commit index.',
+          'The leader sends it to the followers.',
           inFlight('MsgApp', 2, [1, 3], ({ commit }) => commit === 3),
+          commitIndex([1, 3], 2),
         ],
       ],
     },
     {
-      title: 'The followers apply the entry',
       cues: [100],
       caption: [
-        ['The followers have learned that index 3 is committed, and have applied it.', commitIndex(all, 3)],
-        ['All three state machines now have x=5.', value(all, 5)],
+        [
+          'The followers apply the entry too. All three state machines now have x=5.',
+          value(all, 5),
+          commitIndex(all, 3),
+        ],
       ],
     },
   ],

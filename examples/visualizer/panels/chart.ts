@@ -1,6 +1,6 @@
 /** A small SVG chart of a value over time, with labeled axes. */
 
-import type { Sample } from '../trace/time-series.ts'
+import type { Sample, TimeRange } from '../trace/time-series.ts'
 import { h, s } from './dom.ts'
 
 export interface Chart {
@@ -11,16 +11,8 @@ export interface Chart {
   readonly samples: readonly Sample[]
 }
 
-/** The time range of a chart. The line ends at `now`. */
-export interface Span {
-  readonly from: number
-  readonly to: number
-  readonly now: number
-}
-
 const [width, height] = [340, 78]
 const plot = { left: 36, right: width - 12, top: 6, bottom: height - 18 }
-const timeStep = 5_000_000
 
 /** Returns two or three round integers that enclose `low` and `high`. */
 export function axisTicks(low: number, high: number): readonly number[] {
@@ -32,7 +24,12 @@ export function axisTicks(low: number, high: number): readonly number[] {
     }
 }
 
-export function renderChart({ title, unit, color, samples }: Chart, { from, to, now }: Span): HTMLElement {
+/** The line ends at `now`. */
+export function renderChart(
+  { title, unit, color, samples }: Chart,
+  { from, to, ticks: times }: TimeRange,
+  now: number,
+): HTMLElement {
   const initial = samples.findLast(({ at }) => at <= from)?.value ?? 0
   const visible = samples.filter(({ at }) => at > from && at <= now)
   const values = [initial, ...visible.map(({ value }) => value)]
@@ -44,8 +41,6 @@ export function renderChart({ title, unit, color, samples }: Chart, { from, to, 
   const x = (at: number): number => plot.left + ((at - from) / (to - from)) * (plot.right - plot.left)
   const y = (value: number): number => plot.bottom - ((value - low) / (high - low)) * (plot.bottom - plot.top)
   const steps = visible.map(({ at, value }) => `H${x(at).toFixed(1)}V${y(value).toFixed(1)}`)
-  const times: number[] = []
-  for (let at = Math.ceil(from / timeStep) * timeStep; at <= to; at += timeStep) times.push(at)
   return h(
     'figure',
     {},

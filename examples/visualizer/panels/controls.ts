@@ -1,186 +1,125 @@
-/** The footer: playback controls, the command form and the timeline. */
+/** The footer: playback, the command form, the message delay and the timeline. */
 
 import type { App, Frame, Panel } from '../app.ts'
-import { minSlowdown, maxSlowdown, formatSpeed } from '../player.ts'
-import { encodeKey, maxKeyLength, maxValueLength, encodeValue } from '../session/key-codec.ts'
-import { stateHash } from '../trace/view.ts'
-import { byId, h, setText, setAttr } from './dom.ts'
-import { icon } from './icons.ts'
-import { LiveControls } from './live-controls.ts'
-import { Timeline } from './timeline.ts'
+import { formatSpeed, maxSlowdown, minSlowdown } from '../player.ts'
+import { parseCommand } from '../session/command.ts'
+import { faultsHint } from '../source/live.ts'
+import { byId, h, render, setAttr, setText } from './dom.ts'
+import { iconButton, icon } from './icons.ts'
+import { formatTime, Timeline } from './timeline.ts'
+
+/** A labeled range input. */
+class Slider {
+  readonly #input: HTMLInputElement
+  readonly #text = h('span', {})
+  readonly element: HTMLElement
+  #shown: number | null = null
+
+  constructor(
+    name: string,
+    props: { max: number; step: number },
+    event: 'input' | 'change',
+    onChange: (value: number) => void,
+  ) {
+    this.#input = h('input', { type: 'range', 'aria-label': name, ...props }) as HTMLInputElement
+    this.#input.addEventListener(event, () => onChange(Number(this.#input.value)))
+    this.element = h('label', { class: 'slider' }, this.#input, this.#text)
+  }
+
+  /** Moves the handle only when the value changes, because the user may be dragging it. */
+  draw(value: number, text: string): void {
+    if (value !== this.#shown) this.#input.value = String((this.#shown = value))
+    setText(this.#text, text)
+  }
+}
 
 export class Controls implements Panel {
   readonly #app: App
-  readonly #play: HTMLElement
-  readonly #clock = h('output', { class: 'clock', 'aria-label': 'Time in the cluster' })
-  readonly #speed = h('output', { class: 'speed' })
-  readonly #slider = h('input', {
-    type: 'range',
-    min: 0,
-    max: 100,
-    step: 1,
-    'aria-label': 'Speed',
-  }) as HTMLInputElement
+  readonly #play = iconButton('pause', 'Pause', () => this.#app.togglePlayback())
+  readonly #clock = h('span', { class: 'clock' })
+  readonly #speed = new Slider('Speed', { max: 100, step: 1 }, 'input', (value) => {
+    this.#app.player.slowdown = maxSlowdown * (minSlowdown / maxSlowdown) ** (value / 100)
+  })
+  readonly #delay = new Slider('Message delay', { max: 1000, step: 50 }, 'change', (ms) => {
+    this.#app.act({ kind: 'delay', delay: 1000 * ms })
+  })
   readonly #command = h('input', {
     id: 'command',
     value: 'x=1',
-    size: 10,
-    maxlength: maxKeyLength + maxValueLength + 1,
     'aria-label': 'Command, as in x=1',
     spellcheck: 'false',
     autocomplete: 'off',
+    autocapitalize: 'off',
   }) as HTMLInputElement
-  readonly #speedControl = h(
-    'label',
-    { class: 'speed-control' },
-    h('span', { class: 'visually-hidden' }, 'Speed'),
-    this.#slider,
-    this.#speed,
-  )
-  readonly #readButton = h(
-    'button',
-    {
-      type: 'button',
-      title: 'Linearizable read: the leader first confirms its leadership with a majority (thesis §6.4)',
-      onclick: () => {
-        this.#read()
-      },
-    },
-    'Read',
-  )
-  readonly #liveControls: LiveControls
-  readonly #stateHash = h('output', {
-    id: 'state',
-    title: 'A hash of the cluster state. It is identical wherever this run is replayed.',
+  readonly #read = h('button', { id: 'read', type: 'button', onclick: () => this.#send('read') }, 'Read')
+  readonly #pauseCluster = h('button', {
+    title: 'Stop the clock of every node, and hold the messages in flight',
   })
-  readonly timeline: Timeline
-  #nextValue = 1
+  readonly #hint = h('span', { class: 'faults-hint' }, faultsHint)
+  readonly #timeline: Timeline
 
-  constructor(app: App, extras: readonly HTMLElement[]) {
+  constructor(app: App) {
     this.#app = app
-    this.timeline = new Timeline(app)
-    this.#liveControls = new LiveControls(app)
-    this.#play = this.#button('pause', 'Pause', 'Space', () => {
-      this.toggle()
-    })
+    this.#timeline = new Timeline(app)
     this.#play.id = 'play'
-    this.#slider.addEventListener('input', () => {
-      app.player.slowdown = maxSlowdown * (minSlowdown / maxSlowdown) ** (Number(this.#slider.value) / 100)
-      app.redraw()
+    this.#delay.element.id = 'delay'
+    this.#pauseCluster.addEventListener('click', () => {
+      const { source, player } = app
+      player.isPlaying = true
+      if (source.kind === 'live')
+        void source.injectAll({ paused: !source.faults?.every(({ paused }) => paused) })
     })
+    const onsubmit = (event: SubmitEvent): void => {
+      event.preventDefault()
+      this.#send('submit')
+    }
     byId('controls').append(
       h(
         'div',
         { class: 'playback' },
-        h(
-          'div',
-          { class: 'group' },
-          this.#button('back', 'Previous event', ',', () => {
-            app.step(-1)
-          }),
-          this.#play,
-          this.#button('step', 'Next event', '.', () => {
-            app.step(1)
-          }),
-          this.#button('skip', 'Next notable event', 'n', () => {
-            app.skip()
-          }),
-        ),
+        this.#play,
+        iconButton('step', 'Next event', () => app.skip()),
         this.#clock,
-        this.#speedControl,
-        this.#commandForm(),
-        ...this.#liveControls.elements,
-        this.#stateHash,
-        h('div', { class: 'group' }, ...extras),
+        this.#speed.element,
+        h('form', { onsubmit }, this.#command, h('button', { class: 'main' }, 'Submit'), this.#read),
+        this.#delay.element,
+        this.#pauseCluster,
+        this.#hint,
       ),
-      this.timeline.element,
+      this.#timeline.element,
     )
-  }
-
-  #button(name: string, title: string, key: string, onClick: () => void): HTMLElement {
-    const props = { class: 'icon', title: `${title} (${key})`, 'aria-label': title, 'aria-keyshortcuts': key }
-    return h('button', { ...props, onclick: onClick }, icon(name))
-  }
-
-  #commandForm(): HTMLElement {
-    return h(
-      'form',
-      {
-        class: 'submit',
-        onsubmit: (event: SubmitEvent) => {
-          event.preventDefault()
-          this.#submit()
-        },
-      },
-      this.#command,
-      h(
-        'button',
-        { class: 'main', type: 'submit', title: 'Propose this command to the leader (Enter)' },
-        'Submit',
-      ),
-      this.#readButton,
-    )
-  }
-
-  toggle(): void {
-    const { player, source } = this.#app
-    player.isPlaying = !player.isPlaying && !(source.isFinished && player.t >= source.endTime)
-    this.#app.redraw()
   }
 
   draw(frame: Frame): void {
-    const { player } = this.#app
-    const name = player.isPlaying ? 'Pause' : 'Play'
-    if (this.#play.getAttribute('aria-label') !== name) {
-      this.#play.replaceChildren(icon(player.isPlaying ? 'pause' : 'play'))
-      setAttr(this.#play, 'aria-label', name)
-      setAttr(this.#play, 'title', `${name} (Space)`)
-    }
-    setText(this.#clock, formatTime(frame.t))
-    setText(this.#speed, formatSpeed(player.slowdown))
-    const sliderValue = String(
-      Math.round((100 * Math.log(player.slowdown / maxSlowdown)) / Math.log(minSlowdown / maxSlowdown)),
-    )
-    if (this.#slider.value !== sliderValue) this.#slider.value = sliderValue
-    for (const control of [this.#speedControl, this.#readButton])
-      control.hidden = frame.source.kind === 'live'
-    this.#liveControls.draw()
-    // Hashing reads every log, so do it only while paused.
-    setText(this.#stateHash, player.isPlaying ? '' : `hash ${stateHash(frame.view)}`)
-    this.timeline.draw(frame)
+    const { source, view, t } = frame
+    const { isPlaying, slowdown } = this.#app.player
+    render(this.#play, [isPlaying], () => [icon(isPlaying ? 'pause' : 'play')])
+    for (const name of ['aria-label', 'title']) setAttr(this.#play, name, isPlaying ? 'Pause' : 'Play')
+    setText(this.#clock, formatTime(t))
+    const position = Math.log(slowdown / maxSlowdown) / Math.log(minSlowdown / maxSlowdown)
+    this.#speed.draw(Math.round(100 * position), formatSpeed(slowdown))
+    this.#timeline.draw(frame)
+
+    // A live cluster offers faults only if its nodes run with `--faults`.
+    const isLive = source.kind === 'live'
+    const faults = isLive ? (source.faults ?? []) : []
+    const delayMs = Math.max(view.delay / 1000, ...faults.map((item) => item.delayMs))
+    this.#delay.draw(delayMs, `+${delayMs} ms delay`)
+    setText(this.#pauseCluster, faults.every(({ paused }) => paused) ? 'Resume cluster' : 'Pause cluster')
+    this.#speed.element.hidden = this.#read.hidden = isLive
+    this.#delay.element.hidden = isLive && faults.length === 0
+    this.#pauseCluster.hidden = faults.length === 0
+    this.#hint.hidden = !isLive || source.faults?.length !== 0
   }
 
-  #submit(): void {
-    const [key, value] = this.#parseCommand()
-    if (key === null || value === null) return
-    if (this.#app.act({ kind: 'submit', node: 'leader', key, value }) !== null) return
-    this.#nextValue++
-    const [keyText] = this.#command.value.split('=')
-    this.#command.value = `${keyText}=${this.#nextValue}`
+  #send(kind: 'submit' | 'read'): void {
+    const action = parseCommand(kind, this.#command.value)
+    setAttr(this.#command, 'aria-invalid', String(action === null))
+    if (action === null) return this.#app.caption.announce('Enter a key and a value, as in x=1')
+    if (!this.#app.act(action)) return
+    // While playback is paused, the request would never arrive.
+    this.#app.player.isPlaying = true
+    if (action.kind === 'submit' && /^\d{1,9}$/.test(action.value))
+      this.#command.value = `${action.key}=${Number(action.value) + 1}`
   }
-
-  #read(): void {
-    const [key] = this.#parseCommand()
-    if (key !== null) this.#app.act({ kind: 'read', node: 'leader', key })
-  }
-
-  #parseCommand(): readonly [number | null, number | null] {
-    const [name = '', ...rest] = this.#command.value.trim().split('=')
-    const key = encodeKey(name.trim())
-    const value = encodeValue(rest.join('=').trim())
-    const error =
-      key === null
-        ? `Invalid key "${name}": use 1 to ${maxKeyLength} letters or digits`
-        : value === null
-          ? `Invalid value: use 1 to ${maxValueLength} letters or digits, as in ${name}=1`
-          : null
-    if (error !== null) this.#app.announce(error)
-    setAttr(this.#command, 'aria-invalid', error === null ? 'false' : 'true')
-    return [key, error === null ? value : null]
-  }
-}
-
-/** Formats microseconds as `12.345 s`. */
-export function formatTime(t: number): string {
-  return `${(t / 1_000_000).toFixed(3)} s`
 }

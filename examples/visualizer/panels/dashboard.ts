@@ -1,31 +1,26 @@
 /** The Dashboard tab: summary figures, charts and replication lag. */
 
 import type { Frame } from '../app.ts'
-import { bucketDuration, type Sample } from '../trace/time-series.ts'
-import { type ClusterView, commitOf, leaderOf, termOf } from '../trace/view.ts'
+import { bucketDuration, rangeOf, type Sample } from '../trace/time-series.ts'
+import { leaderOf, termOf } from '../trace/view.ts'
+import { referenceOf, replicationOf } from '../trace/replication.ts'
 import { renderChart } from './chart.ts'
-import { h } from './dom.ts'
+import { h, render } from './dom.ts'
 import { nodeName } from '../trace/names.ts'
 
-/** The time range of the charts. */
-const windowMicros = 20_000_000
 const minuteMicros = 60_000_000
-const redrawIntervalMs = 250
+/** The number of points in the chart of the traffic. */
+const trafficSamples = 100
 
 export class Dashboard {
-  readonly element = h('div', { class: 'dashboard' })
-  #lastDrawMs = -Infinity
-  #drawnAt = -1
-  #drawnView: ClusterView | null = null
+  readonly element = h('div', {})
 
   draw(frame: Frame): void {
-    const now = performance.now()
-    const isCurrent = frame.t === this.#drawnAt && frame.view === this.#drawnView
-    if (isCurrent || now - this.#lastDrawMs < redrawIntervalMs) return
-    this.#lastDrawMs = now
-    this.#drawnAt = frame.t
-    this.#drawnView = frame.view
-    this.element.replaceChildren(...tiles(frame), ...charts(frame), ...replication(frame))
+    render(this.element, [frame.view, frame.t], () => [
+      ...tiles(frame),
+      ...replication(frame),
+      ...charts(frame),
+    ])
   }
 }
 
@@ -51,15 +46,15 @@ function tiles(frame: Frame): HTMLElement[] {
 function charts(frame: Frame): HTMLElement[] {
   const { source, t } = frame
   const { terms, commits } = source.trace.series
-  const span = { from: Math.max(0, t - windowMicros), to: Math.max(t, windowMicros), now: t }
+  const range = rangeOf(source.trace.start, source.endTime)
   const rates: Sample[] = []
-  for (let at = span.from - (span.from % bucketDuration); at <= t; at += bucketDuration)
+  for (let at = range.from; at <= t; at += (range.to - range.from) / trafficSamples)
     rates.push({ at, value: messageRate(frame, at) })
   return [
     { title: 'Term', unit: 'highest of any node', color: 'var(--msg-vote)', samples: terms },
     { title: 'Committed', unit: 'log index', color: 'var(--leader)', samples: commits },
     { title: 'Traffic', unit: 'messages per second', color: 'var(--follower)', samples: rates },
-  ].map((chart) => renderChart(chart, span))
+  ].map((chart) => renderChart(chart, range, t))
 }
 
 /** Returns the number of messages sent in the second before `at`. */
@@ -70,33 +65,29 @@ function messageRate({ source }: Frame, at: number): number {
 }
 
 function replication({ view }: Frame): HTMLElement[] {
+  const reference = referenceOf(view)
+  if (reference === undefined) return []
   const last = Math.max(1, ...view.nodes.map(({ log }) => log.last))
-  const commit = commitOf(view)
-  const percent = (index: number): string => `${((100 * Math.min(index, last)) / last).toFixed(1)}%`
-  return [
-    h('h3', {}, 'Replication', h('small', {}, `up to entry ${last}, committed ${commit}`)),
-    h(
+  const segment = (className: string, index: number): HTMLElement =>
+    h('em', { class: className, style: `width: ${((100 * index) / last).toFixed(1)}%` })
+  const bars = view.nodes.map((node) => {
+    const { match, text } = replicationOf(node, reference)
+    return h(
       'div',
-      { class: 'bars' },
-      ...view.nodes.map(({ id, log, durable, commit: nodeCommit, isUp }) =>
-        h(
-          'div',
-          {
-            class: isUp ? 'bar' : 'bar down',
-            title: `${nodeName(id)}: log ${log.last}, durable ${durable}, committed ${nodeCommit}`,
-          },
-          h('span', {}, nodeName(id)),
-          h(
-            'i',
-            {},
-            h('em', { class: 'log', style: `width: ${percent(log.last)}` }),
-            h('em', { class: 'durable', style: `width: ${percent(durable)}` }),
-            h('em', { class: 'commit', style: `width: ${percent(nodeCommit)}` }),
-          ),
-          h('small', {}, isUp ? (log.last === last ? 'up to date' : `${last - log.last} behind`) : 'down'),
-        ),
+      { class: 'bar' },
+      h('span', {}, nodeName(node.id)),
+      h(
+        'i',
+        {},
+        segment('differs', node.log.last),
+        segment('matches', match),
+        segment('commit', node.commit),
       ),
-    ),
-    h('p', { class: 'note' }, 'Solid: committed. Medium: on disk. Faint: only in memory.'),
+      h('small', {}, node.isUp ? text : `down, ${text}`),
+    )
+  })
+  return [
+    h('h3', {}, 'Replication', h('small', {}, `compared with ${nodeName(reference.id)}; solid is committed`)),
+    ...bars,
   ]
 }

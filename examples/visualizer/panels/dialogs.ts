@@ -1,112 +1,71 @@
-/** The help and share dialogs. */
+/** The dialogs: the list of lessons, the help and the link to a run. */
 
-import { keyTable } from '../keys.ts'
+import type { App } from '../app.ts'
+import { lessons } from '../lessons/index.ts'
+import { lessonLink, runLink } from '../session/link.ts'
 import { h } from './dom.ts'
-import { fullLegend } from './legend.ts'
 
-/** Opens the legend and the list of shortcuts. */
-export function helpDialog(): HTMLDialogElement {
-  return dialog(
+export function lessonsDialog(): void {
+  const items = lessons.map(({ name, title, summary, section }) =>
+    h(
+      'li',
+      {},
+      h('a', { href: lessonLink(name) }, h('b', {}, title), h('span', {}, summary), h('small', {}, section)),
+    ),
+  )
+  dialog(
+    'Lessons',
+    h('ol', { class: 'lesson-list' }, ...items),
+    h('p', {}, 'Section numbers refer to the Raft paper and to Ongaro’s thesis.'),
+  )
+}
+
+const help = {
+  Nodes:
+    'Select a node to crash it or cut it off. Its outer ring is its election timer, and the bars beside it are queued messages. Its values are amber while another node has applied a newer write.',
+  Messages:
+    'Votes are orange, entries are green, and responses are dotted. Point at a message to see its content.',
+  Logs: 'The color of an entry shows its term. Committed entries are solid, uncommitted ones dashed, and hatched ones are not on disk yet. The vertical line is the node’s commit index.',
+  Timeline:
+    '★ marks a new leader, ✕ a crash and ↑ a restart. Drag to rewind. Acting in the past discards the future.',
+  Keyboard:
+    'Space plays or pauses, and the period goes to the next event. In a lesson, the arrow keys change the step.',
+}
+
+export function helpDialog(): void {
+  dialog(
     'Help',
-    h(
-      'p',
-      {},
-      'Each node runs the quorate library in this page, on a simulated network and disk. A run is determined by its seed and your actions, so a link reproduces it exactly.',
-    ),
-    introLink(),
-    ...fullLegend(),
-    h('h3', {}, 'Keyboard'),
-    h(
-      'table',
-      { class: 'keys' },
-      h(
-        'tbody',
-        {},
-        ...keyTable.map(([key, text]) =>
-          h(
-            'tr',
-            {},
-            h('th', { scope: 'row' }, ...key.split(' ').map((item) => h('kbd', {}, item))),
-            h('td', {}, text),
-          ),
-        ),
-      ),
-    ),
+    h('p', {}, 'Each node runs the quorate library in this page, on a simulated network and disk.'),
+    ...Object.entries(help).flatMap(([name, text]) => [h('h3', {}, name), h('p', {}, text)]),
   )
 }
 
-export function introLink(): HTMLElement {
-  return h('p', {}, h('a', { href: '#lesson=introduction' }, 'New to Raft? Start with the introduction.'))
+export async function shareDialog({ source, player }: App): Promise<void> {
+  if (source.kind === 'live') return
+  player.isPlaying = false
+  const url = new URL(await runLink(source.recording, player.t), location.href).href
+  const input = h('input', { readonly: true, value: url, 'aria-label': 'Link' }) as HTMLInputElement
+  const copy = h('button', {}, 'Copy')
+  copy.addEventListener('click', () => {
+    input.select()
+    navigator.clipboard.writeText(url).then(
+      () => (copy.textContent = 'Copied'),
+      () => (copy.textContent = 'Copy manually'),
+    )
+  })
+  const text = 'This link contains the seed and your actions. It opens the same run at the same time.'
+  dialog('Share this run', h('p', {}, text), h('div', { class: 'copy' }, input, copy))
 }
 
-/** Opens a dialog with the link and, if there is one, the equivalent command line. */
-export function linkDialog(url: string, command: string | null): HTMLDialogElement {
-  const copy = async (text: string, target: EventTarget | null): Promise<void> => {
-    const copied = await navigator.clipboard.writeText(text).then(
-      () => true,
-      () => false,
-    )
-    if (target instanceof HTMLElement) target.textContent = copied ? 'Copied' : 'Copy manually'
-  }
-  const row = (label: string, text: string): HTMLElement =>
-    h(
-      'div',
-      { class: 'copy' },
-      h(
-        'label',
-        {},
-        label,
-        h('input', {
-          readonly: true,
-          value: text,
-          onfocus: (event: FocusEvent) => {
-            ;(event.target as HTMLInputElement).select()
-          },
-        }),
-      ),
-      h('button', { onclick: ({ target }: Event) => void copy(text, target) }, 'Copy'),
-    )
-  return dialog(
-    'Share this run',
-    h(
-      'p',
-      {},
-      `This link (${url.length.toLocaleString('en')} characters) contains the seed and your actions. It opens the same run at the same time.`,
-    ),
-    row('Link', url),
-    command === null ? null : row('Command line', command),
-  )
-}
-
-function dialog(title: string, ...content: (HTMLElement | null)[]): HTMLDialogElement {
+function dialog(title: string, ...content: HTMLElement[]): void {
   const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
-  element.append(
-    h(
-      'header',
-      {},
-      h('h2', {}, title),
-      h(
-        'button',
-        {
-          class: 'plain',
-          'aria-label': 'Close',
-          onclick: () => {
-            element.close()
-          },
-        },
-        '✕',
-      ),
-    ),
-    ...content.filter((part) => part !== null),
-  )
+  const close = h('button', { class: 'plain', 'aria-label': 'Close', onclick: () => element.close() }, '✕')
+  element.append(h('header', {}, h('h2', {}, title), close), ...content)
   element.addEventListener('click', ({ target }) => {
     // Close when the backdrop or a link is clicked.
-    if (target === element || target instanceof HTMLAnchorElement) element.close()
+    if (target === element || (target instanceof Element && target.closest('a') !== null)) element.close()
   })
-  element.addEventListener('close', () => {
-    element.remove()
-  })
+  element.addEventListener('close', () => element.remove())
   document.body.append(element)
   element.showModal()
-  return element
 }

@@ -44,3 +44,19 @@ export function byId(id: string): HTMLElement {
   if (element === null) throw new Error(`Element #${id} not found`)
   return element
 }
+
+const renderedInputs = new WeakMap<Element, readonly unknown[]>()
+
+/** Replaces the children of `element`, unless `inputs` are identical to those of the last call. Returns whether it did. */
+export function render(
+  element: Element,
+  inputs: readonly unknown[],
+  children: () => readonly Child[],
+): boolean {
+  const before = renderedInputs.get(element)
+  if (before?.length === inputs.length && inputs.every((input, index) => input === before[index]))
+    return false
+  renderedInputs.set(element, inputs)
+  element.replaceChildren(...children().filter((child) => child !== null))
+  return true
+}

@@ -1,51 +1,63 @@
-/** The header: term, leader, commit index and invariant indicators. */
+/** The header: the list of lessons and, in free play, the term, leader and commit index. */
 
 import type { App, Frame, Panel } from '../app.ts'
-import { commitOf, leaderOf, termOf } from '../trace/view.ts'
-import { byId, h, s, setText, setAttr } from './dom.ts'
-import { Indicators } from './indicators.ts'
+import { freePlayLink } from '../session/default-run.ts'
 import { nodeName } from '../trace/names.ts'
+import { commitOf, leaderOf, termOf } from '../trace/view.ts'
+import { helpDialog, lessonsDialog, shareDialog } from './dialogs.ts'
+import { byId, h, s, setAttr, setText } from './dom.ts'
+import { iconButton } from './icons.ts'
+import { switchTheme } from './theme.ts'
 
 export class Header implements Panel {
-  readonly #term = h('b', {})
-  readonly #leader = h('b', {})
-  readonly #commit = h('b', {})
+  readonly #term = h('dd', {})
+  readonly #leader = h('dd', {})
+  readonly #commit = h('dd', {})
   readonly #source = h('span', { class: 'source' })
-  readonly #indicators: Indicators
+  readonly #share: HTMLElement
 
-  constructor(app: App, buttons: readonly HTMLElement[]) {
-    this.#indicators = new Indicators(app)
+  constructor(app: App) {
+    this.#share = iconButton('link', 'Share this run', () => void shareDialog(app))
+    const figure = (name: string, value: HTMLElement): HTMLElement => h('div', {}, h('dt', {}, name), value)
     byId('bar').append(
-      h('h1', {}, logo(), 'quorate'),
+      h('h1', {}, logo(), h('span', {}, 'quorate')),
+      h('h2', { id: 'lesson-title', class: 'in-lesson' }),
       h(
         'dl',
-        { class: 'summary' },
-        h('div', {}, h('dt', {}, 'Term'), h('dd', {}, this.#term)),
-        h('div', {}, h('dt', {}, 'Leader'), h('dd', {}, this.#leader)),
-        h('div', {}, h('dt', {}, 'Committed'), h('dd', {}, this.#commit)),
+        { class: 'summary in-play' },
+        figure('Term', this.#term),
+        figure('Leader', this.#leader),
+        figure('Committed', this.#commit),
       ),
-      this.#indicators.element,
-      h('div', { class: 'end' }, this.#source, docsLink(), ...buttons),
+      h(
+        'nav',
+        {},
+        h('span', { class: 'in-play' }, this.#source),
+        h('button', { class: 'plain', onclick: lessonsDialog }, 'Lessons'),
+        h('a', { href: freePlayLink, class: 'in-lesson' }, 'Free play'),
+        docsLink(),
+        h('span', { class: 'in-play' }, this.#share, iconButton('help', 'Help', helpDialog)),
+        iconButton('theme', 'Toggle dark mode', switchTheme),
+      ),
     )
   }
 
-  draw({ view, source, t }: Frame): void {
-    setText(this.#term, String(termOf(view)))
+  draw({ view, source }: Frame): void {
     const leader = leaderOf(view)
+    setText(this.#term, String(termOf(view)))
     setText(this.#leader, leader === null ? '–' : nodeName(leader.id))
-    setAttr(this.#leader, 'class', leader === null ? 'none' : 'leads')
     setText(this.#commit, String(commitOf(view)))
-    this.#indicators.draw(view, source.kind === 'simulated')
-    const badge = source.badge(t)
+    const badge = source.badge()
     setText(this.#source, badge.text)
     setAttr(this.#source, 'data-state', badge.state)
+    this.#share.hidden = source.kind === 'live'
   }
 }
 
 /** Returns a link to the documentation site if the page is part of it. See tools/docs/main.ts. */
 function docsLink(): HTMLElement | null {
   const link = document.querySelector<HTMLLinkElement>('link[rel=help]')
-  return link === null ? null : h('a', { href: link.href }, 'Docs')
+  return link === null ? null : h('a', { href: link.href, id: 'docs' }, 'Docs')
 }
 
 function logo(): SVGElement {

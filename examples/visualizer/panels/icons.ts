@@ -1,23 +1,21 @@
 /** Button icons. */
 
-import { s } from './dom.ts'
+import { h, s } from './dom.ts'
 
 const paths: Readonly<Record<string, string>> = {
   play: 'M5 3.5v11l9 -5.5z',
   pause: 'M4.5 3.5h3v11h-3zM10.5 3.5h3v11h-3z',
   step: 'M4 3.5v11l7 -5.5zM12.5 3.5h2v11h-2z',
-  back: 'M14 3.5v11l-7 -5.5zM3.5 3.5h2v11h-2z',
-  skip: 'M2.5 4v10l6 -5zM9 4v10l6 -5z',
-  lasso: 'M9 3c4 0 6.5 1.8 6.5 4.2S13 11.5 9 11.5 2.5 9.6 2.5 7.2 5 3 9 3zM6 11l-1.5 4',
-  heal: 'M7 9h4M7 9a2.3 2.3 0 1 1 -4.6 0a2.3 2.3 0 1 1 4.6 0M15.6 9a2.3 2.3 0 1 1 -4.6 0a2.3 2.3 0 1 1 4.6 0',
-  swap: 'M3 6.5h10l-2.5 -2.5M15 11.5h-10l2.5 2.5',
-  add: 'M9 5.5v7M5.5 9h7M9 2a7 7 0 1 1 0 14a7 7 0 1 1 0 -14',
   link: 'M7 11l4 -4M8 5.5l1.5 -1.5a3 3 0 0 1 4.5 4.5l-1.5 1.5M10 12.5l-1.5 1.5a3 3 0 0 1 -4.5 -4.5l1.5 -1.5',
   theme: 'M15 10.5A6.3 6.3 0 1 1 7.5 3a5.4 5.4 0 0 0 7.5 7.5z',
   help: 'M6.5 7a2.5 2.5 0 1 1 3.6 2.2c-.8.4 -1.1.9 -1.1 1.8M9 13.6v.4',
 }
 
-const outlined = new Set(['lasso', 'swap', 'heal', 'add', 'link', 'theme', 'help'])
+const outlined = new Set(['link', 'theme', 'help'])
+
+export function iconButton(name: string, title: string, onclick: () => void): HTMLElement {
+  return h('button', { class: 'icon', title, 'aria-label': title, onclick }, icon(name))
+}
 
 export function icon(name: string): SVGElement {
   const isOutlined = outlined.has(name)

@@ -1,17 +1,22 @@
-/** Renders the Lessons tab, and pauses playback at each step of the open lesson. */
+/** Shows the caption and buttons of the open lesson, and pauses playback at each of its steps. */
 
-import type { App, Frame } from '../app.ts'
+import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
-import { type Lesson, type Pause, runLesson, type Step, textOf } from '../lessons/lesson.ts'
+import { type Lesson, type Pause, runLesson, scopeAt, type Step, textOf } from '../lessons/lesson.ts'
+import { defaultSlowdown } from '../player.ts'
 import { freePlayLink } from '../session/default-run.ts'
-import { type ClusterView, leaderOf } from '../trace/view.ts'
-import { byId, h, setText } from './dom.ts'
+import { lessonLink, LinkError, runLink } from '../session/link.ts'
+import { fullScope } from '../stage/scope.ts'
+import { byId, h, render, setAttr, setText } from './dom.ts'
+import { ruleSwitch, safetyBadge } from './safety.ts'
 
-const defaultSlowdown = 14
 /** The maximum playback time between two steps, in microseconds of real time. */
-const maxStepWait = 5_000_000
+const maxStepWait = 4_000_000
 
-interface ActiveLesson {
+/** `away` means that the user has changed or moved the run, so that the caption no longer describes it. */
+type State = 'at-step' | 'playing' | 'away'
+
+interface OpenLesson {
   readonly lesson: Lesson
   readonly pauses: readonly Pause[]
   /** The index of the step whose caption is shown. */
@@ -19,80 +24,133 @@ interface ActiveLesson {
 }
 
 export class LessonPanel {
-  readonly element = h('div', { class: 'lessons' })
   readonly #app: App
-  #active: ActiveLesson | null = null
-  #renderKey = ''
-  /** The playback speed to restore after fast-forwarding to a step. */
-  #slowdownToRestore: number | null = null
+  #open: OpenLesson | null = null
+  readonly #element = byId('lesson')
+  readonly #caption = h('p', { 'aria-live': 'polite' })
+  readonly #switch = h('div', {})
+  readonly #count = h('span', { class: 'count' })
+  readonly #back = h('button', { id: 'back', onclick: () => this.back() }, 'Back')
+  readonly #continue = h('button', { id: 'continue', class: 'main', onclick: () => this.forward() })
+  readonly #explore = h(
+    'button',
+    { id: 'explore', class: 'plain', onclick: () => void this.#openInFreePlay() },
+    'Experiment',
+  )
 
   constructor(app: App) {
     this.#app = app
-    // An old event could contradict the step's caption.
-    app.isExplained = () => this.element.hidden === false && this.#isAtStep()
-    app.onSwitch(() => {
-      // Opening another run ends the lesson.
-      if (app.simulated?.recording.config !== this.#active?.lesson.config) this.#active = null
-    })
+    this.#explore.title = 'Take over this run in free play'
+    const buttons = h('div', { class: 'buttons' }, this.#back, this.#count, this.#explore, this.#continue)
+    this.#element.append(h('div', { class: 'step' }, this.#caption, this.#switch), buttons)
   }
 
-  get isActive(): boolean {
-    return this.#active !== null
+  get isOpen(): boolean {
+    return this.#open !== null
   }
 
-  /** Returns whether the page shows exactly the state that the current step describes. */
-  #isAtStep(): boolean {
-    const pause = this.#active?.pauses[this.#active.index]
-    return pause !== undefined && this.#isReplaying(pause) && this.#app.player.t === pause.at
-  }
-
-  /** Opens a lesson at its first step. Returns false if the name is unknown. */
-  start(name: string): boolean {
+  /**
+   * @param step - Counts from 1.
+   * @throws LinkError if the lesson or the step does not exist
+   */
+  open(name: string, step: number): void {
     const lesson = lessons.find((item) => item.name === name)
-    if (lesson === undefined) return false
-    this.#active = { lesson, pauses: runLesson(lesson), index: 0 }
-    this.#showStep(this.#active, 0)
+    if (lesson === undefined) throw new LinkError(`There is no lesson "${name}". Choose one under Lessons.`)
+    if (lesson.steps[step - 1] === undefined)
+      throw new LinkError(`The lesson "${name}" has steps 1 to ${lesson.steps.length}`)
+    this.#open = { lesson, pauses: runLesson(lesson), index: 0 }
+    setAttr(document.body, 'data-mode', lesson.isAboutLogs === true ? 'lesson logs' : 'lesson')
+    setText(byId('lesson-title'), lesson.title)
+    // The introduction has as few controls as possible.
+    this.#explore.hidden = lesson === lessons[0]
+    this.#showStep(this.#open, step - 1)
+  }
+
+  close(): void {
+    this.#open = null
+    this.#app.scope = fullScope
     this.#app.player.slowdown = defaultSlowdown
-    return true
+    this.#element.removeAttribute('data-state')
+    setAttr(document.body, 'data-mode', 'play')
   }
 
-  /** Pauses playback when it reaches the next step. Called every frame. */
-  pauseAtStep({ t }: Frame): void {
-    const active = this.#active
-    const next = active?.pauses[active.index + 1]
-    if (active === null || next === undefined) return
-    if (this.#isPlayingTo(next) && t >= next.at) this.#showStep(active, active.index + 1)
+  /** Plays to the next step, or jumps there if playback is already running. */
+  forward(): void {
+    const open = this.#open
+    if (open === null) return
+    const next = open.pauses[open.index + 1]
+    if (next === undefined) {
+      const nextLesson = lessons[lessons.indexOf(open.lesson) + 1]
+      location.hash = nextLesson === undefined ? freePlayLink : lessonLink(nextLesson.name)
+    } else if (this.#stateOf(open) === 'playing' || next.from === next.at || next.step.config !== undefined)
+      this.#showStep(open, open.index + 1)
+    else {
+      this.#seek(next, next.from)
+      const { player } = this.#app
+      player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next.at - next.from))
+      player.isPlaying = true
+      this.update()
+    }
   }
 
-  draw(): void {
-    const active = this.#active
-    const key = active === null ? 'list' : `${active.lesson.name} ${active.index} ${this.#stateOf(active)}`
-    if (key === this.#renderKey) return
-    this.#renderKey = key
-    const focused = this.element.contains(document.activeElement) ? document.activeElement : null
-    this.element.replaceChildren(...(active === null ? this.#renderList() : [this.#renderLesson(active)]))
-    if (focused === null) return
-    // Rendering has removed the focused button.
-    const candidates = [`[id="${focused.id}"]:enabled`, '#continue', 'button']
-    const [button] = candidates.flatMap((selector) => this.element.querySelector<HTMLElement>(selector) ?? [])
-    button?.focus()
+  /** Goes to the previous step, or to the current one if the page has left it. */
+  back(): void {
+    const open = this.#open
+    if (open !== null)
+      this.#showStep(open, Math.max(0, open.index - (this.#stateOf(open) === 'at-step' ? 1 : 0)))
+  }
+
+  /** Pauses playback when it reaches the next step, and renders the current one. Called every frame. */
+  update(): void {
+    const open = this.#open
+    const { view, player } = this.#app
+    safetyBadge(view, open?.lesson.property)
+    if (open === null) return
+    const { lesson, pauses, index } = open
+    const state = this.#stateOf(open)
+    const next = pauses[index + 1]
+    if (state === 'playing' && player.t >= (next as Pause).at) return this.#showStep(open, index + 1)
+    const { step } = pauses[index] as Pause
+    render(this.#caption, [step], () => renderCaption(step))
+    const hadFocus = this.#switch.contains(document.activeElement)
+    if (!render(this.#switch, [step, state], () => [this.#renderSwitch(open, state)])) return
+    if (hadFocus) (this.#switch.querySelector('input') ?? this.#continue).focus()
+    // The parts that the next step reveals appear at once, so that the learner sees what happens in them.
+    const scope = scopeAt(pauses, state === 'playing' ? index + 1 : index)
+    this.#app.scope = state === 'at-step' ? scope : { ...scope, subjects: new Set() }
+    setAttr(this.#element, 'data-state', state)
+    setAttr(this.#element, 'style', `--progress: ${(index + 1) / pauses.length}`)
+    setText(this.#count, `${index + 1} of ${pauses.length}`)
+    this.#back.hidden = index === 0 && state === 'at-step'
+    const end = lesson === lessons.at(-1) ? 'Free play' : 'Next lesson'
+    setText(this.#continue, next === undefined ? end : state === 'playing' ? 'Skip ahead' : 'Continue')
+  }
+
+  /** Returns the switch of the rule that the next step disables, or that an earlier one has disabled. */
+  #renderSwitch(open: OpenLesson, state: State): HTMLElement | null {
+    const first = open.lesson.steps.findIndex(({ disables }) => disables !== undefined)
+    const rule = open.lesson.steps[first]?.disables
+    if (rule === undefined || open.index < first - 1) return null
+    const isEnabled = open.index < first && state !== 'playing'
+    return ruleSwitch(rule, isEnabled, () => (isEnabled ? this.forward() : this.#showStep(open, first - 1)))
+  }
+
+  #stateOf({ pauses, index }: OpenLesson): State {
+    const { isPlaying, t } = this.#app.player
+    if (isPlaying && this.#isReplaying(pauses[index + 1])) return 'playing'
+    return this.#isReplaying(pauses[index]) && t === pauses[index]?.at ? 'at-step' : 'away'
   }
 
   /** Returns whether the page shows the step's recording, unmodified by the user. */
-  #isReplaying({ recording }: Pause): boolean {
-    const script = this.#app.simulated?.recording.script
+  #isReplaying(pause: Pause | undefined): boolean {
+    const { source } = this.#app
+    if (pause === undefined || source.kind === 'live') return false
+    const [{ config, script }, { recording }] = [source.recording, pause]
     return (
-      script?.length === recording.script.length && script.every((item, i) => item === recording.script[i])
+      config === recording.config &&
+      script.length === recording.script.length &&
+      script.every((item, index) => item === recording.script[index])
     )
-  }
-
-  #isPlayingTo(pause: Pause | undefined): boolean {
-    return pause !== undefined && this.#app.player.isPlaying && this.#isReplaying(pause)
-  }
-
-  #stateOf({ pauses, index }: ActiveLesson): 'at-step' | 'playing' | 'away' {
-    if (this.#isPlayingTo(pauses[index + 1])) return 'playing'
-    return this.#isAtStep() ? 'at-step' : 'away'
   }
 
   /** Loads the step's recording, and pauses it at time `t`. */
@@ -102,111 +160,23 @@ export class LessonPanel {
     this.#app.seek(t)
   }
 
-  #showStep(active: ActiveLesson, index: number): void {
-    const pause = active.pauses[index] as Pause
-    active.index = index
-    this.#app.player.slowdown = this.#slowdownToRestore ?? this.#app.player.slowdown
-    this.#slowdownToRestore = null
+  #showStep(open: OpenLesson, index: number): void {
+    const pause = open.pauses[index] as Pause
+    open.index = index
+    this.#app.player.slowdown = defaultSlowdown
     this.#seek(pause, pause.at)
-    const { title, caption } = pause.step
-    const text = caption.map(textOf).join(' ').replaceAll('*', '')
-    setText(byId('live-region'), `Step ${index + 1} of ${active.pauses.length}: ${title}. ${text}`)
+    history.replaceState(null, '', lessonLink(open.lesson.name, index + 1))
+    // Reopening a step must also restore its scope.
+    render(this.#switch, [], () => [...this.#switch.children])
+    this.update()
   }
 
-  /** Plays to the next step, or jumps there if playback is already running. */
-  #continue(active: ActiveLesson, next: Pause): void {
-    if (this.#isPlayingTo(next) || next.from === next.at) return this.#showStep(active, active.index + 1)
-    const { player } = this.#app
-    this.#seek(next, next.from)
-    // Speed up over a long gap, unless the user has slowed playback down.
-    const limit = maxStepWait / (next.at - next.from)
-    if (player.slowdown <= defaultSlowdown && player.slowdown > limit) {
-      this.#slowdownToRestore = player.slowdown
-      player.slowdown = limit
-    }
-    player.isPlaying = true
-  }
-
-  #showList(): void {
-    this.#active = null
-    this.#app.redraw()
-  }
-
-  #renderList(): HTMLElement[] {
-    const item = ({ name, title, summary, section }: Lesson): HTMLElement =>
-      h(
-        'button',
-        { onclick: () => void this.start(name), 'data-lesson': name },
-        h('b', {}, title),
-        h('span', {}, summary),
-        h('small', {}, section),
-      )
-    return [
-      h('h2', {}, 'Lessons'),
-      h(
-        'p',
-        {},
-        'Each lesson is a real run: you can inspect any node and change what happens. Section numbers refer to the Raft paper and to Ongaro’s thesis.',
-      ),
-      h('ol', { class: 'lesson-list' }, ...lessons.map((lesson) => h('li', {}, item(lesson)))),
-    ]
-  }
-
-  #renderLesson(active: ActiveLesson): HTMLElement {
-    const { lesson, index } = active
-    const step = lesson.steps[index] as Step
-    const state = this.#stateOf(active)
-    const stepButton = (target: number, label: string, props = {}): HTMLElement =>
-      h('button', { ...props, onclick: () => this.#showStep(active, target) }, label)
-    return h(
-      'div',
-      { class: 'lesson', 'data-state': state },
-      h(
-        'div',
-        { class: 'lesson-heading' },
-        h('h2', {}, lesson.title),
-        h('small', {}, `${index + 1} of ${lesson.steps.length}`),
-        h('button', { id: 'all-lessons', class: 'plain', onclick: () => this.#showList() }, 'All lessons'),
-      ),
-      h(
-        'div',
-        { class: 'step' },
-        h('h3', {}, step.title),
-        h('p', {}, ...renderCaption(step)),
-        step.showsProgress === true && state === 'at-step' ? renderProgress(this.#app.view) : null,
-      ),
-      h(
-        'div',
-        { class: 'actions' },
-        state === 'away'
-          ? stepButton(index, 'Return to this step', { id: 'back' })
-          : stepButton(index - 1, 'Back', { id: 'back', disabled: index === 0 }),
-        this.#renderContinue(active, state === 'playing'),
-        h('a', { href: freePlayLink }, 'Skip to free play'),
-      ),
-      h(
-        'ol',
-        { class: 'steps', 'aria-label': 'Steps' },
-        ...lesson.steps.map(({ title }, i) =>
-          h(
-            'li',
-            { 'aria-current': i === index ? 'step' : null },
-            stepButton(i, title, { id: `step-${i}`, class: 'plain' }),
-          ),
-        ),
-      ),
-    )
-  }
-
-  #renderContinue(active: ActiveLesson, isPlaying: boolean): HTMLElement {
-    const button = (label: string, onclick: () => void): HTMLElement =>
-      h('button', { class: 'main', id: 'continue', onclick }, label)
-    const nextPause = active.pauses[active.index + 1]
-    if (nextPause !== undefined)
-      return button(isPlaying ? 'Jump ahead' : 'Continue', () => this.#continue(active, nextPause))
-    const nextLesson = lessons[lessons.indexOf(active.lesson) + 1]
-    if (nextLesson === undefined) return button('Finish', () => this.#showList())
-    return button('Next lesson', () => void this.start(nextLesson.name))
+  /** The link enters the history, so that the browser's Back button returns to the step. */
+  async #openInFreePlay(): Promise<void> {
+    const { source, player } = this.#app
+    if (source.kind === 'live') return
+    const script = source.recording.script.filter(({ at }) => at <= player.t)
+    location.hash = await runLink({ ...source.recording, script }, player.t)
   }
 }
 
@@ -214,17 +184,4 @@ export class LessonPanel {
 function renderCaption({ caption }: Step): (HTMLElement | string)[] {
   const parts = caption.map(textOf).join(' ').split('*')
   return parts.map((part, index) => (index % 2 === 0 ? part : h('dfn', {}, part)))
-}
-
-/** Lists the leader's match index for each node. */
-function renderProgress(view: ClusterView): HTMLElement | null {
-  const status = leaderOf(view)?.status ?? null
-  if (status === null) return null
-  return h(
-    'table',
-    { class: 'known' },
-    h('caption', {}, `n${status.id} knows that each log matches its own up to index:`),
-    h('tr', {}, ...status.progress.map(({ id }) => h('th', { scope: 'col' }, `n${id}`))),
-    h('tr', {}, ...status.progress.map(({ match }) => h('td', {}, match === 0 ? 'unknown' : String(match)))),
-  )
 }

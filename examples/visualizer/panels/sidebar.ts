@@ -3,10 +3,8 @@
 import type { App, Frame, Panel } from '../app.ts'
 import { byId, h, setAttr } from './dom.ts'
 
-export interface Tab {
-  readonly name: string
+interface Tab extends Panel {
   readonly element: HTMLElement
-  draw(frame: Frame): void
 }
 
 export class Sidebar implements Panel {
@@ -15,10 +13,11 @@ export class Sidebar implements Panel {
   readonly #app: App
   #activeIndex = 0
 
-  constructor(app: App, tabs: readonly Tab[]) {
+  constructor(app: App, tabsByName: Readonly<Record<string, Tab>>) {
+    const tabs = Object.values(tabsByName)
     this.#app = app
     this.#tabs = tabs
-    this.#buttons = tabs.map(({ name }, tabIndex) =>
+    this.#buttons = Object.keys(tabsByName).map((name, tabIndex) =>
       h(
         'button',
         {
@@ -27,7 +26,7 @@ export class Sidebar implements Panel {
           id: `tab-${tabIndex}`,
           'aria-controls': `panel-${tabIndex}`,
           onclick: () => {
-            this.show(tabIndex)
+            this.#show(tabIndex)
           },
         },
         name,
@@ -38,7 +37,7 @@ export class Sidebar implements Panel {
       const delta = event.key === 'ArrowRight' ? 1 : event.key === 'ArrowLeft' ? -1 : 0
       if (delta === 0) return
       event.stopPropagation()
-      this.show((this.#activeIndex + delta + tabs.length) % tabs.length)
+      this.#show((this.#activeIndex + delta + tabs.length) % tabs.length)
       this.#buttons[this.#activeIndex]?.focus()
     })
     byId('side').append(
@@ -52,10 +51,17 @@ export class Sidebar implements Panel {
         return element
       }),
     )
-    this.show(0)
+    this.#show(0)
   }
 
-  show(tabIndex: number): void {
+  /** Shows the top of a tab, and scrolls the sidebar into view. */
+  reveal(tabIndex: number): void {
+    this.#show(tabIndex)
+    this.#tabs[tabIndex]?.element.scrollTo(0, 0)
+    byId('side').scrollIntoView({ block: 'nearest' })
+  }
+
+  #show(tabIndex: number): void {
     this.#activeIndex = tabIndex
     for (const [index, { element }] of this.#tabs.entries()) {
       element.hidden = index !== tabIndex

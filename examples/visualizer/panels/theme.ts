@@ -21,10 +21,6 @@ export function switchTheme(): void {
   }
 }
 
-export function onThemeChange(listener: () => void): void {
-  new MutationObserver(listener).observe(document.documentElement, { attributeFilter: ['data-theme'] })
-}
-
 function prefersDark(): MediaQueryList {
   return matchMedia('(prefers-color-scheme: dark)')
 }

@@ -1,12 +1,21 @@
 /** The run for free play, which has no script. */
 
-import { faultFreeConfig, type Recording, InteractiveSim } from '../../../tools/core-sim/index.ts'
+import {
+  faultFreeConfig,
+  InteractiveSim,
+  type Recording,
+  type SimConfig,
+} from '../../../tools/core-sim/index.ts'
 
 export const defaultSeed = 7
 export const freePlayLink = `#seed=${defaultSeed}`
 
+export function emptyRecording(config: SimConfig): Recording {
+  return { config, excludedFaults: [], script: [], checkRecovery: false }
+}
+
 export function defaultRecording(seed: number): Recording {
-  return { config: faultFreeConfig(seed), excludedFaults: [], script: [], checkRecovery: false }
+  return emptyRecording(faultFreeConfig(seed))
 }
 
 /** Returns a time at which the first vote requests are in flight, so that the run opens mid-election. */

@@ -127,30 +127,38 @@ function toBase64Url(bytes: Uint8Array): string {
   return btoa(text).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 }
 
-function fromBase64Url(text: string): Uint8Array {
+function fromBase64Url(text: string): Uint8Array<ArrayBuffer> {
   const raw = atob(text.replaceAll('-', '+').replaceAll('_', '/'))
   return Uint8Array.from(raw, (letter) => letter.charCodeAt(0))
 }
 
 /** The parsed URL fragment. */
 export type Route =
-  | { readonly kind: 'default' }
   | { readonly kind: 'seed'; readonly seed: number }
   | { readonly kind: 'run'; readonly run: SharedRun }
-  | { readonly kind: 'lesson'; readonly name: string }
+  /** `step` counts from 1. */
+  | { readonly kind: 'lesson'; readonly name: string; readonly step: number }
   /** Addresses of nodes, as `host:port`. */
   | { readonly kind: 'live'; readonly hosts: readonly string[] }
 
 /** Parses `location.hash`. @throws LinkError if it is invalid */
 export async function parseRoute(hash: string): Promise<Route> {
   const text = decodeURIComponent(hash.replace(/^#/, ''))
-  if (text === '') return { kind: 'default' }
+  if (text === '') return { kind: 'lesson', name: 'introduction', step: 1 }
   const [, name = '', value = ''] = /^(seed|lesson|live)=(.*)$/.exec(text) ?? []
   if (name === 'seed' && /^\d{1,10}$/.test(value)) return { kind: 'seed', seed: Number(value) % 2 ** 32 }
   if (name === 'seed') throw new LinkError('The seed must be an integer of up to ten digits, as in #seed=42')
-  if (name === 'lesson') return { kind: 'lesson', name: value }
+  if (name === 'lesson') {
+    const [lesson = '', step = '1'] = value.split('&step=')
+    return { kind: 'lesson', name: lesson, step: Number(step) }
+  }
   if (name === 'live') return { kind: 'live', hosts: hostsOf(value) }
   return { kind: 'run', run: await readLink(text) }
+}
+
+/** Returns the fragment that opens a lesson at a step. */
+export function lessonLink(name: string, step = 1): string {
+  return step === 1 ? `#lesson=${name}` : `#lesson=${name}&step=${step}`
 }
 
 /** Parses a comma-separated list of hosts, ignoring any scheme or trailing slash. */
@@ -161,49 +169,31 @@ function hostsOf(text: string): readonly string[] {
     .filter((host) => host !== '')
 }
 
-/** Returns a URL that opens the recording at time `at`. */
-export async function shareUrl(page: string, recording: Recording, at: number): Promise<string> {
-  return `${page}#${toFragment(await deflate(serializeRun({ recording, at })))}`
+/** Returns the fragment that opens the recording at time `at`. */
+export async function runLink(recording: Recording, at: number): Promise<string> {
+  const payload = new Uint8Array(serializeRun({ recording, at }))
+  const stream = new Blob([payload]).stream().pipeThrough(new CompressionStream('deflate-raw'))
+  return `#${toFragment(await readAll(stream))}`
 }
 
 /** Limits decompression of untrusted links. */
 const maxOutputBytes = 4_000_000
 
-/** Compresses with raw DEFLATE. */
-export function deflate(bytes: Uint8Array): Promise<Uint8Array> {
-  return transform(bytes, new CompressionStream('deflate-raw'))
-}
-
 /** Decompresses raw DEFLATE. Rejects if the input is invalid or the output is too large. */
-function inflate(bytes: Uint8Array): Promise<Uint8Array> {
-  return transform(bytes, new DecompressionStream('deflate-raw'))
+function inflate(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
+  let length = 0
+  const limit = new TransformStream<Uint8Array, Uint8Array>({
+    transform(chunk, controller) {
+      length += chunk.length
+      if (length > maxOutputBytes) throw new Error(`Output exceeds ${maxOutputBytes} bytes`)
+      controller.enqueue(chunk)
+    },
+  })
+  return readAll(
+    new Blob([bytes]).stream().pipeThrough(new DecompressionStream('deflate-raw')).pipeThrough(limit),
+  )
 }
 
-async function transform(
-  bytes: Uint8Array,
-  { readable, writable }: CompressionStream | DecompressionStream,
-): Promise<Uint8Array> {
-  const writer = writable.getWriter()
-  // Write errors also surface on the reader.
-  const written = Promise.allSettled([writer.write(new Uint8Array(bytes)), writer.close()])
-  const reader = (readable as ReadableStream<Uint8Array>).getReader()
-  const chunks: Uint8Array[] = []
-  let length = 0
-  for (;;) {
-    const { done, value } = await reader.read()
-    if (done) break
-    chunks.push(value)
-    length += value.length
-    if (length <= maxOutputBytes) continue
-    await reader.cancel()
-    throw new Error(`Output exceeds ${maxOutputBytes} bytes`)
-  }
-  await written
-  const output = new Uint8Array(length)
-  let offset = 0
-  for (const chunk of chunks) {
-    output.set(chunk, offset)
-    offset += chunk.length
-  }
-  return output
+async function readAll(stream: ReadableStream<Uint8Array>): Promise<Uint8Array> {
+  return new Uint8Array(await new Response(stream).arrayBuffer())
 }

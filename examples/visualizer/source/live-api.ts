@@ -1,6 +1,5 @@
 /** The requests that live mode sends to a node of examples/kv. */
 
-import type { ClientResponse } from '../../../tools/core-sim/index.ts'
 import type { Faults, Membership } from '../../kv/api.ts'
 
 export class LiveApi {
@@ -18,15 +17,16 @@ export class LiveApi {
     return body?.members ?? []
   }
 
-  async put(key: string, value: string): Promise<ClientResponse> {
+  /** Writes a key, and returns whether the write has taken effect. */
+  async put(key: string, value: string): Promise<'done' | 'lost' | 'unknown'> {
     try {
-      const response = await fetch(`${this.#origin}/kv/${key}`, { method: 'PUT', body: value })
-      // A key's version is the index of the entry that wrote it.
-      const { version, applied } = (await response.json()) as { version: number; applied?: string }
-      if (response.ok) return { status: 'done', value: 1, index: version }
-      return { status: applied === 'no' ? 'lost' : 'unknown', value: null, index: null }
+      const url = `${this.#origin}/kv/${encodeURIComponent(key)}`
+      const response = await fetch(url, { method: 'PUT', body: value })
+      if (response.ok) return 'done'
+      const { applied } = (await response.json()) as { applied?: string }
+      return applied === 'no' ? 'lost' : 'unknown'
     } catch {
-      return { status: 'unknown', value: null, index: null }
+      return 'unknown'
     }
   }
 

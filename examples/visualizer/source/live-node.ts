@@ -21,8 +21,6 @@ type TraceFields<Event = TraceEvent> = Event extends TraceEvent ? Omit<Event, 'n
 
 type NodeLine = Exclude<FeedLine, { readonly type: 'hello' | 'state' | 'summary' }>
 
-const noPendingIo = { writes: [], held: [], toApply: [] }
-
 export class LiveNode {
   readonly id: number
   readonly #sink: LiveSink
@@ -147,12 +145,12 @@ export class LiveNode {
           term: event.term,
           // A candidate votes for itself.
           ...(event.to === 'candidate' ? { vote: node } : {}),
-          votes: [],
           progress: event.to === 'leader' ? this.#initialProgress() : [],
         })
         return this.#emitTrace({ type: 'roleChanged', from: event.from, to: event.to })
       case 'electionStarted':
-        return this.#emitTrace({ type: 'electionStarted', reason: 'timeout', preVote: event.preVote })
+        this.#emitTrace({ type: 'electionStarted', reason: 'timeout', preVote: event.preVote })
+        return this.#emitTrace({ type: 'voteCounted', voter: node, granted: true, preVote: event.preVote })
       case 'voteGranted':
         if (!event.preVote) this.#updateStatus({ vote: event.to, electionElapsed: 0 })
         return this.#emitTrace({
@@ -218,11 +216,11 @@ export class LiveNode {
     if (message.type === 'MsgHeartbeat' || message.type === 'MsgApp' || message.type === 'MsgSnap')
       return this.#updateStatus({ electionElapsed: 0 })
     if (message.type === 'MsgVoteResp' && this.#status.role === 'candidate')
-      return this.#updateStatus({
-        votes: [
-          ...this.#status.votes.filter(({ id }) => id !== message.from),
-          { id: message.from, granted: !message.reject },
-        ],
+      return this.#emitTrace({
+        type: 'voteCounted',
+        voter: message.from,
+        granted: !message.reject,
+        preVote: false,
       })
     if (message.type === 'MsgAppResp' && !message.reject) this.#updateMatch(message.from, message.match)
   }
@@ -273,13 +271,7 @@ export class LiveNode {
     this.#status = { ...this.#status, ...changes }
     // A status record would show the node as up.
     if (this.#isFailed) return
-    this.#sink.emit({
-      type: 'status',
-      node: this.id,
-      status: this.#status,
-      pendingIo: noPendingIo,
-      condition: { paused: this.#isPaused, stalled: false },
-    })
+    this.#sink.emit({ type: 'status', node: this.id, status: this.#status, isPaused: this.#isPaused })
   }
 }
 

@@ -3,7 +3,6 @@
 import { parseFeedLine } from '../../kv/feed/format.ts'
 import type { Action } from '../../../tools/core-sim/index.ts'
 import type { Faults } from '../../kv/api.ts'
-import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
@@ -53,6 +52,7 @@ export class LiveSource implements Source {
   readonly #feeds: readonly Feed[]
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
+  #lastRequestId = 0
   #isClosed = false
   #hasWarnedAboutVersion = false
 
@@ -106,13 +106,17 @@ export class LiveSource implements Source {
   /** Starts an action on the cluster. Returns the reason if that is impossible, or `null`. */
   act(action: Action): string | null {
     const { kind } = action
+    if (kind === 'delay') {
+      void this.injectAll({ delayMs: action.delay / 1000 })
+      return null
+    }
     if (kind !== 'submit' && kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
       return 'This action is available only in a simulation'
     const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
     const feed = this.#feedOf(id)
     if (id === undefined || feed === undefined) return 'The cluster has no leader'
     if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
-    if (kind === 'submit') void this.#submit(feed, { ...action, node: id })
+    if (kind === 'submit') void this.#submit(feed, id, action.key, action.value)
     else if (feed.faults) void this.#syncFaults(feed, faultsByAction[kind])
     else return faultsHint
     return null
@@ -173,11 +177,11 @@ export class LiveSource implements Source {
     return feed.faults?.paused ? 'paused' : 'observed'
   }
 
-  async #submit({ api }: Feed, action: Action & { kind: 'submit'; node: number }): Promise<void> {
-    const { node, key, value } = action
-    this.#emit({ type: 'action', action, refused: null })
-    const response = await api.put(decodeKey(key), decodeValue(value))
-    this.#emit({ type: 'responded', node, request: 'submit', key, response })
+  async #submit({ api }: Feed, node: number, key: string, value: string): Promise<void> {
+    const id = ++this.#lastRequestId
+    // The node can append the entry within a millisecond, so the request is drawn at the node at once.
+    this.#emit({ type: 'requested', id, node, key, value, arrival: 0 })
+    this.#emit({ type: 'responded', id, node, status: await api.put(key, value), value: null })
   }
 
   async #pollFaults(feed: Feed): Promise<void> {

@@ -6,13 +6,11 @@ import type { Badge, Source } from './source.ts'
 const advanceBudgetMs = 4000
 const sliceDuration = 1_000_000
 
-/** A source that runs the simulator in the page. Each branch has its own instance. */
+/** A source that runs the simulator in the page. */
 export class SimSource implements Source {
   readonly kind = 'simulated'
   readonly trace = new Trace()
   readonly #sim: InteractiveSim
-  /** The latest time that has been displayed. */
-  #displayedUntil = 0
 
   /** @throws OptionsError if the recording's Raft options are invalid */
   constructor(recording: Recording) {
@@ -45,18 +43,6 @@ export class SimSource implements Source {
     return { text: `seed ${this.recording.config.seed}`, state: 'simulated' }
   }
 
-  markDisplayed(t: number): void {
-    this.#displayedUntil = Math.max(this.#displayedUntil, t)
-  }
-
-  /** Returns whether the records after `t` are undisplayed lookahead, which can be discarded without branching. */
-  isLookahead(t: number): boolean {
-    const { checkRecovery, script } = this.recording
-    return (
-      !checkRecovery && !this.isAtEnd(t) && t >= this.#displayedUntil && script.every(({ at }) => at <= t)
-    )
-  }
-
   /** Returns whether there are no records after `t`. */
   isAtEnd(t: number): boolean {
     return this.trace.countAt(t) === this.trace.records.length
@@ -67,16 +53,16 @@ export class SimSource implements Source {
     return this.#sim.act(action)
   }
 
-  /** Replays the recording up to `t` in a new simulator. */
-  fork(t: number): SimSource {
+  /** Replays the recording up to `t` in a new simulator, without its later actions. */
+  rewind(t: number): SimSource {
     const { script, ...rest } = this.recording
     const at = Math.floor(t)
-    const branch = new SimSource({
+    const source = new SimSource({
       ...rest,
       checkRecovery: false,
       script: script.filter((scheduled) => scheduled.at <= at),
     })
-    branch.advance(at)
-    return branch
+    source.advance(at)
+    return source
   }
 }

@@ -11,7 +11,7 @@ export interface Source {
   /** Extends the trace up to `until`. A live source follows real time instead. */
   advance(until: number): void
   /** Returns the status label for the header. */
-  badge(t: number): Badge
+  badge(): Badge
 }
 
 /** `stale` means that at least one live feed is silent. */

@@ -26,7 +26,6 @@ const status = {
   confState,
   electionElapsed: 0,
   randomizedElectionTimeout: 0,
-  votes: [{ id: 0, granted: true }],
   progress: [{ id: 0, state: '', match: 0, next: 0, recentActive: true, inflight: { count: 0 } }],
 } as const
 const message = { message: { type: '', from: 0, to: 0 } } as const

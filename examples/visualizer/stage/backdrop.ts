@@ -1,20 +1,9 @@
-/** The layer behind the nodes: partition walls, configuration outlines and faulty links. */
+/** The layer behind the nodes: partition walls and configuration outlines. */
 
-import { s, setAttr } from '../panels/dom.ts'
+import { render, s, setAttr } from '../panels/dom.ts'
 import { formatCounts, type Side } from '../trace/partition.ts'
-import type { ClusterView, LinkView } from '../trace/view.ts'
-import {
-  type Box,
-  type Curve,
-  curveBetween,
-  headingOn,
-  hull,
-  type Layout,
-  type Point,
-  pointOn,
-  radius,
-  wallsOf,
-} from './geometry.ts'
+import type { ClusterView } from '../trace/view.ts'
+import { type Box, hull, type Layout, type Point, radius, wallsOf } from './geometry.ts'
 import { nodeName } from '../trace/names.ts'
 
 /** The height of the heading above each side of a partition. */
@@ -23,22 +12,16 @@ const brick = { width: 12, height: 9 }
 
 export class Backdrop {
   readonly element = s('g', { id: 'backdrop', role: 'img' })
-  #renderKey = ''
 
   draw(view: ClusterView, sides: readonly Side[], layout: Layout): void {
-    const { positions, scale, columns } = layout
-    const key = JSON.stringify([view.config, view.links, sides, [...positions], scale, columns])
-    if (key === this.#renderKey) return
-    this.#renderKey = key
-    const hasWalls = columns.length > 0
-    const sideOf = (id: number): Side | undefined => sides.find(({ ids }) => ids.includes(id))
-    const links = view.links.filter(({ from, to }) => !hasWalls || sideOf(from) === sideOf(to))
-    this.element.replaceChildren(
-      ...columns.map((column, index) => renderSide(sides[index] as Side, column)),
-      ...wallsOf(layout).map((x) => renderWall(x, columns[0] as Box)),
-      ...(hasWalls ? [] : renderOutlines(view, layout)),
-      ...links.flatMap((link) => renderLink(link, links, positions, scale)),
-      ...(hasWalls ? [] : renderNote(view, sides, positions)),
+    const { positions, columns } = layout
+    render(this.element, [layout, JSON.stringify([view.config, sides])], () =>
+      columns.length > 0
+        ? [
+            ...columns.map((column, index) => renderSide(sides[index] as Side, column)),
+            ...wallsOf(layout).map((x) => renderWall(x, columns[0] as Box)),
+          ]
+        : [...renderOutlines(view, layout), ...renderNote(view, sides, positions)],
     )
     setAttr(this.element, 'aria-label', describeSides(sides))
   }
@@ -126,40 +109,4 @@ function renderNote(
   return lines.map(([className, text], line) =>
     s('text', { class: `note ${className}`, x, y: y + 8 + 15 * line }, text),
   )
-}
-
-function arrowhead(curve: Curve, isCut: boolean): SVGElement {
-  const { x, y } = curve.to
-  const degrees = (headingOn(curve, 1) * 180) / Math.PI
-  return s('path', {
-    class: isCut ? 'link-head cut' : 'link-head',
-    d: 'M2 0L-9 -5V5Z',
-    transform: `translate(${x.toFixed(1)} ${y.toFixed(1)}) rotate(${degrees.toFixed(1)})`,
-  })
-}
-
-/** Draws a faulty link as an arrow. A link that is cut in both directions is drawn as one line. */
-function renderLink(
-  { from, to, isCut, loss, delay }: LinkView,
-  links: readonly LinkView[],
-  positions: ReadonlyMap<number, Point>,
-  scale: number,
-): SVGElement[] {
-  const [a, b] = [positions.get(from), positions.get(to)]
-  if (a === undefined || b === undefined) return []
-  const isCutBothWays = isCut && links.some((link) => link.isCut && link.from === to && link.to === from)
-  if (isCutBothWays && from > to) return []
-  const curve = curveBetween(a, b, scale)
-  const control = isCutBothWays ? { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 } : curve.control
-  const { x, y } = isCutBothWays ? control : pointOn(curve, 0.5)
-  const d = `M${curve.from.x} ${curve.from.y}Q${control.x} ${control.y} ${curve.to.x} ${curve.to.y}`
-  const labels = [
-    loss > 0 ? `${Math.round(loss / 10_000)}% loss` : '',
-    delay > 0 ? `${Math.round(delay / 1000)} ms delay` : '',
-  ]
-  return [
-    s('path', { class: isCut ? 'link cut' : 'link degraded', d }),
-    ...(isCutBothWays ? [] : [arrowhead(curve, isCut)]),
-    s('text', { class: 'link-label', x, y }, isCut ? '✕' : labels.filter((text) => text !== '').join(', ')),
-  ]
 }

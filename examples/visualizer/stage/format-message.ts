@@ -42,42 +42,10 @@ export function formatMessage(message: PeerMessage): string {
   }
 }
 
-/** Returns the message's fields as rows for the inspector. */
-export function messageFields(message: PeerMessage): readonly (readonly [string, string])[] {
-  return Object.entries(message)
-    .filter(([name]) => name !== 'type' && name !== 'from' && name !== 'to')
-    .map(([name, value]) => [name, formatField(value)] as const)
-}
-
 export function formatEntries(entries: readonly Entry[]): string {
   const [first] = entries
   if (first === undefined) return 'no entries'
   const slot = slotOf(first)
   if (entries.length === 1) return `entry ${first.index} (${slot.text})`
   return `entries ${first.index}–${first.index + entries.length - 1}`
-}
-
-function formatField(value: unknown): string {
-  if (value === null) return '–'
-  if (value instanceof Uint8Array) return `${value.length} bytes`
-  if (Array.isArray(value))
-    return value.length === 0
-      ? 'none'
-      : value
-          .map((entry) => formatEntry(entry))
-          .join(', ')
-          .slice(0, 400)
-  if (typeof value === 'object')
-    return Object.entries(value)
-      .map(([name, part]) => `${name} ${formatField(part)}`)
-      .join(', ')
-      .slice(0, 400)
-  return typeof value === 'string' ? value : JSON.stringify(value)
-}
-
-function formatEntry(value: unknown): string {
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
-  if (!('index' in value) || !('term' in value)) return formatField({ ...value })
-  const slot = slotOf(value as Entry)
-  return `entry ${slot.index} of term ${slot.term} (${slot.text})`
 }

@@ -35,13 +35,13 @@ export interface Box extends Point {
 
 export interface Layout {
   readonly positions: ReadonlyMap<number, Point>
-  /** Less than 1 when the nodes must shrink to fit. */
+  /** More than 1 on a large stage, and less when the nodes must shrink to fit. */
   readonly scale: number
   /** The column of each group. It is empty unless the groups are drawn side by side. */
   readonly columns: readonly Box[]
 }
 
-const scales = [1, 0.95, 0.9, 0.85, 0.8, 0.75, 0.7, 0.66, minScale]
+const scales = [1.6, 1.45, 1.3, 1.15, 1, 0.95, 0.9, 0.85, 0.8, 0.75, 0.7, 0.66, minScale]
 
 /**
  * Places each group of nodes in its own column, so that a straight wall separates any two groups. A single
@@ -52,7 +52,11 @@ const scales = [1, 0.95, 0.9, 0.85, 0.8, 0.75, 0.7, 0.66, minScale]
 export function layout(groups: readonly (readonly number[])[], area: Box, headingHeight: number): Layout {
   const ids = groups.flat().sort((a, b) => a - b)
   const margins = area.width < 600 ? narrowMargins : wideMargins
-  const scale = scales.find((size) => fits(ids.length, area, size, margins))
+  // Enlarge the nodes only as far as leaves room for the messages between them.
+  const maxScale = Math.max(1, Math.min(area.width / 440, area.height / (ids.length > 3 ? 420 : 320)))
+  const scale = scales.find(
+    (size) => (size <= maxScale || ids.length === 1) && fits(ids.length, area, size, margins),
+  )
   const points = scale === undefined ? grid(ids.length, area) : ellipse(ids.length, area, scale, margins)
   const ring = {
     positions: new Map(ids.map((id, index) => [id, points[index] as Point])),
@@ -276,6 +280,16 @@ export function pointOn({ from, control, to }: Curve, fraction: number): Point {
   }
 }
 
+/** Returns SVG path data for a curve. */
+export function pathOf({ from, control, to }: Curve): string {
+  return `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}`
+}
+
+/** Returns the SVG transform that places an element at a point. */
+export function translate({ x, y }: Point, scale = 1): string {
+  return `translate(${x.toFixed(1)} ${y.toFixed(1)}) scale(${scale.toFixed(2)})`
+}
+
 /** Returns the tangent angle in radians. */
 export function headingOn({ from, control, to }: Curve, fraction: number): number {
   const rest = 1 - fraction
@@ -285,7 +299,7 @@ export function headingOn({ from, control, to }: Curve, fraction: number): numbe
   )
 }
 
-/** Eases out, so that a message slows down as it arrives. */
+/** Eases out, so that a node slows down as it arrives. */
 export function ease(fraction: number): number {
   const rest = 1 - Math.min(1, Math.max(0, fraction))
   return 1 - rest ** 1.6

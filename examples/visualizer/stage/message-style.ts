@@ -1,57 +1,56 @@
-/** Message styles. Both shape and color vary, so that color is not the only cue. */
+/** The color, name and label of each message. */
 
 import type { Message, PeerMessage } from 'quorate'
-
-export type Shape = 'triangle' | 'disc' | 'small' | 'square' | 'diamond' | 'star'
+import { slotOf } from '../trace/log.ts'
 
 export interface MessageStyle {
-  readonly shape: Shape
-  /** A CSS custom property. */
-  readonly colorVar:
-    | '--msg-vote'
-    | '--msg-append'
-    | '--msg-heartbeat'
-    | '--msg-snap'
-    | '--msg-read'
-    | '--msg-other'
-  /** Responses are hollow, with a dotted trail. */
-  readonly isResponse: boolean
+  /** Determines the color. */
+  readonly kind: 'vote' | 'append' | 'heartbeat' | 'snapshot' | 'read' | 'other'
   readonly name: string
+  /** What the message says, in a few words. Without a label, it is drawn as a dot. */
+  readonly label: string | null
+  /** Responses are hollow, with a dotted arrow. */
+  readonly isResponse: boolean
 }
 
-const styles: Readonly<Record<PeerMessage['type'], MessageStyle>> = {
-  MsgVote: { shape: 'triangle', colorVar: '--msg-vote', isResponse: false, name: 'vote request' },
-  MsgVoteResp: { shape: 'triangle', colorVar: '--msg-vote', isResponse: true, name: 'vote' },
-  MsgPreVote: { shape: 'triangle', colorVar: '--msg-vote', isResponse: false, name: 'pre-vote request' },
-  MsgPreVoteResp: { shape: 'triangle', colorVar: '--msg-vote', isResponse: true, name: 'pre-vote' },
-  MsgApp: { shape: 'disc', colorVar: '--msg-append', isResponse: false, name: 'append' },
-  MsgAppResp: { shape: 'disc', colorVar: '--msg-append', isResponse: true, name: 'append response' },
-  MsgHeartbeat: { shape: 'small', colorVar: '--msg-heartbeat', isResponse: false, name: 'heartbeat' },
-  MsgHeartbeatResp: {
-    shape: 'small',
-    colorVar: '--msg-heartbeat',
-    isResponse: true,
-    name: 'heartbeat response',
-  },
-  MsgSnap: { shape: 'square', colorVar: '--msg-snap', isResponse: false, name: 'snapshot' },
-  MsgProp: { shape: 'diamond', colorVar: '--msg-other', isResponse: false, name: 'forwarded proposal' },
-  MsgReadIndex: { shape: 'diamond', colorVar: '--msg-read', isResponse: false, name: 'read request' },
-  MsgReadIndexResp: { shape: 'diamond', colorVar: '--msg-read', isResponse: true, name: 'read response' },
-  MsgTransferLeader: { shape: 'star', colorVar: '--msg-other', isResponse: false, name: 'transfer request' },
-  MsgTimeoutNow: {
-    shape: 'star',
-    colorVar: '--msg-vote',
-    isResponse: false,
-    name: 'request to start an election',
-  },
+const styles: Readonly<
+  Record<PeerMessage['type'], readonly [MessageStyle['kind'], name: string, label: string | null]>
+> = {
+  MsgVote: ['vote', 'vote request', 'vote for me?'],
+  MsgVoteResp: ['vote', 'vote response', 'yes'],
+  MsgPreVote: ['vote', 'pre-vote request', 'would you vote?'],
+  MsgPreVoteResp: ['vote', 'pre-vote response', 'I would'],
+  MsgApp: ['append', 'append', null],
+  MsgAppResp: ['append', 'append response', 'stored'],
+  MsgHeartbeat: ['heartbeat', 'heartbeat', 'heartbeat'],
+  MsgHeartbeatResp: ['heartbeat', 'heartbeat response', null],
+  MsgSnap: ['snapshot', 'snapshot', 'snapshot'],
+  MsgProp: ['other', 'forwarded proposal', 'command'],
+  MsgReadIndex: ['read', 'read request', 'read'],
+  MsgReadIndexResp: ['read', 'read response', 'read index'],
+  MsgTransferLeader: ['other', 'transfer request', 'transfer'],
+  MsgTimeoutNow: ['vote', 'request to start an election', 'take over'],
 }
 
-const unknown: MessageStyle = { shape: 'small', colorVar: '--msg-other', isResponse: false, name: 'message' }
-
-/** Returns a message's style. A heartbeat that confirms a read is styled as a read. */
 export function styleOf(message: Message): MessageStyle {
-  const style = (styles as Readonly<Record<string, MessageStyle>>)[message.type] ?? unknown
+  const [kind, name, label] = styles[message.type as PeerMessage['type']] ?? ['other', 'message', null]
+  const style = { kind, name, label, isResponse: message.type.endsWith('Resp') }
+  if ('reject' in message && message.reject) return { ...style, label: kind === 'vote' ? 'no' : 'rejected' }
+  if (message.type === 'MsgApp') {
+    const [first, second] = message.entries
+    if (first === undefined) return { ...style, label: `commit ${message.commit}` }
+    return {
+      ...style,
+      label: second === undefined ? slotOf(first).text.slice(0, 16) : `${message.entries.length} entries`,
+    }
+  }
+  // A heartbeat with a context confirms the leadership for a read (thesis §6.4).
   if ((message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp') && message.context !== null)
-    return { ...style, colorVar: '--msg-read', shape: 'diamond', name: `${style.name} for a read` }
+    return {
+      ...style,
+      kind: 'read',
+      name: `${name} for a read`,
+      label: style.isResponse ? 'yes' : 'still leader?',
+    }
   return style
 }

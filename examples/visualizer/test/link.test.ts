@@ -1,11 +1,10 @@
 import { deflateRawSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { faultFreeConfig, randomConfig, type Recording } from '../../../tools/core-sim/index.ts'
-import { deflate, parseRoute, readLink, serializeRun, toFragment } from '../session/link.ts'
-import { decodeKey, decodeValue, encodeKey, encodeValue } from '../session/key-codec.ts'
+import { lessonLink, parseRoute, readLink, runLink, serializeRun, toFragment } from '../session/link.ts'
 
 const recording: Recording = {
-  config: { ...faultFreeConfig(41), voters: 3 },
+  config: { ...faultFreeConfig(41), voters: 3, disabledRules: ['one-vote'] },
   excludedFaults: [],
   script: [{ at: 5, action: { kind: 'crash', node: 'leader' } }],
   checkRecovery: false,
@@ -15,7 +14,7 @@ const linkOf = (value: unknown): string => toFragment(deflateRawSync(JSON.string
 
 describe('links', () => {
   test('round-trips a recording in a short link', async () => {
-    const hash = toFragment(await deflate(serializeRun({ recording, at: 1234.7 })))
+    const hash = (await runLink(recording, 1234.7)).slice(1)
     expect(await readLink(hash)).toEqual({ recording, at: 1234 })
     expect(hash.length).toBeLessThan(200)
   })
@@ -61,25 +60,12 @@ describe('links', () => {
 })
 
 test.each([
-  ['', { kind: 'default' }],
+  ['', { kind: 'lesson', name: 'introduction', step: 1 }],
   ['#seed=42', { kind: 'seed', seed: 42 }],
-  ['#lesson=figure-8', { kind: 'lesson', name: 'figure-8' }],
+  ['#lesson=figure-8', { kind: 'lesson', name: 'figure-8', step: 1 }],
+  [lessonLink('figure-8', 4), { kind: 'lesson', name: 'figure-8', step: 4 }],
   ['#live=127.0.0.1:8001,localhost:8002', { kind: 'live', hosts: ['127.0.0.1:8001', 'localhost:8002'] }],
   ['#live=http://127.0.0.1:8001/, ://', { kind: 'live', hosts: ['127.0.0.1:8001'] }],
 ])('parses the fragment "%s"', async (hash, route) => {
   expect(await parseRoute(hash)).toEqual(route)
-})
-
-describe('key and value encoding', () => {
-  test.each(['a', 'x', 'zz', '0', '007', 'abcde'])('round-trips the key %s', (word) => {
-    expect(decodeKey(encodeKey(word) as number)).toBe(word)
-    expect((encodeKey(word) as number) % 4).toBe(0)
-  })
-  test.each(['1', '0', '999999', 'zzzzzz', 'hello'])('round-trips the value %s', (word) => {
-    expect(decodeValue(encodeValue(word) as number)).toBe(word)
-    expect(encodeValue(word)).toBeLessThan(2 ** 32)
-  })
-  test.each(['', 'toolong7', 'ü', 'a b', '-1'])('rejects "%s" as a key and as a value', (word) => {
-    expect([encodeKey(word), encodeValue(word)]).toEqual([null, null])
-  })
 })

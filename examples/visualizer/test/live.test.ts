@@ -1,6 +1,8 @@
 import type { PeerMessage } from 'quorate'
 import type { FeedLine } from '../../kv/feed/format.ts'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { parseCommand } from '../session/command.ts'
+import { LiveApi } from '../source/live-api.ts'
 import { LiveNode } from '../source/live-node.ts'
 import { MessageTracker } from '../source/message-tracker.ts'
 
@@ -55,4 +57,17 @@ test('does not lower the durable index when a node responds to a deposed leader'
     node.handleLine({ type: 'messageSent', message } as FeedLine)
   }
   expect(synced).toEqual([5])
+})
+
+test.each([
+  ['name=Alice', '/kv/name', 'Alice'],
+  ['greeting=hello', '/kv/greeting', 'hello'],
+  ['Ü/a?b= x=1 ', '/kv/%C3%9C%2Fa%3Fb', ' x=1 '],
+])('stores the command "%s" exactly as typed', async (text, path, body) => {
+  const fetch = vi.spyOn(globalThis, 'fetch').mockResolvedValue(new Response('{}'))
+  onTestFinished(() => fetch.mockRestore())
+  const action = parseCommand('submit', text)
+  if (action?.kind !== 'submit') throw new Error('the command was refused')
+  expect(await new LiveApi('node').put(action.key, action.value)).toBe('done')
+  expect(fetch).toHaveBeenCalledWith(`http://node${path}`, { method: 'PUT', body })
 })

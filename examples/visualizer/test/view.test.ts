@@ -1,30 +1,26 @@
-/** What the stage shows of values, client requests and partitions, in real runs. */
+/** What the page shows of values, requests, partitions and logs, in real runs. */
 
-import {
-  type Action,
-  faultFreeConfig,
-  InteractiveSim,
-  type SimConfig,
-} from '../../../tools/core-sim/index.ts'
+import { type Action, faultFreeConfig, type SimConfig } from '../../../tools/core-sim/index.ts'
 import { describe, expect, test } from 'vitest'
 import { axisTicks } from '../panels/chart.ts'
-import { encodeKey, encodeValue } from '../session/key-codec.ts'
+import { emptyRecording } from '../session/default-run.ts'
 import { SimSource } from '../source/simulated.ts'
-import { transitsAt } from '../stage/client-layer.ts'
-import { formatOutcome, formatRequest } from '../trace/client.ts'
+import { explainEntry } from '../stage/logs.ts'
+import { nodeStateOf } from '../stage/node-glyph.ts'
+import { formatOutcome, formatRequest, positionOf } from '../trace/client.ts'
 import { createLog, type Effect } from '../trace/log.ts'
 import { formatCounts, sidesOf } from '../trace/partition.ts'
-import { applyEntries, formatState, type State, valuesOf } from '../trace/state-machine.ts'
-import { Trace } from '../trace/trace.ts'
-import { type ClusterView, isStale, leaderOf } from '../trace/view.ts'
+import { referenceOf, replicationOf } from '../trace/replication.ts'
+import { applyEntries, formatState, type State } from '../trace/state-machine.ts'
+import { rangeOf } from '../trace/time-series.ts'
+import { type ClusterView, isCommitted, isStale, leaderOf, nodeOf } from '../trace/view.ts'
 
 /** A cluster that has a leader. With five voters, it is n4. */
 class Cluster {
   readonly source: SimSource
 
   constructor(overrides: Partial<SimConfig> = {}) {
-    const config = { ...faultFreeConfig(7), ...overrides }
-    this.source = new SimSource({ config, excludedFaults: [], script: [], checkRecovery: false })
+    this.source = new SimSource(emptyRecording({ ...faultFreeConfig(7), ...overrides }))
     this.source.advance(2_000_000)
   }
 
@@ -39,7 +35,7 @@ class Cluster {
   }
 
   set(key: string, value: string, ms = 400, node: number | 'leader' = 'leader'): void {
-    this.act({ kind: 'submit', node, key: encodeKey(key)!, value: encodeValue(value)! }, ms)
+    this.act({ kind: 'submit', node, key, value }, ms)
   }
 
   values(): string[] {
@@ -65,21 +61,21 @@ const all = (text: string): string[] => Array.from({ length: 5 }, () => text)
 describe('values', () => {
   test('change when an entry is applied, not when it is appended', () => {
     const cluster = new Cluster()
-    cluster.set('x', '1', 20)
+    cluster.set('x', '1', 45)
     expect(cluster.values()).toEqual(all('no data'))
-    cluster.set('y', 'cat')
-    expect(cluster.values()).toEqual(all('x=1 y=cat'))
+    cluster.set('name', 'Alice')
+    expect(cluster.values()).toEqual(all('name=Alice x=1'))
   })
 
   test('go stale behind a partition, and converge without the overwritten entry', () => {
     const cluster = new Cluster()
     cluster.set('x', '1')
-    cluster.act({ kind: 'partition', groups: [[1, 4]] })
+    cluster.act({ kind: 'partition', nodes: [1, 4] })
     cluster.set('y', '9', 3000, 4)
     cluster.set('x', '2')
     expect(cluster.values()).toEqual(['x=1 stale', 'x=2', 'x=2', 'x=1 stale', 'x=2'])
     expect(cluster.requests()).toContain('set y=9 at n4: waiting')
-    cluster.act({ kind: 'heal' }, 4000)
+    cluster.act({ kind: 'partition', nodes: [] }, 4000)
     expect(cluster.values()).toEqual(all('x=2'))
     expect(cluster.requests()).toContain('set y=9 at n4: failed')
   })
@@ -92,30 +88,19 @@ describe('values', () => {
     for (const value of ['3', '4', '5', '6']) cluster.set('y', value)
     cluster.act({ kind: 'restart', node: 1 })
     expect(cluster.values()[0]).toBe('a=1 x=2 stale')
-    cluster.act({ kind: 'heal' }, 2000)
+    cluster.act({ kind: 'partition', nodes: [] }, 2000)
     expect(cluster.source.trace.records.some(({ type }) => type === 'restored')).toBe(true)
     expect(cluster.values()).toEqual(all('a=1 x=2 y=6'))
   })
 
-  test('match a read after a run with duplicate commands and failed compare-and-swaps', () => {
-    const config = { ...faultFreeConfig(7), clients: 4, keys: 1, thinkMs: 20, timeoutMs: 70 }
-    const trace = new Trace()
-    const sim = new InteractiveSim(
-      { config, excludedFaults: [], script: [], checkRecovery: false },
-      (record) => trace.push(record),
+  test('do not change with a duplicate command or a failed compare-and-swap', () => {
+    const { trace } = new Cluster({ clients: 4, keys: 1, thinkMs: 20, timeoutMs: 70 }).source
+    const changes = trace.records.flatMap((record) =>
+      record.type === 'applied' && record.skipped === true
+        ? nodeOf(trace.view(record.at), record.node)?.state?.index === record.index
+        : [],
     )
-    for (let at = 2_000_000; at < 3_500_000; at += 50_000) {
-      sim.run(at)
-      sim.act({ kind: 'read', node: 'leader', key: 0 })
-    }
-    expect(trace.records.some((record) => record.type === 'applied' && record.skipped === true)).toBe(true)
-    const reads = trace.records.flatMap((record, index) => {
-      if (record.type !== 'responded') return []
-      const [shown] = valuesOf(leaderOf(trace.viewAfter(index))!.state)
-      return { shown: Number(shown?.value), read: record.response.value }
-    })
-    expect(reads.length).toBeGreaterThan(20)
-    expect(reads.map(({ shown }) => shown)).toEqual(reads.map(({ read }) => read))
+    expect(new Set(changes)).toEqual(new Set([false]))
   })
 
   const stateOf = (...writes: Effect[]): State => {
@@ -145,28 +130,24 @@ describe('values', () => {
 })
 
 describe('the client', () => {
-  test('sends a request that waits at its node, and receives the response', () => {
+  test('has its request drawn at the leader before the leader appends or sends the entry', () => {
     const cluster = new Cluster()
     const { trace, endTime: sentAt } = cluster.source
     cluster.set('x', '1')
+    const appendedAt = trace.records.find(({ at }) => nodeOf(trace.view(at), 4)?.log.last === 3)!.at
     const respondedAt = cluster.view.requests[0]!.response!.at
-    const drawn = (t: number): string[] =>
-      transitsAt(trace.view(t).requests, t).map(({ node, text, fraction }) => `${text} n${node} ${fraction}`)
-    expect(
-      [sentAt - 1, sentAt, respondedAt - 1, respondedAt, respondedAt + 30_000, respondedAt + 40_000].map(
-        drawn,
-      ),
-    ).toEqual([[], ['set x=1 n4 0'], ['set x=1 n4 1'], ['OK n4 1'], ['OK n4 0.25'], []])
+    const times = [sentAt, appendedAt, respondedAt, respondedAt + 12_500, respondedAt + 25_000]
+    expect(times.map((t) => positionOf(trace.view(t).requests[0]!, t))).toEqual([0, 1, 1, 0.5, null])
   })
 
   test.each([1, 5])('lists the outcome of each request to %i nodes', (voters) => {
     const cluster = new Cluster({ voters })
     const at = `at n${leaderOf(cluster.view)?.id}`
-    const read = { kind: 'read', node: 'leader', key: encodeKey('x')! } as const
+    const read = { kind: 'read', node: 'leader', key: 'x' } as const
     cluster.act(read, 400)
     cluster.set('x', '1')
     cluster.act(read, 400)
-    cluster.set('x', '2', 0)
+    cluster.set('x', '2', 25)
     cluster.act({ kind: 'crash', node: 'leader' })
     expect(cluster.requests()).toEqual([
       `read x ${at}: not set`,
@@ -180,29 +161,29 @@ describe('the client', () => {
 describe('sides', () => {
   test('are found for non-adjacent nodes, and merge when the network heals', () => {
     const cluster = new Cluster()
-    cluster.act({ kind: 'partition', groups: [[2, 4]] })
+    cluster.act({ kind: 'partition', nodes: [2, 4] })
     expect(cluster.sides()).toEqual(['135: majority, 3 of 5 voters', '24: none, 2 of 5 voters'])
-    cluster.act({ kind: 'heal' })
+    cluster.act({ kind: 'partition', nodes: [] })
     expect(cluster.sides()).toEqual(['12345: majority, 5 of 5 voters'])
   })
 
   test('have no majority in an even split', () => {
     const cluster = new Cluster({ voters: 4 })
-    cluster.act({ kind: 'partition', groups: [[1, 2]] })
-    expect(cluster.sides()).toEqual(['12: none, 2 of 4 voters', '34: none, 2 of 4 voters'])
+    cluster.act({ kind: 'partition', nodes: [1, 2] })
+    expect(cluster.sides()).toEqual(['34: none, 2 of 4 voters', '12: none, 2 of 4 voters'])
   })
 
   test.each(['crash', 'pause'] as const)('do not count a node after a %s', (kind) => {
     const cluster = new Cluster()
-    cluster.act({ kind: 'partition', groups: [[1, 2]] })
+    cluster.act({ kind: 'partition', nodes: [1, 2] })
     cluster.act({ kind, node: 5 }, 1)
-    expect(cluster.sides()).toEqual(['12: none, 2 of 5 voters', '345: none, 2 of 5 voters'])
+    expect(cluster.sides()).toEqual(['345: none, 2 of 5 voters', '12: none, 2 of 5 voters'])
   })
 
   test('do not count learners', () => {
     const cluster = new Cluster({ voters: 3, learners: 2 })
-    cluster.act({ kind: 'partition', groups: [[1, 4, 5]] })
-    expect(cluster.sides()).toEqual(['145: none, 1 of 3 voters', '23: majority, 2 of 3 voters'])
+    cluster.act({ kind: 'partition', nodes: [1, 4, 5] })
+    expect(cluster.sides()).toEqual(['23: majority, 2 of 3 voters', '145: none, 1 of 3 voters'])
   })
 
   test('need both majorities in a joint configuration', () => {
@@ -212,23 +193,60 @@ describe('sides', () => {
       { type: 'RemoveNode', nodeId: 1 },
     ] as const
     cluster.act({ kind: 'change', changes, transition: 'explicit' }, 1500)
-    cluster.act({ kind: 'partition', groups: [[1, 2, 3]] })
+    cluster.act({ kind: 'partition', nodes: [1, 2, 3] })
     expect(cluster.sides()).toEqual([
-      '123: none, 3 of 5 old, 2 of 5 new voters',
       '456: none, 2 of 5 old, 3 of 5 new voters',
+      '123: none, 3 of 5 old, 2 of 5 new voters',
     ])
-    cluster.act({ kind: 'partition', groups: [[2, 3, 4]] })
+    cluster.act({ kind: 'partition', nodes: [2, 3, 4] })
     expect(cluster.sides()[1]).toBe('234: majority, 3 of 5 old, 3 of 5 new voters')
   })
+})
 
-  test('are not separated by one-way cuts, but need links in both directions for a majority', () => {
-    const cluster = new Cluster({ voters: 3 })
-    cluster.act({ kind: 'cut', from: 1, to: 2 })
-    cluster.act({ kind: 'cut', from: 1, to: 3 })
-    expect(cluster.sides()).toEqual(['123: majority, 2 of 3 voters'])
-    cluster.act({ kind: 'cut', from: 2, to: 3 })
-    expect(cluster.sides()).toEqual(['123: none, 1 of 3 voters'])
+test('marks a replaced leader as old, and reports its log of the same length as different', () => {
+  const cluster = new Cluster()
+  cluster.act({ kind: 'partition', nodes: [4, 5] }, 75)
+  cluster.set('x', '1', 0, 4)
+  while (leaderOf(cluster.view)?.id === 4) cluster.source.advance(cluster.source.endTime + 1000)
+  const { view } = cluster
+  expect(view.nodes.map((node) => nodeStateOf(node, view))).toEqual([
+    'follower',
+    'leader',
+    'follower',
+    'old leader',
+    'follower',
+  ])
+  expect(view.nodes.map(({ log }) => log.last)).toEqual([2, 3, 2, 3, 3])
+  expect(view.nodes.map((node) => replicationOf(node, referenceOf(view)!).text)).toEqual([
+    '1 behind',
+    'up to date',
+    '1 behind',
+    'differs from index 3',
+    'differs from index 3',
+  ])
+})
+
+test('keeps an entry committed, and explains why, when a restart lowers the commit index', () => {
+  const cluster = new Cluster()
+  cluster.set('x', '1')
+  const restarted = [1, 2, 3, 4, 5].flatMap((node) => {
+    for (const kind of ['crash', 'restart', 'crash', 'restart'] as const) cluster.act({ kind, node })
+    return cluster.view.nodes.filter(({ id, commit }) => id === node && commit < 3)
   })
+  expect(restarted.length).toBeGreaterThan(0)
+  for (const node of restarted) {
+    expect(isCommitted(node, 3)).toBe(true)
+    expect(explainEntry(node, 3)).toMatch(/restart has reset/)
+  }
+})
+
+test.each([
+  [0, 0.9, 1],
+  [0, 12.1, 25],
+  [0, 3600, 5000],
+  [60, 64, 65],
+])('fits the timeline to a run from %d s to %d s', (from, end, to) => {
+  expect(rangeOf(from * 1e6, end * 1e6).to).toBe(to * 1e6)
 })
 
 test.each([

@@ -1,49 +1,48 @@
 /** The client's requests and their responses. */
 
-import type { Action, ClientResponse } from '../../../tools/core-sim/index.ts'
-import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import type { TraceRecord } from './record.ts'
 
-export interface RequestView {
-  readonly action: Extract<Action, { kind: 'submit' | 'read' }>
-  /** The node that received the request. */
-  readonly node: number
-  readonly sentAt: number
-  /** `null` while the client waits. */
-  readonly response: (ClientResponse & { readonly at: number }) | null
+type Response = Extract<TraceRecord, { type: 'responded' }>
+
+export type RequestView = Extract<TraceRecord, { type: 'requested' }> & {
+  /** `null` until the node has responded. */
+  readonly response: Response | null
 }
 
 /** The number of recent requests that are kept after their response. */
 const historyLength = 8
+/** How long a response takes to reach the client. */
+const responseDuration = 25_000
 
 export function addRequest(requests: readonly RequestView[], request: RequestView): readonly RequestView[] {
   const firstRecent = requests.length - historyLength + 1
   return [...requests.filter(({ response }, index) => response === null || index >= firstRecent), request]
 }
 
-/** Completes the oldest matching request. A node responds to the requests for one key in order. */
-export function addResponse(
-  requests: readonly RequestView[],
-  { at, node, request: kind, key, response }: Extract<TraceRecord, { type: 'responded' }>,
-): readonly RequestView[] {
-  const match = requests.find(
-    (item) =>
-      item.response === null && item.node === node && item.action.kind === kind && item.action.key === key,
-  )
-  return requests.map((item) => (item === match ? { ...item, response: { ...response, at } } : item))
+export function addResponse(requests: readonly RequestView[], response: Response): readonly RequestView[] {
+  return requests.map((request) => (request.id === response.id ? { ...request, response } : request))
+}
+
+/**
+ * Returns where a request or its response is at time `t`, from 0 at the client to 1 at the node. A request stays at its
+ * node until the response leaves. Returns `null` once the client knows the outcome.
+ */
+export function positionOf({ at, arrival, response }: RequestView, t: number): number | null {
+  if (response === null) return t >= arrival ? 1 : (t - at) / (arrival - at)
+  // No node sends the outcome `unknown`: the client has lost its connection.
+  if (response.status === 'unknown' || t >= response.at + responseDuration) return null
+  return 1 - (t - response.at) / responseDuration
 }
 
 /** Formats a request, such as `set x=1`. */
-export function formatRequest({ action }: RequestView): string {
-  const key = decodeKey(action.key)
-  return action.kind === 'read' ? `read ${key}` : `set ${key}=${decodeValue(action.value)}`
+export function formatRequest({ key, value }: RequestView): string {
+  return value === null ? `read ${key}` : `set ${key}=${value}`
 }
 
 /** Formats the outcome of a request, such as `OK`, `x=1` or `waiting`. */
-export function formatOutcome({ action, response }: RequestView): string {
+export function formatOutcome({ key, value, response }: RequestView): string {
   if (response === null) return 'waiting'
   if (response.status !== 'done') return response.status === 'lost' ? 'failed' : 'unknown'
-  if (action.kind === 'submit') return 'OK'
-  const { value } = response
-  return typeof value === 'number' && value > 0 ? `${decodeKey(action.key)}=${decodeValue(value)}` : 'not set'
+  if (value !== null) return 'OK'
+  return response.value === null ? 'not set' : `${key}=${response.value}`
 }

@@ -2,16 +2,14 @@
 
 import type { TraceEvent } from 'quorate'
 import type { Action } from '../../../tools/core-sim/index.ts'
-import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'
+import { formatRequest } from './client.ts'
 import type { TraceRecord } from './record.ts'
 import { nodeName } from './names.ts'
 
 /** A filter category of the event list. */
 export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'
-
-export const topics: readonly Topic[] = ['election', 'log', 'message', 'node', 'member', 'action', 'other']
 
 export interface Description {
   readonly topic: Topic
@@ -58,15 +56,9 @@ const recordFormatters: RecordFormatters = {
       record.node,
       record.at === 0
         ? `${nodeName(record.node)} starts for the first time`
-        : `${nodeName(record.node)} restarts from its disk, with last index ${record.log.firstIndex - 1 + record.log.entries.length}`,
+        : `${nodeName(record.node)} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`,
     ),
   stopped: (record) => notable('node', record.node, `${nodeName(record.node)} is down`),
-  unreadable: (record) =>
-    notable(
-      'node',
-      record.node,
-      `${nodeName(record.node)} cannot start: its log is corrupt, and it may have lost acknowledged entries`,
-    ),
   sent: ({ node, message }) =>
     routine(
       'message',
@@ -110,19 +102,20 @@ const recordFormatters: RecordFormatters = {
       record.node,
       `${nodeName(record.node)} installs the snapshot at index ${record.index} (§7)`,
     ),
-  action: (record) => ({
-    topic: 'action',
-    node: null,
-    isNotable: true,
-    text:
-      record.refused === null
-        ? formatAction(record.action)
-        : `${formatAction(record.action)} (rejected: ${formatReason(record.refused)})`,
-  }),
-  responded: (record) => notable('action', record.node, formatResponse(record)),
+  action: ({ action, refused }) => {
+    const text = formatAction(action)
+    return text === null || refused !== null ? null : notable('action', null, text)
+  },
+  requested: (record) =>
+    notable(
+      'action',
+      record.node,
+      `The client asks ${nodeName(record.node)} to ${formatRequest({ ...record, response: null })}`,
+    ),
+  responded: ({ node, status }) =>
+    notable('action', node, `The request to ${nodeName(node)} ${outcomes[status]}`),
   failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
   raw: ({ node, text }) => notable('other', node, text),
-  delayed: () => null,
   arrived: () => null,
   received: () => null,
   status: () => null,
@@ -133,16 +126,11 @@ export function describeRecord(record: TraceRecord): Description | null {
   return (recordFormatters[record.type] as (record: TraceRecord) => Description | null)(record)
 }
 
-function formatResponse({ request, key, response }: Extract<TraceRecord, { type: 'responded' }>): string {
-  const name = `key “${decodeKey(key)}”`
-  if (response.status === 'lost')
-    return `The ${request === 'read' ? 'read' : 'write'} of ${name} failed and can be retried`
-  if (response.status === 'unknown') return `The outcome of the request for ${name} is unknown`
-  if (request === 'submit') return `The write of ${name} succeeded at index ${response.index ?? '?'}`
-  const value =
-    typeof response.value === 'number' && response.value > 0 ? decodeValue(response.value) : 'nothing'
-  return `The client reads ${name}: ${value}, as of entry ${response.index ?? '?'}`
-}
+const outcomes = {
+  done: 'has succeeded',
+  lost: 'has failed and can be retried',
+  unknown: 'may or may not take effect',
+} as const
 
 type EventFormatters = {
   readonly [Type in TraceEvent['type']]?: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
@@ -182,7 +170,7 @@ const eventFormatters: EventFormatters = {
     notable(
       'election',
       event.node,
-      `${nodeName(event.node)} grants ${nodeName(event.candidate)} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm}: the candidate’s log is up to date (§5.4.1)`,
+      `${nodeName(event.node)} grants ${nodeName(event.candidate)} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm} (§5.2)`,
     ),
   voteRejected: (event) =>
     notable(
@@ -287,17 +275,17 @@ function describeTraceEvent(event: TraceEvent): Description {
   )
 }
 
-export function formatAction(action: Action): string {
+/** Returns `null` for an action whose effect has a record of its own. */
+function formatAction(action: Action): string | null {
   switch (action.kind) {
     case 'submit':
-      return `The client sets ${decodeKey(action.key)}=${decodeValue(action.value)} at ${formatTarget(action.node)}`
     case 'read':
-      return `The client reads ${decodeKey(action.key)} at ${formatTarget(action.node)}`
     case 'crash':
     case 'restart':
+      return null
     case 'pause':
     case 'resume':
-      return `${formatTarget(action.node)} ${processVerbs[action.kind]}`
+      return `${formatTarget(action.node)} ${action.kind}s`
     case 'campaign':
       return `${formatTarget(action.node)} is asked to start an election`
     case 'transfer':
@@ -306,42 +294,20 @@ export function formatAction(action: Action): string {
       return action.changes.length === 0
         ? 'Leave the joint configuration'
         : `Membership: ${action.changes.map(({ type, nodeId }) => `${changeLabels[type]} ${nodeName(nodeId)}`).join(', ')}`
-    case 'cut':
-      return `The link ${nodeName(action.from)} → ${nodeName(action.to)} is cut`
-    case 'reconnect':
-      return `The link ${nodeName(action.from)} → ${nodeName(action.to)} is reconnected`
     case 'partition':
-      return `Partition: ${action.groups.map((ids) => ids.map((id) => nodeName(id)).join(' ')).join(' | ')} | the rest`
-    case 'heal':
-      return 'The network is healed'
-    case 'link':
-      return `${nodeName(action.from)} → ${nodeName(action.to)}: ${action.loss / 10_000} % loss, ${action.delay / 1000} ms extra delay`
-    case 'message':
-      return `Message ${action.id} ${messageVerbs[action.operation]}${action.operation === 'delay' ? ` by ${action.delay / 1000} ms` : ''}`
-    case 'disk':
-      return `Disk of ${nodeName(action.node)}: ${diskFaultLabels[action.fault]}`
+      return action.nodes.length === 0
+        ? 'The network is repaired'
+        : `A partition cuts off ${action.nodes.map((id) => nodeName(id)).join(', ')}`
+    case 'delay':
+      return `Messages are delayed by ${action.delay / 1000} ms`
   }
 }
 
-const processVerbs = {
-  crash: 'crashes',
-  restart: 'restarts',
-  pause: 'pauses',
-  resume: 'resumes',
-} as const
-const messageVerbs = { drop: 'is lost', delay: 'is delayed', repeat: 'arrives twice' } as const
 const changeLabels = {
   AddNode: 'voter',
   RemoveNode: 'remove',
   AddLearnerNode: 'learner',
   UpdateNode: 'update',
-} as const
-const diskFaultLabels = {
-  stall: 'stalled',
-  fail: 'the next fsync fails',
-  dropFsync: 'fsync is ignored',
-  restoreFsync: 'fsync works again',
-  bitRot: 'a record is corrupted',
 } as const
 
 function formatTarget(target: number | 'leader'): string {
@@ -370,7 +336,7 @@ const reasonLabels: Readonly<Record<string, string>> = {
   'not-joint': 'the configuration is not joint',
   'invalid-conf-change': 'the resulting configuration would be invalid',
   // Simulator
-  'the run is over': 'the run has ended; rewind to create a branch',
+  'the run is over': 'the run has ended; rewind to try something else',
 }
 
 /** Explains a reason code. Other text is returned unchanged. */

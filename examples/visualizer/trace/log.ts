@@ -4,8 +4,7 @@
  */
 
 import type { Entry } from 'quorate'
-import { type Command, readCommand } from '../../../tools/core-sim/index.ts'
-import { decodeKey, decodeValue } from '../session/key-codec.ts'
+import { readWrite } from '../../../tools/core-sim/index.ts'
 import { nodeName } from './names.ts'
 
 /** The displayed form of a log entry. */
@@ -83,8 +82,6 @@ export function compact(log: LogView, index: number): LogView {
   return index <= log.base ? log : index >= log.last ? emptyLog(index) : { ...log, base: index }
 }
 
-/** Client IDs above this belong to interactive commands, whose keys and values encode text. */
-const interactiveClientBase = 1_000_000
 const slotCache = new WeakMap<Entry, Slot>()
 
 /** Returns the displayed form of an entry. It is cached, so that `append` can compare by identity. */
@@ -103,17 +100,9 @@ function makeSlot(entry: Entry): Slot {
   const { index, term } = entry
   if (entry.type !== 'EntryNormal') return { index, term, kind: 'change', text: formatChange(entry) }
   if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: 'no-op' }
-  const command = readCommand(entry.data)
-  if (command === null) return { index, term, kind: 'command', text: `${entry.data.length} bytes` }
-  return { index, term, kind: 'command', ...describeCommand(command) }
-}
-
-function describeCommand({ kind, client, key, value, expected }: Command): Pick<Slot, 'text' | 'writes'> {
-  const [name, text] =
-    client > interactiveClientBase ? [decodeKey(key), decodeValue(value)] : [`k${key}`, String(value)]
-  if (kind === 'append') return { text: `${name} add ${text}`, writes: [{ key: name, value: `[…${text}]` }] }
-  const condition = kind === 'cas' ? ` if ${expected === 0 ? 'unset' : expected}` : ''
-  return { text: `${name}=${text}${condition}`, writes: [{ key: name, value: text }] }
+  const write = readWrite(entry.data)
+  if (write === null) return { index, term, kind: 'command', text: `${entry.data.length} bytes` }
+  return { index, term, kind: 'command', text: `${write.key}=${write.value}`, writes: [write] }
 }
 
 const changeWords = {

@@ -1,19 +1,10 @@
 /** The pure reducer from trace records to cluster views. */
 
-import type { Action } from '../../../tools/core-sim/index.ts'
 import { addRequest, addResponse } from './client.ts'
 import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
 import { applyEntries, stateAt, versionOf } from './state-machine.ts'
-import {
-  type ClusterView,
-  type FlightView,
-  leaderOf,
-  type LinkView,
-  type LossView,
-  nodeOf,
-  type NodeView,
-} from './view.ts'
+import { type ClusterView, type FlightView, leaderOf, type LossView, nodeOf, type NodeView } from './view.ts'
 
 /** How long a lost message stays visible, in microseconds. */
 export const lossDuration = 60_000
@@ -25,25 +16,11 @@ export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
     case 'started':
       return withNewestState(onStarted(view, record), record.node)
     case 'stopped':
-      return withNode(view, record.node, (node) => ({
-        ...node,
-        isUp: false,
-        inbox: [],
-        pendingIo: noPendingIo,
-      }))
-    case 'unreadable':
-      return withNode(view, record.node, (node) => ({ ...node, isUp: false, isUnreadable: true }))
+      return withNode(view, record.node, (node) => ({ ...node, isUp: false, inbox: [] }))
     case 'traced':
       return onTraced(view, record)
     case 'sent':
       return { ...view, flights: [...view.flights, flightOf(record)] }
-    case 'delayed':
-      return {
-        ...view,
-        flights: view.flights.map((flight) =>
-          flight.id === record.id ? { ...flight, arrival: record.arrival } : flight,
-        ),
-      }
     case 'arrived':
       return onArrived(view, record)
     case 'lost':
@@ -76,6 +53,8 @@ export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
       return record.refused === null ? onAction(view, record) : view
     case 'failed':
       return { ...view, violation: { invariant: record.invariant, message: record.message, at: record.at } }
+    case 'requested':
+      return { ...view, requests: addRequest(view.requests, { ...record, response: null }) }
     case 'responded':
       return { ...view, requests: addResponse(view.requests, record) }
     case 'raw':
@@ -84,26 +63,22 @@ export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
   }
 }
 
-const noPendingIo: NodeView['pendingIo'] = { writes: [], held: [], toApply: [] }
-
 function newNode(id: number): NodeView {
   return {
     id,
     isUp: false,
-    isUnreadable: false,
+    isPaused: false,
     status: null,
     statusAt: 0,
-    pendingIo: noPendingIo,
-    condition: { paused: false, stalled: false },
-    ignoresFsync: false,
+    votes: [],
     log: emptyLog(0),
     durable: 0,
     commit: 0,
+    formerCommit: 0,
     applied: 0,
     state: null,
     snapshot: 0,
     inbox: [],
-    truncatedAt: -Infinity,
     truncatedFrom: 0,
   }
 }
@@ -127,11 +102,12 @@ function onStarted(view: ClusterView, { node: id, applied, log }: RecordOf<'star
     return {
       ...newNode(id),
       isUp: true,
-      ignoresFsync: node.ignoresFsync,
       status: node.status,
       log: stored,
       durable: base + slots.length,
       commit: Math.max(applied, log.snapshot?.index ?? 0),
+      // Beyond the durable index, the disk may still hold entries that the node had replaced.
+      formerCommit: Math.min(Math.max(node.commit, node.formerCommit), node.durable),
       applied,
       state: known === view.state ? applyEntries(known, stored, versionOf(known), applied) : known,
       snapshot: log.snapshot?.index ?? 0,
@@ -152,7 +128,7 @@ function withNewestState(view: ClusterView, id: number): ClusterView {
   return versionOf(state) > versionOf(view.state) ? { ...view, state } : view
 }
 
-function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>): ClusterView {
+function onTraced(view: ClusterView, { node: id, event }: RecordOf<'traced'>): ClusterView {
   if (event.type === 'entriesAppended')
     return withNode(view, id, (node) => {
       const { truncatedFrom } = event
@@ -162,10 +138,18 @@ function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>
         ...node,
         log: append(truncate(node.log, truncatedFrom), slots),
         durable: Math.min(node.durable, truncatedFrom - 1),
-        truncatedAt: at,
         truncatedFrom,
       }
     })
+  // A violation ends the run before the node reports its next status.
+  if (event.type === 'roleChanged')
+    return withNode(view, id, (node) => ({
+      ...node,
+      status: node.status && { ...node.status, role: event.to, term: event.term },
+    }))
+  if (event.type === 'electionStarted') return withNode(view, id, (node) => ({ ...node, votes: [] }))
+  if (event.type === 'voteCounted' && event.granted)
+    return withNode(view, id, (node) => ({ ...node, votes: [...new Set([...node.votes, event.voter])] }))
   if (event.type === 'committed') return withNode(view, id, (node) => ({ ...node, commit: event.to }))
   if (event.type === 'snapshotRestored')
     return withNode(view, id, (node) => ({ ...node, log: emptyLog(event.index), commit: event.index }))
@@ -174,15 +158,9 @@ function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>
   return view
 }
 
-function onAction(view: ClusterView, { at, action }: RecordOf<'action'>): ClusterView {
-  if (action.kind === 'submit' || action.kind === 'read') {
-    const node = action.node === 'leader' ? leaderOf(view)?.id : action.node
-    if (node === undefined) return view
-    return { ...view, requests: addRequest(view.requests, { action, node, sentAt: at, response: null }) }
-  }
-  if (action.kind !== 'disk' || (action.fault !== 'dropFsync' && action.fault !== 'restoreFsync'))
-    return updateLinks(view, action)
-  return withNode(view, action.node, (node) => ({ ...node, ignoresFsync: action.fault === 'dropFsync' }))
+function onAction(view: ClusterView, { action }: RecordOf<'action'>): ClusterView {
+  if (action.kind === 'partition') return { ...view, separated: action.nodes }
+  return action.kind === 'delay' ? { ...view, delay: action.delay } : view
 }
 
 function flightOf({ id, node, message, at, arrival }: RecordOf<'sent'>): FlightView {
@@ -202,7 +180,7 @@ function onArrived(view: ClusterView, { id, node }: RecordOf<'arrived'>): Cluste
 function onLost(view: ClusterView, { id, node, message, at }: RecordOf<'lost'>): ClusterView {
   const flight = view.flights.find((item) => item.id === id)
   const sentAt = flight?.sentAt ?? at
-  const loss: LossView = { id, from: node, to: message.to, message, sentAt, at }
+  const loss: LossView = { from: node, to: message.to, message, sentAt, at }
   return {
     ...view,
     flights: flight === undefined ? view.flights : view.flights.filter((item) => item !== flight),
@@ -210,17 +188,13 @@ function onLost(view: ClusterView, { id, node, message, at }: RecordOf<'lost'>):
   }
 }
 
-function onStatus(
-  view: ClusterView,
-  { at, node: id, status, pendingIo, condition }: RecordOf<'status'>,
-): ClusterView {
+function onStatus(view: ClusterView, { at, node: id, status, isPaused }: RecordOf<'status'>): ClusterView {
   const changed = withNode(view, id, (node) => ({
     ...node,
     isUp: true,
     status,
     statusAt: at,
-    pendingIo,
-    condition,
+    isPaused,
     commit: Math.max(node.commit, status.commit),
     log: compact(node.log, status.firstIndex - 1),
   }))
@@ -228,49 +202,4 @@ function onStatus(
   return isAuthoritative && status.confState.voters.length > 0
     ? { ...changed, config: status.confState }
     : changed
-}
-
-/** Updates the links for a network action. */
-function updateLinks(view: ClusterView, action: Action): ClusterView {
-  switch (action.kind) {
-    case 'cut':
-    case 'reconnect':
-      return withLink(view, action.from, action.to, { isCut: action.kind === 'cut' })
-    case 'link':
-      return withLink(view, action.from, action.to, { loss: action.loss, delay: action.delay })
-    case 'heal':
-      return { ...view, links: [] }
-    case 'partition': {
-      const ids = view.nodes.map(({ id }) => id)
-      const group = (id: number): number => action.groups.findIndex((members) => members.includes(id))
-      let next: ClusterView = { ...view, links: view.links.map((link) => ({ ...link, isCut: false })) }
-      for (const from of ids)
-        for (const to of ids)
-          if (from !== to && group(from) !== group(to)) next = withLink(next, from, to, { isCut: true })
-      return { ...next, links: next.links.filter(isFaulty) }
-    }
-    case 'submit':
-    case 'read':
-    case 'crash':
-    case 'restart':
-    case 'pause':
-    case 'resume':
-    case 'campaign':
-    case 'transfer':
-    case 'change':
-    case 'message':
-    case 'disk':
-      return view
-  }
-}
-
-function withLink(view: ClusterView, from: number, to: number, changes: Partial<LinkView>): ClusterView {
-  const existing = view.links.find((link) => link.from === from && link.to === to)
-  const link = { ...(existing ?? { from, to, isCut: false, loss: 0, delay: 0 }), ...changes }
-  const others = view.links.filter((item) => item !== existing)
-  return { ...view, links: isFaulty(link) ? [...others, link] : others }
-}
-
-function isFaulty({ isCut, loss, delay }: LinkView): boolean {
-  return isCut || loss > 0 || delay > 0
 }

@@ -2,21 +2,12 @@
 
 import type { TraceRecord } from './record.ts'
 
-export type MarkKind =
-  | 'election'
-  | 'leader'
-  | 'crash'
-  | 'start'
-  | 'action'
-  | 'change'
-  | 'snapshot'
-  | 'violation'
+export type MarkKind = 'leader' | 'crash' | 'start' | 'violation'
 
 /** A marker on the timeline. */
 export interface Mark {
   readonly at: number
   readonly kind: MarkKind
-  readonly node: number | null
 }
 
 /** A value that holds from `at` until the next sample. */
@@ -30,8 +21,6 @@ export const bucketDuration = 100_000
 
 export class TimeSeries {
   readonly marks: Mark[] = []
-  /** The times of all marks, commits and client responses. */
-  readonly notableTimes: number[] = []
   readonly terms: Sample[] = []
   readonly commits: Sample[] = []
   /** The start times of elections. */
@@ -45,35 +34,38 @@ export class TimeSeries {
       while (this.messages.length <= bucket) this.messages.push(0)
       this.messages[bucket] = (this.messages[bucket] ?? 0) + 1
     } else if (record.type === 'traced') this.#addTraceEvent(record)
-    else if (record.type === 'action' && record.refused === null) this.#addMark(record, 'action', null)
-    else if (record.type === 'stopped') this.#addMark(record, 'crash', record.node)
-    else if (record.type === 'started' && record.at > 0) this.#addMark(record, 'start', record.node)
-    else if (record.type === 'configured') this.#addMark(record, 'change', record.node)
-    else if (record.type === 'restored') this.#addMark(record, 'snapshot', record.node)
-    else if (record.type === 'failed') this.#addMark(record, 'violation', null)
-    else if (record.type === 'responded') this.notableTimes.push(record.at)
+    else if (record.type === 'stopped') this.marks.push({ at: record.at, kind: 'crash' })
+    else if (record.type === 'started' && record.at > 0) this.marks.push({ at: record.at, kind: 'start' })
+    else if (record.type === 'failed') this.marks.push({ at: record.at, kind: 'violation' })
   }
 
-  #addTraceEvent(record: Extract<TraceRecord, { type: 'traced' }>): void {
-    const { event, node } = record
-    if (event.type === 'electionStarted') {
-      this.elections.push(record.at)
-      this.#addMark(record, 'election', node)
-    } else if (event.type === 'leaderElected') this.#addMark(record, 'leader', node)
-    else if (event.type === 'committed' && pushIfHigher(this.commits, record.at, event.to))
-      this.notableTimes.push(record.at)
-    if (event.term > (this.terms.at(-1)?.value ?? 0)) pushIfHigher(this.terms, record.at, event.term)
-  }
-
-  #addMark(record: TraceRecord, kind: MarkKind, node: number | null): void {
-    this.marks.push({ at: record.at, kind, node })
-    this.notableTimes.push(record.at)
+  #addTraceEvent({ at, event }: Extract<TraceRecord, { type: 'traced' }>): void {
+    if (event.type === 'electionStarted') this.elections.push(at)
+    else if (event.type === 'leaderElected') this.marks.push({ at, kind: 'leader' })
+    else if (event.type === 'committed') pushIfHigher(this.commits, at, event.to)
+    pushIfHigher(this.terms, at, event.term)
   }
 }
 
-/** Appends `value` if it is a new maximum, and returns whether it was. */
-function pushIfHigher(samples: Sample[], at: number, value: number): boolean {
-  const isHigher = value > (samples.at(-1)?.value ?? 0)
-  if (isHigher) samples.push({ at, value })
-  return isHigher
+/** The time range of the timeline and the charts. */
+export interface TimeRange {
+  readonly from: number
+  readonly to: number
+  /** Round times for the labels of an axis. */
+  readonly ticks: readonly number[]
+}
+
+/** Returns a range that covers a run from `from` to `end`. It grows in steps, so that the picture rarely moves. */
+export function rangeOf(from: number, end: number): TimeRange {
+  for (let magnitude = 100_000; ; magnitude *= 10)
+    for (const step of [magnitude, 2 * magnitude, 5 * magnitude])
+      if (from + 5 * step >= end) {
+        const first = Math.ceil(from / step) * step
+        return { from, to: from + 5 * step, ticks: [0, 1, 2, 3, 4].map((index) => first + index * step) }
+      }
+}
+
+/** Appends `value` if it is a new maximum. */
+function pushIfHigher(samples: Sample[], at: number, value: number): void {
+  if (value > (samples.at(-1)?.value ?? 0)) samples.push({ at, value })
 }

@@ -19,6 +19,11 @@ export class Trace {
     return this.#records
   }
 
+  /** The time of the first record. */
+  get start(): number {
+    return this.#records[0]?.at ?? 0
+  }
+
   /** The time of the last record. */
   get end(): number {
     return this.#records.at(-1)?.at ?? 0
@@ -44,11 +49,7 @@ export class Trace {
 
   /** Returns the cluster state at time `t`. */
   view(t: number): ClusterView {
-    return this.viewAfter(this.countAt(t))
-  }
-
-  /** Returns the cluster state after the first `count` records. */
-  viewAfter(count: number): ClusterView {
+    const count = this.countAt(t)
     if (count >= this.#records.length) return this.#head
     const checkpoint = Math.floor(count / checkpointInterval)
     let from = { count: checkpoint * checkpointInterval, view: this.#checkpoints[checkpoint] as ClusterView }

@@ -1,9 +1,9 @@
 /** The immutable state of the cluster at one point in time. */
 
 import type { ConfState, PeerMessage, Status } from 'quorate'
-import type { NodeCondition, PendingIo } from '../../../tools/core-sim/index.ts'
 import type { RequestView } from './client.ts'
-import type { LogView } from './log.ts'
+import { type LogView, slotAt } from './log.ts'
+import { nodeName } from './names.ts'
 import { type State, versionOf } from './state-machine.ts'
 
 /** A message that is in flight or queued at its receiver. */
@@ -18,7 +18,6 @@ export interface FlightView {
 
 /** A recently lost message. */
 export interface LossView {
-  readonly id: number | null
   readonly from: number
   readonly to: number
   readonly message: PeerMessage
@@ -29,39 +28,29 @@ export interface LossView {
 export interface NodeView {
   readonly id: number
   readonly isUp: boolean
-  /** The node cannot start because its disk is corrupt. */
-  readonly isUnreadable: boolean
+  readonly isPaused: boolean
   /** The last reported status, or `null` before the first report. */
   readonly status: Status | null
   readonly statusAt: number
-  readonly pendingIo: PendingIo
-  readonly condition: NodeCondition
-  /** The disk acknowledges fsync without persisting. */
-  readonly ignoresFsync: boolean
+  /** The nodes whose votes it has received in its last election. */
+  readonly votes: readonly number[]
   readonly log: LogView
   /** The last index that would survive a power failure. */
   readonly durable: number
   readonly commit: number
+  /**
+   * The commit index before the last crash. It is not synced to disk (figure 2), so `commit` can be lower after a restart.
+   * The entries up to here are committed nevertheless.
+   */
+  readonly formerCommit: number
   readonly applied: number
   readonly state: State
   /** The index of its newest snapshot. */
   readonly snapshot: number
   /** Messages that have arrived but have not been processed. */
   readonly inbox: readonly FlightView[]
-  /** The time and first index of the last log truncation. */
-  readonly truncatedAt: number
+  /** The first index of the last log truncation, or 0. */
   readonly truncatedFrom: number
-}
-
-/** One direction of a faulty link. */
-export interface LinkView {
-  readonly from: number
-  readonly to: number
-  readonly isCut: boolean
-  /** The loss rate in parts per million. */
-  readonly loss: number
-  /** Extra latency in microseconds. */
-  readonly delay: number
 }
 
 /** An invariant violation. */
@@ -76,7 +65,10 @@ export interface ClusterView {
   readonly nodes: readonly NodeView[]
   readonly flights: readonly FlightView[]
   readonly losses: readonly LossView[]
-  readonly links: readonly LinkView[]
+  /** The nodes that a partition separates from the others. */
+  readonly separated: readonly number[]
+  /** The delay that the user has added to every message. */
+  readonly delay: number
   /** The configuration most recently reported by a leader or applied by any node. */
   readonly config: ConfState
   /** The newest state that any node has reached. */
@@ -98,7 +90,8 @@ export const emptyView: ClusterView = {
   nodes: [],
   flights: [],
   losses: [],
-  links: [],
+  separated: [],
+  delay: 0,
   config: noConfig,
   state: null,
   requests: [],
@@ -112,6 +105,23 @@ export function nodeOf(view: ClusterView, id: number): NodeView | undefined {
 /** Returns whether another node has applied a write that this node has not. */
 export function isStale(node: NodeView, view: ClusterView): boolean {
   return versionOf(node.state) < versionOf(view.state)
+}
+
+/** Returns whether the node knows, or knew before a restart, that its entry at `index` is committed. */
+export function isCommitted({ commit, formerCommit }: NodeView, index: number): boolean {
+  return index <= Math.max(commit, formerCommit)
+}
+
+/** Describes a node's part in the current election, such as `voted for n4` or `2 votes`. Returns `null` if there is none. */
+export function ballotOf({ id, isUp, status, votes, log, commit }: NodeView): string | null {
+  if (!isUp || status === null) return null
+  const { role, vote, leader, term } = status
+  if (role === 'follower')
+    return leader === null && vote !== null && vote !== id ? `voted for ${nodeName(vote)}` : null
+  // A leader's votes stay visible until it has committed an entry of its own.
+  if (votes.length === 0 || (role === 'leader' && (slotAt(log, commit)?.term ?? term) === term && commit > 1))
+    return null
+  return `${votes.length} ${role === 'pre-candidate' ? 'pre-vote' : 'vote'}${votes.length === 1 ? '' : 's'}`
 }
 
 /** Returns the running leader with the highest term. */
@@ -135,26 +145,4 @@ export function termOf(view: ClusterView): number {
 /** Returns the highest commit index of any node. */
 export function commitOf(view: ClusterView): number {
   return view.nodes.reduce((commit, node) => Math.max(commit, node.commit), 0)
-}
-
-/** Returns an FNV-1a hash of the view as eight hex digits, for comparing replays. */
-export function stateHash(view: ClusterView): string {
-  let hash = 0x811c9dc5
-  const mix = (value: unknown): void => {
-    const text = `${String(value)};`
-    for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  }
-  for (const node of view.nodes) {
-    const { id, isUp, status, log, durable, commit, applied, snapshot, inbox } = node
-    for (const value of [id, isUp, status?.role, status?.term, status?.vote, status?.leader]) mix(value)
-    for (const value of [log.base, log.last, durable, commit, applied, snapshot, inbox.length]) mix(value)
-    for (let index = log.base + 1; index <= log.last; index++) {
-      const slot = log.slots[index - log.origin - 1]
-      mix(`${slot?.term} ${slot?.text}`)
-    }
-  }
-  for (const { id, from, to, arrival, message } of view.flights) mix([id, from, to, arrival, message.type])
-  for (const { from, to, isCut, loss, delay } of view.links) mix([from, to, isCut, loss, delay])
-  mix(view.violation?.invariant)
-  return (hash >>> 0).toString(16).padStart(8, '0')
 }

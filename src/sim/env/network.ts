@@ -31,10 +31,7 @@ export interface Flight<M = PeerMessage> {
   /** The sending node. Differs from `message.from` for a forwarded message. */
   readonly sender: NodeId
   readonly message: M
-  /** Scheduled arrival time. May be postponed. */
-  arrival: Micros
-  /** Set to drop the message in flight. */
-  isDropped: boolean
+  readonly arrival: Micros
   /** The link's epoch when the message was sent. */
   readonly epoch: number
 }
@@ -144,11 +141,6 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
     link.extraDelay = extraDelay
   }
 
-  /** Sends a copy of a message in flight, which arrives after `delay`. */
-  repeat({ sender, message }: Flight<M>, delay: Micros): void {
-    this.#transmit(this.#link(sender, message.to), sender, message, delay)
-  }
-
   /** Drops all messages in flight between two nodes. */
   reset(a: NodeId, b: NodeId): void {
     for (const link of [this.#link(a, b), this.#link(b, a)]) {
@@ -178,7 +170,7 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
       link.lastArrival = arrival
     }
     const id = ++this.#lastFlightId
-    const flight: Flight<M> = { id, sender, message, arrival, isDropped: false, epoch: link.epoch }
+    const flight: Flight<M> = { id, sender, message, arrival, epoch: link.epoch }
     link.inFlight++
     this.#traffic?.departed(flight)
     this.#scheduler.after(arrival - now, () => {
@@ -187,16 +179,10 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
   }
 
   #deliver(link: Link, flight: Flight<M>): void {
-    const { sender, message, arrival } = flight
-    const { now } = this.#scheduler
-    // The arrival was postponed.
-    if (arrival > now && !flight.isDropped)
-      return this.#scheduler.after(arrival - now, () => {
-        this.#deliver(link, flight)
-      })
+    const { sender, message } = flight
     link.inFlight--
     // Cutting a link also drops the messages in flight on it.
-    if (flight.isDropped || link.epoch !== flight.epoch || !this.isOpen(sender, message.to))
+    if (link.epoch !== flight.epoch || !this.isOpen(sender, message.to))
       return this.#drop(message, sender, flight)
     this.#traffic?.arrived(flight)
     const to = this.#shouldInject('misroute', link, sender, message.to)

@@ -42,8 +42,6 @@ export class Disk implements LogReader {
   #isCorrupt = false
   /** Set after a failed sync. Linux marks the affected pages clean, so they never reach the disk. */
   #hasHole = false
-  #failsNextSync = false
-  #dropsSyncs = false
   #isRunning = false
 
   constructor(owner: NodeId, rng: Rng, faults: Faults) {
@@ -82,12 +80,10 @@ export class Disk implements LogReader {
 
   /** Makes the first `upTo` records durable. */
   sync(upTo: number): void {
-    if (this.#failsNextSync || this.#faults.shouldInject('failedSync', this.#rng, this.#owner)) {
-      this.#failsNextSync = false
+    if (this.#faults.shouldInject('failedSync', this.#rng, this.#owner)) {
       this.#hasHole = true
       throw new DiskError('EIO: fsync')
     }
-    if (this.#dropsSyncs) return
     const count = upTo - (this.#written - this.#pending.length)
     if (count <= 0) return
     // A failed fsync may have discarded the records that it was writing, even if a later fsync succeeds. Recovery
@@ -99,22 +95,12 @@ export class Disk implements LogReader {
   /** Simulates a power failure, keeping a random prefix of the unsynced records. */
   crash(): void {
     this.#isRunning = false
-    const survivors = this.#hasHole || this.#dropsSyncs ? 0 : this.#rng.below(this.#pending.length + 1)
+    const survivors = this.#hasHole ? 0 : this.#rng.below(this.#pending.length + 1)
     this.#isTorn = survivors < this.#pending.length
     for (const record of this.#pending.slice(0, survivors)) this.#durable.apply(record)
     this.#pending = []
     this.#hasHole = false
     this.#visible = this.#durable.clone()
-  }
-
-  /** Makes the next sync fail. */
-  failNextSync(): void {
-    this.#failsNextSync = true
-  }
-
-  /** Makes syncs report success without persisting anything. Raft cannot tolerate this fault. */
-  setDropSyncs(dropsSyncs: boolean): void {
-    this.#dropsSyncs = dropsSyncs
   }
 
   /** Corrupts a durable record. */

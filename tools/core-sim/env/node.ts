@@ -1,15 +1,17 @@
 import { InvariantError, LogLostError, MessageError, StorageError } from '../../../src/core/errors.ts'
 import { invariants } from '../../../src/core/invariants.ts'
 import type { PeerMessage, StorageResponse } from '../../../src/core/messages.ts'
+import type { RaftOptions } from '../../../src/core/options.ts'
 import { RawNode } from '../../../src/core/raw-node.ts'
 import type { ConfChangeProposal, LogIndex, NodeId, Term } from '../../../src/core/types.ts'
 import { Violation, type World } from '../world.ts'
 import { type ClientResult, Applier, encodeReadContext } from './applier.ts'
 import type { DiskImage } from './disk-image.ts'
 import { Disk, DiskError } from './disk.ts'
-import { AsyncLoop, type CrashSite, type PendingIo, type Process, type Loop, SyncLoop } from './ready-loop.ts'
+import { AsyncLoop, type CrashSite, type Process, type Loop, SyncLoop } from './ready-loop.ts'
 import type { Rng } from '../../../src/sim/env/rng.ts'
 import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import { createFaultyNode } from './rules.ts'
 import { SimStateMachine } from './state-machine.ts'
 
 /** A node's slowdown does not extend a delay beyond this limit. */
@@ -59,7 +61,7 @@ export class SimNode {
     return this.#running !== null
   }
 
-  /** Null while the node is down, as are `machine` and `pendingIo`. */
+  /** Null while the node is down, as is `machine`. */
   get raw(): RawNode | null {
     return this.#running?.raw ?? null
   }
@@ -73,10 +75,6 @@ export class SimNode {
     return this.#running?.applier.overdueCommands ?? 0
   }
 
-  get pendingIo(): PendingIo | null {
-    return this.#running?.loop.pendingIo ?? null
-  }
-
   /** True if the node is running and knows no leader. */
   get isLeaderless(): boolean {
     return !this.isPaused && this.#running?.raw.status().leader === null
@@ -84,10 +82,6 @@ export class SimNode {
 
   get isPaused(): boolean {
     return this.#world.scheduler.now < this.#pausedUntil
-  }
-
-  get isStalled(): boolean {
-    return this.#world.scheduler.now < this.#stalledUntil
   }
 
   /** Starts the node unless it is running or its log is corrupt. */
@@ -280,9 +274,9 @@ export class SimNode {
   }
 
   #createRawNode(applied: LogIndex): RawNode {
-    const { raft } = this.#world.config
+    const { raft, disabledRules } = this.#world.config
     const rng = this.#rng.fork('random', this.#incarnation)
-    return new RawNode({
+    const options: RaftOptions = {
       ...raft,
       id: this.id,
       storage: this.disk,
@@ -293,7 +287,8 @@ export class SimNode {
       },
       priority: this.#world.config.priorities[this.id - 1] ?? 0,
       invariants: this.#world.isChecked ? invariants : undefined,
-    })
+    }
+    return disabledRules.length === 0 ? new RawNode(options) : createFaultyNode(options, disabledRules)
   }
 
   #createProcess(raw: RawNode, applier: Applier): Process {

@@ -11,7 +11,7 @@ import type {
 } from '../../../src/core/messages.ts'
 import type { RawNode } from '../../../src/core/raw-node.ts'
 import type { Ready } from '../../../src/core/ready.ts'
-import type { Entry, NodeId } from '../../../src/core/types.ts'
+import type { NodeId } from '../../../src/core/types.ts'
 import type { RequiredCoveragePoint } from '../coverage.ts'
 import type { World } from '../world.ts'
 import type { Applier } from './applier.ts'
@@ -48,19 +48,8 @@ export interface Process {
   wake(): void
 }
 
-/** Work that a node has taken from a Ready and not yet completed. */
-export interface PendingIo {
-  /** Writes to persist, in order. */
-  readonly writes: readonly Pick<Ready, 'hardState' | 'entries' | 'snapshot'>[]
-  /** Messages withheld until the writes are durable. */
-  readonly held: readonly PeerMessage[]
-  /** Committed entries waiting to be applied. */
-  readonly toApply: readonly Entry[]
-}
-
 /** Processes a node's Readys. */
 export interface Loop {
-  readonly pendingIo: PendingIo
   /** Starts any available work that is not already in progress. */
   work(): void
 }
@@ -91,15 +80,6 @@ export class SyncLoop implements Loop {
 
   constructor(process: Process) {
     this.#process = process
-  }
-
-  get pendingIo(): PendingIo {
-    const { hardState = null, entries = [], snapshot = null } = this.#ready ?? {}
-    return {
-      writes: this.#ready === null ? [] : [{ hardState, entries, snapshot }],
-      held: this.#ready?.persistedMessages ?? [],
-      toApply: this.#ready?.committedEntries ?? [],
-    }
   }
 
   work(): void {
@@ -161,22 +141,11 @@ export class AsyncLoop implements Loop {
   readonly #process: Process
   readonly #writes: MsgStorageAppend[] = []
   readonly #applies: MsgStorageApply[] = []
-  /** The writes in flight. */
-  #writing: readonly MsgStorageAppend[] = []
   #isWriting = false
   #isApplying = false
 
   constructor(process: Process) {
     this.#process = process
-  }
-
-  get pendingIo(): PendingIo {
-    const writes = [...this.#writing, ...this.#writes]
-    return {
-      writes: writes.map(({ hardState, entries, snapshot }) => ({ hardState, entries, snapshot })),
-      held: writes.flatMap(({ responses }) => responses.filter(isForPeer)),
-      toApply: this.#applies.flatMap(({ entries }) => entries),
-    }
   }
 
   work(): void {
@@ -206,7 +175,6 @@ export class AsyncLoop implements Loop {
     this.#isWriting = true
     // Group commit: one sync covers a random number of queued writes.
     const group = this.#writes.splice(0, process.rng.between(1, this.#writes.length))
-    this.#writing = group
     if (group.length > 1) process.world.cover('group commit')
     for (const { hardState, entries, snapshot } of group)
       if (hardState !== null || entries.length > 0 || snapshot !== null)
@@ -231,7 +199,6 @@ export class AsyncLoop implements Loop {
         this.#deliver(response)
       }
     }
-    this.#writing = []
     this.#isWriting = false
     process.wake()
   }
@@ -261,8 +228,4 @@ export class AsyncLoop implements Loop {
     if (isLocal) process.step(response)
     else process.send([response])
   }
-}
-
-function isForPeer(response: PeerMessage | StorageResponse): response is PeerMessage {
-  return response.type !== 'MsgStorageAppendResp' && response.type !== 'MsgStorageApplyResp'
 }

@@ -1,29 +1,29 @@
 import type { RawNode } from '../../../src/core/raw-node.ts'
 import type { NodeId } from '../../../src/core/types.ts'
 import type { SimNode } from '../env/node.ts'
-import { encodeCommand } from '../env/state-machine.ts'
-import { type Direction, directionsBetween } from '../../../src/sim/env/partitions.ts'
+import { directionsBetween } from '../../../src/sim/env/partitions.ts'
+import type { Micros } from '../../../src/sim/env/scheduler.ts'
 import { maxNodes } from '../faults/targets.ts'
 import type { Simulation } from '../simulation.ts'
 import type { Action, Target } from './action.ts'
 import type { EventReporter } from './event-reporter.ts'
-import type { ClientResponse } from './events.ts'
+import { Requests } from './requests.ts'
 
 /** The duration of a pause that only a `resume` action ends. */
 const forever = 2 ** 50
-/** Client ids for actions start here, above those of the simulated clients. */
-const firstActionClientId = 1_000_000
 
 /** Executes actions on a simulation. */
 export class ActionRunner {
   readonly #sim: Simulation
   readonly #reporter: EventReporter
-  readonly #cut = new Map<string, Direction>()
-  #requests = 0
+  readonly #requests: Requests
+  #separated: readonly NodeId[] = []
+  #delay: Micros = 0
 
   constructor(sim: Simulation, reporter: EventReporter) {
     this.#sim = sim
     this.#reporter = reporter
+    this.#requests = new Requests(sim, reporter)
   }
 
   /** Executes an action. Returns the reason if it is rejected, otherwise null. */
@@ -47,20 +47,12 @@ export class ActionRunner {
         return this.#withRaw('leader', (raw) => raw.transferLeadership(action.to).refused ?? null)
       case 'change':
         return this.#change(action)
-      case 'cut':
-      case 'reconnect':
       case 'partition':
-      case 'heal':
-        return this.#changeLinks(action)
-      case 'link':
-        if (this.#sim.nodes[action.from - 1] === undefined) return unknownNode(action.from)
-        if (this.#sim.nodes[action.to - 1] === undefined) return unknownNode(action.to)
-        this.#sim.network.shape(action.from, action.to, action.loss, action.delay)
-        return null
-      case 'message':
-        return this.#alterMessage(action)
-      case 'disk':
-        return this.#injectDiskFault(action)
+        this.#separated = action.nodes
+        return this.#updateLinks()
+      case 'delay':
+        this.#delay = action.delay
+        return this.#updateLinks()
     }
   }
 
@@ -68,33 +60,8 @@ export class ActionRunner {
     const node = this.#resolveTarget(action.node)
     if (typeof node === 'string') return node
     if (!node.isUp) return `node ${node.id} is down`
-    const { key, kind } = action
-    const client = firstActionClientId + ++this.#requests
-    const reply = (response: {
-      status: ClientResponse['status']
-      value?: ClientResponse['value']
-      index?: number
-    }): void => {
-      const { status, value = null, index = null } = response
-      this.#reporter.emit({
-        type: 'responded',
-        node: node.id,
-        request: kind,
-        key,
-        response: { status, value, index },
-      })
-    }
-    const result =
-      action.kind === 'read'
-        ? node.read(client, key, reply)
-        : node.command(
-            client,
-            1,
-            encodeCommand({ kind: 'put', client, serial: 1, key, value: action.value, expected: 0 }, 0),
-            reply,
-          )
-    this.#reporter.markDirty(node.id)
-    return result === 'accepted' ? null : `node ${node.id} has no leader that can accept the request`
+    this.#requests.send(node, action)
+    return null
   }
 
   #controlProcess(kind: 'crash' | 'restart' | 'pause' | 'resume', target: Target): string | null {
@@ -105,9 +72,7 @@ export class ActionRunner {
       if (node.isUp) return `node ${id} is running`
       this.#sim.keepDown(id, false)
       node.start()
-      if (!node.isCorrupt) return null
-      this.#reporter.emit({ type: 'unreadable', node: id })
-      return `node ${id} cannot start because its log is corrupt`
+      return node.isCorrupt ? `node ${id} cannot start because its log is corrupt` : null
     }
     if (!node.isUp) return `node ${id} is down`
     if (kind === 'crash') {
@@ -138,7 +103,9 @@ export class ActionRunner {
     for (const { nodeId } of changes) {
       if (nodeId > this.#sim.nodes.length + 1 || nodeId > maxNodes)
         return `cannot add node ${nodeId}: ids must be consecutive and at most ${maxNodes}`
-      if (nodeId > this.#sim.nodes.length) this.#sim.newNode()
+      if (nodeId <= this.#sim.nodes.length) continue
+      this.#sim.newNode()
+      this.#updateLinks()
     }
     return this.#withRaw(
       leader.id,
@@ -146,56 +113,13 @@ export class ActionRunner {
     )
   }
 
-  #changeLinks(action: Extract<Action, { kind: 'cut' | 'reconnect' | 'partition' | 'heal' }>): string | null {
+  /** Applies the partition and the delay to the links between all current nodes. */
+  #updateLinks(): null {
     const { network, nodes } = this.#sim
-    if (action.kind === 'heal') {
-      this.#cut.clear()
-      network.heal()
-      return null
-    }
-    if (action.kind === 'partition') {
-      this.#cut.clear()
-      const group = (id: NodeId): number => action.groups.findIndex((ids) => ids.includes(id))
-      for (const [from, to] of directionsBetween(nodes.map(({ id }) => id)))
-        if (group(from) !== group(to)) this.#cut.set(`${from} ${to}`, [from, to])
-    } else {
-      const { from, to } = action
-      if (nodes[from - 1] === undefined) return unknownNode(from)
-      if (nodes[to - 1] === undefined) return unknownNode(to)
-      if (action.kind === 'cut') this.#cut.set(`${from} ${to}`, [from, to])
-      else this.#cut.delete(`${from} ${to}`)
-    }
-    network.cut(this.#cut.values())
-    return null
-  }
-
-  #alterMessage({ id, operation, delay }: Extract<Action, { kind: 'message' }>): string | null {
-    const flight = this.#reporter.flight(id)
-    if (flight === undefined) return `message ${id} is not in flight`
-    if (operation === 'repeat') this.#sim.network.repeat(flight, delay)
-    else if (operation === 'delay') {
-      flight.arrival += delay
-      this.#reporter.emit({ type: 'delayed', id, arrival: flight.arrival })
-    } else {
-      flight.isDropped = true
-      this.#reporter.lost(flight.message, flight.sender, flight)
-    }
-    return null
-  }
-
-  #injectDiskFault({ node: id, fault, duration: micros }: Extract<Action, { kind: 'disk' }>): string | null {
-    const node = this.#sim.nodes[id - 1]
-    if (node === undefined) return unknownNode(id)
-    if (fault === 'stall') {
-      node.stall(micros)
-      // Emit a status event when the stall ends.
-      this.#sim.scheduler.after(micros + 1, () => {
-        this.#reporter.markDirty(id)
-      })
-    } else if (fault === 'fail') node.disk.failNextSync()
-    else if (fault === 'bitRot') node.disk.corrupt()
-    else node.disk.setDropSyncs(fault === 'dropFsync')
-    this.#reporter.markDirty(id)
+    const directions = directionsBetween(nodes.map(({ id }) => id))
+    const separated = this.#separated
+    network.cut(directions.filter(([from, to]) => separated.includes(from) !== separated.includes(to)))
+    for (const [from, to] of directions) network.shape(from, to, 0, this.#delay)
     return null
   }
 

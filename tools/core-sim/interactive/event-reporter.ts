@@ -6,11 +6,10 @@ import type { ConfState, Entry, LogIndex, NodeId } from '../../../src/core/types
 import type { Disk, DiskRecovery } from '../env/disk.ts'
 import type { Flight, Traffic } from '../../../src/sim/env/network.ts'
 import type { SimNode } from '../env/node.ts'
-import type { PendingIo } from '../env/ready-loop.ts'
 import type { Micros } from '../../../src/sim/env/scheduler.ts'
 import type { ApplyResult, SimStateMachine } from '../env/state-machine.ts'
 import type { Observer } from '../world.ts'
-import type { NodeCondition, SimEvent, StoredLog } from './events.ts'
+import type { SimEvent, StoredLog } from './events.ts'
 
 type Untimed<Event = SimEvent> = Event extends unknown ? Omit<Event, 'at'> : never
 
@@ -24,8 +23,7 @@ interface SimView {
 interface ReportedStatus {
   readonly at: Micros
   readonly status: Status
-  readonly pendingIo: PendingIo
-  readonly condition: NodeCondition
+  readonly isPaused: boolean
 }
 
 /** Converts observer callbacks and network traffic into `SimEvent`s. */
@@ -35,18 +33,12 @@ export class EventReporter implements Partial<Observer>, Traffic {
   /** Nodes whose status may have changed, with the time of the first change. */
   readonly #dirty = new Map<NodeId, Micros>()
   readonly #reported = new Map<NodeId, ReportedStatus>()
-  readonly #flights = new Map<number, Flight>()
   /** The ids of messages that have arrived but have not been handled. */
   readonly #waiting = new Map<Message, number[]>()
 
   constructor(sim: SimView, onEvent: (event: SimEvent) => void) {
     this.#sim = sim
     this.#onEvent = onEvent
-  }
-
-  /** Returns the message in flight with this id. */
-  flight(id: number): Flight | undefined {
-    return this.#flights.get(id)
   }
 
   /** Emits an event at the current time. */
@@ -121,14 +113,11 @@ export class EventReporter implements Partial<Observer>, Traffic {
     this.#emitForNode(id, { type: 'restored', node: id, index, confState })
   }
 
-  departed(flight: Flight): void {
-    const { id, sender, message, arrival } = flight
-    this.#flights.set(id, flight)
+  departed({ id, sender, message, arrival }: Flight): void {
     this.#emitForNode(sender, { type: 'sent', id, node: sender, message, arrival })
   }
 
   arrived({ id, message }: Flight): void {
-    this.#flights.delete(id)
     const node = this.#sim.node(message.to)
     if (node?.isUp !== true) {
       this.emit({ type: 'lost', id, node: message.from, message })
@@ -141,7 +130,6 @@ export class EventReporter implements Partial<Observer>, Traffic {
   }
 
   lost(message: PeerMessage, sender: NodeId, flight: Flight | null): void {
-    if (flight !== null) this.#flights.delete(flight.id)
     this.emit({ type: 'lost', id: flight?.id ?? null, node: sender, message })
   }
 
@@ -153,12 +141,11 @@ export class EventReporter implements Partial<Observer>, Traffic {
 
   #emitStatus(node: SimNode, status: Status, at: Micros): void {
     const previous = this.#reported.get(node.id)
-    const pendingIo = node.pendingIo ?? { writes: [], held: [], toApply: [] }
-    const condition = { paused: node.isPaused, stalled: node.isStalled }
-    const current = { at: this.#sim.now(), status, pendingIo, condition }
+    const { isPaused } = node
+    const current = { at: this.#sim.now(), status, isPaused }
     if (previous !== undefined && isSameStatus(previous, current, this.#sim.tickMicros)) return
     this.#reported.set(node.id, current)
-    this.#onEvent({ at, type: 'status', node: node.id, status, pendingIo, condition })
+    this.#onEvent({ at, type: 'status', node: node.id, status, isPaused })
   }
 }
 
@@ -189,23 +176,13 @@ const scalarFields = [
 /** Compares two statuses, ignoring the normal advance of the election timer between them. */
 function isSameStatus(a: ReportedStatus, b: ReportedStatus, tickMicros: Micros): boolean {
   for (const name of scalarFields) if (a.status[name] !== b.status[name]) return false
-  if (a.condition.paused !== b.condition.paused || a.condition.stalled !== b.condition.stalled) return false
+  if (a.isPaused !== b.isPaused) return false
   const expected = a.status.electionElapsed + Math.floor((b.at - a.at) / tickMicros)
   if (Math.abs(b.status.electionElapsed - expected) > 1) return false
   return (
     a.status.votes.length === b.status.votes.length &&
-    isSamePendingIo(a.pendingIo, b.pendingIo) &&
     a.status.progress.length === b.status.progress.length &&
     a.status.progress.every((progress, at) => isSameProgress(progress, b.status.progress[at]))
-  )
-}
-
-function isSamePendingIo(a: PendingIo, b: PendingIo): boolean {
-  return (
-    a.writes.length === b.writes.length &&
-    a.writes.every((write, at) => write.entries === b.writes[at]?.entries) &&
-    a.held.length === b.held.length &&
-    a.toApply.length === b.toApply.length
   )
 }
 

@@ -4,7 +4,6 @@ import type { Status } from '../../../src/core/status.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../../src/core/types.ts'
 import type { DiskRecovery } from '../env/disk.ts'
-import type { PendingIo } from '../env/ready-loop.ts'
 import type { Micros } from '../../../src/sim/env/scheduler.ts'
 import type { Action } from './action.ts'
 
@@ -14,22 +13,6 @@ export interface StoredLog {
   readonly entries: readonly Entry[]
   /** The position of the latest snapshot, or null if there is none. */
   readonly snapshot: { readonly index: LogIndex; readonly term: number } | null
-}
-
-/** The injected faults currently affecting a node. */
-export interface NodeCondition {
-  readonly paused: boolean
-  /** Whether the disk is stalled. */
-  readonly stalled: boolean
-}
-
-/** The response to a `submit` or `read` action. */
-export interface ClientResponse {
-  /** `done`: took effect. `lost`: will never take effect. `unknown`: may take effect. */
-  readonly status: 'done' | 'lost' | 'unknown'
-  /** The value read, or 1 for a write. Null unless `status` is `done`. */
-  readonly value: number | readonly number[] | null
-  readonly index: LogIndex | null
 }
 
 /** An event of an interactive simulation. The events suffice to draw the cluster at any time. */
@@ -42,8 +25,6 @@ export type SimEvent = { readonly at: Micros } & (
       readonly log: StoredLog
     }
   | { readonly type: 'stopped'; readonly node: NodeId }
-  /** The node's log is corrupt, so it cannot start. */
-  | { readonly type: 'unreadable'; readonly node: NodeId }
   | { readonly type: 'traced'; readonly node: NodeId; readonly event: TraceEvent }
   /** A message is in flight. Later events refer to it by `id`. */
   | {
@@ -53,8 +34,6 @@ export type SimEvent = { readonly at: Micros } & (
       readonly message: PeerMessage
       readonly arrival: Micros
     }
-  /** A message's arrival was postponed. */
-  | { readonly type: 'delayed'; readonly id: number; readonly arrival: Micros }
   /** A message reached its destination but has not been handled yet. */
   | { readonly type: 'arrived'; readonly id: number; readonly node: NodeId }
   /** A message was lost. `id` is null if it was dropped before departure. */
@@ -104,16 +83,27 @@ export type SimEvent = { readonly at: Micros } & (
       readonly type: 'status'
       readonly node: NodeId
       readonly status: Status
-      readonly pendingIo: PendingIo
-      readonly condition: NodeCondition
+      readonly isPaused: boolean
     }
   | { readonly type: 'action'; readonly action: Action; readonly refused: string | null }
+  /** The request of a `submit` or `read` action is on its way to a node. `value` is null for a read. */
+  | {
+      readonly type: 'requested'
+      readonly id: number
+      readonly node: NodeId
+      readonly key: string
+      readonly value: string | null
+      readonly arrival: Micros
+    }
   | {
       readonly type: 'responded'
+      /** The `id` of the request. */
+      readonly id: number
       readonly node: NodeId
-      readonly request: 'submit' | 'read'
-      readonly key: number
-      readonly response: ClientResponse
+      /** `done`: took effect. `lost`: will never take effect. `unknown`: may take effect. */
+      readonly status: 'done' | 'lost' | 'unknown'
+      /** The value that a read has returned, if any. */
+      readonly value: string | null
     }
   /** An invariant was violated, which ends the run. */
   | { readonly type: 'failed'; readonly invariant: string; readonly message: string }

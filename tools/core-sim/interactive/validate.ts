@@ -1,5 +1,6 @@
 /** Validation of actions and recordings from untrusted sources, such as shared links. */
 
+import { rules } from '../env/rules.ts'
 import { faultKinds } from '../faults/faults.ts'
 import { maxNodes } from '../faults/targets.ts'
 import type { Action } from './action.ts'
@@ -12,25 +13,20 @@ function isIntegerIn(value: unknown, min: number, max: number): value is number 
   return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 }
 
-/** The longest delay or stall: one minute. */
+/** The longest delay: one minute. */
 const maxDelay = 60_000_000
-const maxUint32 = 2 ** 32 - 1
 
 type Validator = (action: Readonly<Record<string, unknown>>) => string | null
 
 const validateTarget: Validator = ({ node }) => (isTarget(node) ? null : invalidTarget)
 const invalidTarget = `node must be "leader" or an integer from 1 to ${maxNodes}`
-const validateLink: Validator = ({ from, to }) =>
-  isNode(from) && isNode(to) && from !== to ? null : 'from and to must be different node ids'
 
 const validators: Readonly<Record<Action['kind'], Validator>> = {
-  submit: ({ node, key, value }) => {
-    if (!isTarget(node)) return invalidTarget
-    if (!isRegisterKey(key)) return 'key must identify a register'
-    return isIntegerIn(value, 1, maxUint32) ? null : `value must be an integer from 1 to ${maxUint32}`
-  },
-  read: ({ node, key }) =>
-    isTarget(node) ? (isRegisterKey(key) ? null : 'key must identify a register') : invalidTarget,
+  submit: (action) =>
+    isText(action['key']) && isText(action['value'])
+      ? validateTarget(action)
+      : 'key and value must be strings',
+  read: (action) => (isText(action['key']) ? validateTarget(action) : 'key must be a string'),
   crash: validateTarget,
   restart: validateTarget,
   pause: validateTarget,
@@ -44,33 +40,11 @@ const validators: Readonly<Record<Action['kind'], Validator>> = {
       ? null
       : 'changes must be an array of membership changes'
   },
-  cut: validateLink,
-  reconnect: validateLink,
-  partition: ({ groups }) =>
-    Array.isArray(groups) &&
-    groups.length <= maxNodes &&
-    groups.every((ids) => Array.isArray(ids) && ids.length <= maxNodes && ids.every(isNode))
+  partition: ({ nodes }) =>
+    Array.isArray(nodes) && nodes.length <= maxNodes && nodes.every(isNode)
       ? null
-      : 'groups must be an array of arrays of node ids',
-  heal: () => null,
-  link: (action) => {
-    if (!isIntegerIn(action['loss'], 0, 1_000_000)) return 'loss must be from 0 to 1,000,000 ppm'
-    return isIntegerIn(action['delay'], 0, maxDelay)
-      ? validateLink(action)
-      : `delay must be from 0 to ${maxDelay} µs`
-  },
-  message: ({ id, operation, delay }) => {
-    if (!isIntegerIn(id, 1, 2 ** 50)) return 'id must be a message id'
-    if (!['drop', 'delay', 'repeat'].includes(operation as string))
-      return 'operation must be drop, delay or repeat'
-    return isIntegerIn(delay, 0, maxDelay) ? null : `delay must be from 0 to ${maxDelay} µs`
-  },
-  disk: ({ node, fault, duration: micros }) => {
-    if (!isNode(node)) return 'node must be a node id'
-    if (!['stall', 'fail', 'dropFsync', 'restoreFsync', 'bitRot'].includes(fault as string))
-      return 'unknown fault'
-    return isIntegerIn(micros, 0, maxDelay) ? null : `duration must be from 0 to ${maxDelay} µs`
-  },
+      : 'nodes must be an array of node ids',
+  delay: ({ delay }) => (isIntegerIn(delay, 0, maxDelay) ? null : `delay must be from 0 to ${maxDelay} µs`),
 }
 
 /** Returns an error message, or null if `value` is a well-formed {@link Action}. */
@@ -90,8 +64,8 @@ function isTarget(value: unknown): boolean {
   return value === 'leader' || isNode(value)
 }
 
-function isRegisterKey(value: unknown): boolean {
-  return isIntegerIn(value, 0, maxUint32) && value % 4 !== 3
+function isText(value: unknown): boolean {
+  return typeof value === 'string'
 }
 
 function isChange(value: unknown): boolean {
@@ -159,8 +133,11 @@ function validateNestedConfig({
   faults,
   priorities,
   recovery,
+  disabledRules,
 }: Readonly<Record<string, unknown>>): string | null {
   if (!isRecord(raft)) return 'config.raft is missing'
+  if (!Array.isArray(disabledRules) || !disabledRules.every((name) => rules.some((rule) => rule === name)))
+    return `config.disabledRules may contain only ${rules.join(', ')}`
   if (!isRecord(faults)) return 'config.faults is missing'
   for (const kind of faultKinds)
     if (!isIntegerIn(faults[kind], 0, 1e9)) return `config.faults.${kind} must be an integer from 0 to 1e9`

@@ -1,154 +1,126 @@
-/** The introduction and the lessons. */
+/** The lessons: navigation, the rule switches and the layout of every step. */
 
+import { beforeAll, expect, test } from 'vitest'
 import type { Page } from 'playwright-core'
-import { describe, expect, test } from 'vitest'
-import { figure8 } from '../../lessons/figure-8.ts'
 import { lessons } from '../../lessons/index.ts'
-import { runLesson } from '../../lessons/lesson.ts'
-import { SimSource } from '../../source/simulated.ts'
-import { stateHash } from '../../trace/view.ts'
-import { waitForLeader } from './site.ts'
+import { navigate, violations } from './site.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite()
+let page: Page
+beforeAll(async () => {
+  page = await site.open('', { reducedMotion: 'reduce' })
+  await page.evaluate(() => document.fonts.ready)
+})
 
-/** Waits until the page is paused at the step with this title. */
-async function expectStep(page: Page, title: string): Promise<void> {
-  const heading = page.locator('.lesson[data-state="at-step"] h3')
-  await expect.poll(() => heading.allInnerTexts(), { timeout: 20_000 }).toEqual([title])
+/** Waits until the page is paused at the step with this link. */
+async function expectStep(hash: string): Promise<void> {
+  await page.waitForFunction(
+    (expected) =>
+      location.hash === expected && document.querySelector('#lesson[data-state="at-step"]') !== null,
+    hash,
+  )
 }
 
-describe('the introduction', () => {
-  test('opens without a link, and can be skipped', async () => {
-    const page = await site.open('')
-    await expectStep(page, 'Why consensus?')
-    await page.getByRole('link', { name: 'Skip to free play' }).click()
-    await expect.poll(() => page.getByRole('tab', { selected: true }).innerText()).toBe('Inspect')
-    expect(await page.locator('#play').getAttribute('aria-label')).toBe('Pause')
-    await waitForLeader(page)
-    await page.goBack()
-    await expectStep(page, 'Why consensus?')
-    await page.context().close()
-  })
-
-  test('opens from the help dialog, even if the URL is unchanged', async () => {
-    const page = await site.load()
-    for (let attempt = 0; attempt < 2; attempt++) {
-      await page.keyboard.press('?')
-      await page.getByRole('dialog').getByRole('link', { name: 'New to Raft?' }).click()
-      await expectStep(page, 'Why consensus?')
-      expect(await page.getByRole('dialog').count()).toBe(0)
-      await page.getByRole('button', { name: 'All lessons' }).click()
-      await expect.poll(() => page.locator('.lesson-list button').count()).toBe(lessons.length)
-    }
-  })
+test('opens on one node, one sentence and four controls', async () => {
+  await expectStep('#lesson=introduction')
+  expect(await page.locator('.node').count()).toBe(1)
+  expect(
+    await page.locator(':is(a, button, input, #logs, #client, #safety):visible').allInnerTexts(),
+  ).toEqual(['Lessons', 'Free play', '', 'Continue'])
 })
 
-test('plays to the next step from the keyboard, and announces it', async () => {
-  const page = await site.load('#lesson=replication')
-  await expectStep(page, 'The leader appends an entry')
+test('plays to the next step, keeps the URL current, and returns from free play', async () => {
+  await page.getByRole('button', { name: 'Lessons' }).click()
+  await page.getByRole('link', { name: 'Log replication' }).click()
+  await expectStep('#lesson=replication')
   await page.locator('#continue').focus()
-  await page.keyboard.press('Enter')
-  await expectStep(page, 'The leader sends the entry')
-  expect(await page.evaluate(() => document.activeElement?.id)).toBe('continue')
-  expect(await page.locator('#live-region').textContent()).toBe(
-    `Step 2 of 6: The leader sends the entry. ${await page.locator('.step p').innerText()}`,
-  )
-})
-
-test('speeds through a long gap between steps, then restores the speed', async () => {
-  const page = await site.load('#lesson=pre-vote')
-  await page.getByRole('button', { name: 'A follower is cut off' }).click()
-  // The second click jumps to the step.
-  const [during, after] = await page.evaluate<number[]>(`[1, 2].map(() => {
-    document.getElementById('continue').click()
-    return visualizer.player.slowdown
-  })`)
-  expect(during).toBeLessThan(3)
-  expect(after).toBe(14)
-})
-
-test('shows the tested state at every step of figure 8, forward and back across the rewind', async () => {
-  const page = await site.load('#lesson=figure-8')
-  // Playback overshoots a pause by more at a higher speed.
-  await page.getByLabel('Speed').fill('88')
-  const states = runLesson(figure8).map(({ step, recording, at }) => {
-    const source = new SimSource(recording)
-    source.advance(at)
-    return { title: step.title, hash: stateHash(source.trace.view(at)) }
-  })
-  for (const [button, order] of [
-    ['#continue', states],
-    ['#back', states.toReversed()],
-  ] as const)
-    for (const [index, { title, hash }] of order.entries()) {
-      if (index > 0) await page.locator(button).dispatchEvent('click')
-      await expectStep(page, title)
-      await expect.poll(() => page.locator('#state').textContent()).toContain(hash)
-      // The latest event, such as a rejected append, would contradict the step.
-      await expect.poll(() => page.locator('#caption').textContent()).toBe('')
-      if (title.includes('On a majority'))
-        expect(await page.locator('.known td').allInnerTexts()).toEqual(['4', '4', '3', 'unknown', 'unknown'])
-    }
-})
-
-test('marks a caption as out of date after an action or a seek, and returns to its step', async () => {
-  const page = await site.load('#lesson=replication')
-  await expectStep(page, 'The leader appends an entry')
-  const hash = await page.locator('#state').textContent()
-  const submit = (): Promise<void> => page.getByRole('button', { name: 'Submit' }).click()
-  const stepForward = (): Promise<void> => page.getByRole('button', { name: 'Next event' }).click()
-  for (const leaveStep of [submit, stepForward]) {
-    await leaveStep()
-    await page.getByRole('button', { name: 'Return to this step' }).click()
-    await expectStep(page, 'The leader appends an entry')
-    await expect.poll(() => page.locator('#state').textContent()).toBe(hash)
+  for (const [key, step] of [
+    ['Enter', 2],
+    ['ArrowRight', 3],
+    ['ArrowLeft', 2],
+  ] as const) {
+    await page.keyboard.press(key)
+    await expectStep(`#lesson=replication&step=${step}`)
   }
+  await page.getByRole('button', { name: 'Experiment' }).click()
+  await page.getByRole('button', { name: 'Crash' }).click()
+  await page.locator('.node[data-node="2"][data-state="down"]').waitFor()
+  await page.goBack()
+  await expectStep('#lesson=replication&step=2')
+  await page.locator('.node[data-node="2"][data-state="leader"]').waitFor()
 })
 
-/** Visits every step of every lesson, and lists the parts that are not entirely visible. */
-function findHiddenParts(): { titles: string[]; problems: string[] } {
+test('returns to the step after the learner has submitted a command', async () => {
+  await navigate(page, '#lesson=introduction&step=13')
+  await page.getByRole('button', { name: 'Submit' }).click()
+  await page.locator('#lesson[data-state="away"]').waitFor()
+  await page.locator('.entry', { hasText: 'x=1' }).first().waitFor()
+  await page.locator('#back').click()
+  await expectStep('#lesson=introduction&step=13')
+})
+
+test('shows a violation after a rule is switched off, and none after it is switched on', async () => {
+  await navigate(page, '#lesson=split-vote&step=6')
+  await page.getByRole('switch').click()
+  await expectStep('#lesson=split-vote&step=7')
+  for (const step of [8, 9]) {
+    await page.locator('#continue').click()
+    await expectStep(`#lesson=split-vote&step=${step}`)
+  }
+  await expect.poll(() => page.locator('#safety').innerText()).toBe('✗ Two leaders in a term')
+  await expect.poll(() => page.locator('.node[data-state="leader"]').count()).toBe(2)
+  await page.getByRole('switch').click()
+  await expect.poll(() => page.locator('#safety').innerText()).toBe('✓ One leader per term')
+})
+
+test.each(['light', 'dark'] as const)(
+  'has no serious axe violations in the %s theme',
+  async (colorScheme) => {
+    await page.emulateMedia({ colorScheme })
+    await navigate(page, '#lesson=figure-8&step=12')
+    expect(await violations(page)).toEqual([])
+  },
+)
+
+/** Visits every step of the open lesson, and lists the parts that are off screen or covered. */
+function findHiddenParts(steps: number): string[] {
   const { visualizer } = globalThis as unknown as { visualizer: { draw(now: number): void } }
-  const get = (selector: string): HTMLElement => document.querySelector(selector) as HTMLElement
-  const titles: string[] = []
   const problems: string[] = []
-  while (document.querySelector('.lesson') !== null) {
-    const title = get('.step h3').textContent
-    titles.push(title)
-    for (const selector of [
-      '#stage',
-      '#logs',
-      '.step > :last-child',
-      '#back',
-      '#continue',
-      '.lesson a',
-      '#play',
-    ]) {
-      const part = get(selector)
-      const { left, right, top, bottom } = part.getBoundingClientRect()
-      const isCovered = [top + 2, bottom - 2].some(
-        (y) => !part.contains(document.elementFromPoint((left + right) / 2, y)),
+  for (let step = 1; step <= steps; step++) {
+    visualizer.draw(performance.now())
+    const shown = (selector: string): Element[] =>
+      [...document.querySelectorAll(selector)].filter((part) =>
+        part.checkVisibility({ visibilityProperty: true }),
       )
-      if (isCovered || left < 0 || right > innerWidth) problems.push(`${title}: ${selector}`)
+    if (shown('.subject').length === 0) problems.push(`${location.hash}: nothing is highlighted`)
+    for (const part of shown('.subject, .node .body, #logs tbody tr, .step p, .rule, #continue, #play')) {
+      const { left, right, top, bottom } = part.getBoundingClientRect()
+      const box = part.closest('#stage, #logs, #lesson, #controls')!.getBoundingClientRect()
+      if (
+        left < 0 ||
+        right > innerWidth ||
+        top < box.top - 4 ||
+        bottom > Math.min(box.bottom + 4, innerHeight)
+      )
+        problems.push(`${location.hash}: ${part.outerHTML.slice(0, 80)}`)
     }
+    if (step === steps) break
     // The second click jumps to the step instead of playing to it.
-    do {
-      get('#continue').click()
-      visualizer.draw(performance.now())
-    } while (document.querySelector('.lesson[data-state="playing"]') !== null)
+    do document.getElementById('continue')!.click()
+    while (document.querySelector('#lesson[data-state="playing"]') !== null)
   }
-  return { titles, problems }
+  return problems
 }
 
 test.each([
-  [390, 844],
+  [390, 664],
   [1440, 900],
-])('shows the stage, logs, caption and buttons of every step together at %i by %i', async (width, height) => {
-  const page = await site.open('', { viewport: { width, height } })
-  await expectStep(page, 'Why consensus?')
-  await page.evaluate(() => document.fonts.ready)
-  const { titles, problems } = await page.evaluate(findHiddenParts)
-  expect(titles).toEqual(lessons.flatMap(({ steps }) => steps.map(({ title }) => title)))
-  expect(problems).toEqual([])
-  await page.context().close()
+])('shows the subject, the caption and Continue of every step at %i by %i', async (width, height) => {
+  await page.setViewportSize({ width, height })
+  for (const { name, steps } of lessons) {
+    await navigate(page, `#lesson=${name}`)
+    expect.soft(await page.evaluate(findHiddenParts, steps.length)).toEqual([])
+    await expectStep(`#lesson=${name}&step=${steps.length}`)
+  }
 })

@@ -1,8 +1,12 @@
-/** Tests live mode against a cluster of examples/kv processes. */
+/** Tests live mode against a cluster of examples/kv processes, and against invalid feeds. */
 
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import type { Page } from 'playwright-core'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocketServer } from 'ws'
 import { TestCluster } from '../../../kv/test/support/cluster.ts'
 import { readHeader, waitForLeader, readLogs } from './site.ts'
 import { useSite } from './use-site.ts'
@@ -35,8 +39,6 @@ test('follows a live cluster through a write and a leader hang, crash and restar
   const first = await waitForLeader(page)
   expect(first).toBe(`n${await cluster.leader(1)}`)
   await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
-  // Live mode checks no invariants.
-  expect(await page.locator('.indicator[data-color="off"]').count()).toBe(6)
   // A write appears in every log.
   const put = await cluster.request(1, 'PUT', '/kv/color', 'blue')
   expect(put.status).toBeLessThan(300)
@@ -49,10 +51,8 @@ test('follows a live cluster through a write and a leader hang, crash and restar
   // The leader's progress table shows all nodes caught up.
   await expect
     .poll(async () => {
-      const rows = await page.locator('.progress tbody tr').allInnerTexts()
-      return (
-        new Set(rows.map((row) => row.replace(/^n\d\s*/, ''))).size === 1 && rows.join().includes('replicate')
-      )
+      const rows = await page.locator('#side td', { hasText: 'replicating' }).allInnerTexts()
+      return rows.length === 3 && new Set(rows).size === 1
     })
     .toBe(true)
   // Suspend the leader, which leaves its connections open.
@@ -91,8 +91,8 @@ test('submits commands and shows member names, but offers no faults without --fa
   ])
     expect(await control.isVisible()).toBe(false)
   expect((await cluster.request(1, 'GET', '/faults')).status).toBe(404)
-  await submit(page, 'x=1', 3)
-  expect((await cluster.request(2, 'GET', '/kv/x')).text).toBe('1')
+  await submit(page, 'Greeting=Hi!', 3)
+  expect((await cluster.request(2, 'GET', '/kv/Greeting')).text).toBe('Hi!')
 
   // After losing its disk, the member has a random ID.
   await cluster.process(2).kill()
@@ -143,4 +143,68 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   await submit(page, 'x=3', 3)
   expect(await readHeader(page)).toMatchObject({ term, leader: second })
   await page.context().close()
+})
+
+test('marks an unreachable feed as stale', async () => {
+  const page = await site.open('#live=127.0.0.1:1')
+  await expect.poll(() => page.locator('.source').innerText()).toMatch(/stale for \d+ s/)
+  await expect.poll(() => page.locator('#caption').innerText()).toMatch(/No node has responded yet/)
+  await page.context().close()
+})
+
+/** Opens live mode on a fake node whose feed sends `lines`. Its HTTP routes all return `null`. */
+async function openFeed(lines: readonly string[]): Promise<Page> {
+  const server = createServer((_, response) => {
+    response.writeHead(200, { 'access-control-allow-origin': '*' }).end('null')
+  })
+  new WebSocketServer({ server }).on('connection', (socket) => {
+    for (const line of lines) socket.send(line)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const page = await site.open(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
+  onTestFinished(async () => {
+    await page.context().close()
+    server.close()
+  })
+  return page
+}
+
+test('shows unknown, malformed and newer-version feed lines as raw text', async () => {
+  const lines = [
+    '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}',
+    '{"v":1,"type":"coffeeMade","node":1,"sequence":1,"at":2,"cups":3}',
+    '{"v":1,"type":"logAppended","node":1,"sequence":2,"at":3,"from":-1,"to":1e99,"entries":"no"}',
+    '{"v":2,"type":"termChanged","node":1}',
+    'nonsense',
+  ]
+  const page = await openFeed(lines)
+  await expect.poll(() => page.locator('#notice').innerText()).toMatch(/uses feed version 2/)
+  await page.getByRole('tab', { name: 'Events' }).click()
+  for (const line of lines.slice(1))
+    await expect.poll(() => page.locator('.event-list').innerText()).toContain(line)
+})
+
+test('ignores malformed state lines and accepts a later valid one', async () => {
+  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+  const electionState = {
+    role: 'leader',
+    term: 3,
+    vote: 1,
+    leader: 1,
+    electionElapsed: 0,
+    randomizedElectionTimeout: 9,
+  }
+  const logState = { commit: 0, applied: 0, firstIndex: 1, lastIndex: 0 }
+  const status = { ...electionState, ...logState, confState, votes: [], progress: [] }
+  const head = { v: 1, type: 'state', node: 1, sequence: 1, at: 1 }
+  const stateWith = (overrides: object): string =>
+    JSON.stringify({ ...head, status: { ...status, ...overrides }, entries: [] })
+  const malformed = [{ progress: [null] }, { confState: {} }, { term: 1e99 }].map(stateWith)
+  const hello = '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}'
+  const page = await openFeed([hello, ...malformed, stateWith({})])
+  expect(await waitForLeader(page)).toBe('n1')
+  expect((await readHeader(page)).term).toBe(3)
+  await page.getByRole('tab', { name: 'Events' }).click()
+  for (const line of malformed)
+    await expect.poll(() => page.locator('.event-list').innerText()).toContain(line.slice(0, 390))
 })

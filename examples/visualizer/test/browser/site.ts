@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -12,23 +12,18 @@ import { serializeRun, toFragment } from '../../session/link.ts'
 
 const configFile = fileURLToPath(new URL('../../vite.config.ts', import.meta.url))
 
-/** The link to the default run. Without a link, the page opens on the introduction. */
-const freePlay = '#seed=7'
-
 /** Returns the link to a recording. The page opens paused at `at`, unless that is `null`. */
 export function linkTo(recording: Recording, at: number | null): string {
   return `#${toFragment(deflateRawSync(serializeRun({ recording, at })))}`
 }
 
-/** The link to the default run, paused just after n4 has become leader, with its first appends in flight. */
-export const justElected = linkTo(defaultRecording(defaultSeed), 770_000)
+/** The link to the default run, paused after n4 has become leader. */
+export const elected = linkTo(defaultRecording(defaultSeed), 1_100_000)
 
 /** Builds the page into a temporary folder, serves it and opens it in Chromium. */
 export class Site {
   readonly #server: PreviewServer
   readonly #browser: Browser
-  #sharedPage: Page | null = null
-  #loads = 0
   readonly address: string
   /** The folder that contains the built page. */
   readonly folder: string
@@ -54,18 +49,8 @@ export class Site {
     return new Site(server, await launch(path))
   }
 
-  /** Loads the page afresh in a tab that the tests share, which is much faster than {@link open}. */
-  async load(hash = freePlay): Promise<Page> {
-    if (this.#sharedPage === null) return (this.#sharedPage = await this.open(hash))
-    // A change of the fragment alone would not reload the page.
-    await this.#sharedPage.goto(`${this.address}?${++this.#loads}${hash}`)
-    return this.#sharedPage
-  }
-
-  /** Opens the page in a new browser context. The caller closes it. */
-  async open(hash = freePlay, options: BrowserContextOptions = {}): Promise<Page> {
-    // Playback in the shared tab would compete with the new page for the CPU.
-    await this.#sharedPage?.evaluate('if (globalThis.visualizer) visualizer.player.isPlaying = false')
+  /** Opens the page in a new browser context. */
+  async open(hash: string, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
     const page = await context.newPage()
     page.on('console', (message) => {
@@ -75,6 +60,7 @@ export class Site {
       this.errors.push(String(error))
     })
     await page.goto(`${this.address}${hash}`)
+    await nextFrame(page)
     return page
   }
 
@@ -95,26 +81,23 @@ export async function nextFrame(page: Page): Promise<void> {
   await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
 }
 
-/** Opens a link to a paused run in a page that is already loaded, which is much faster than a new page. */
-export async function openRun(page: Page, link: string): Promise<void> {
+/** Opens a valid link in a page that is already loaded, which is much faster than a new page. */
+export async function navigate(page: Page, link: string): Promise<void> {
   await page.evaluate(`{
     globalThis.previousSource = visualizer.source
-    history.replaceState(null, '', '${link}')
+    history.pushState(null, '', '${link}')
     dispatchEvent(new HashChangeEvent('hashchange'))
   }`)
   await page.waitForFunction('visualizer.source !== previousSource')
   await nextFrame(page)
 }
 
-/** Moves simulated time forward without waiting for playback. */
+/** Pauses, and moves simulated time forward. */
 export async function advance(page: Page, ms: number): Promise<void> {
-  await page.evaluate(`visualizer.seek(visualizer.player.t + ${ms * 1000})`)
+  await page.evaluate(
+    `visualizer.player.isPlaying = false; visualizer.seek(visualizer.player.t + ${ms * 1000})`,
+  )
   await nextFrame(page)
-}
-
-/** Sets playback to slightly faster than real time. */
-export async function speedUp(page: Page): Promise<void> {
-  await page.getByLabel('Speed').fill('88')
 }
 
 /** Waits for a leader other than `previous` and returns its name. */
@@ -130,16 +113,18 @@ export async function waitForLeader(page: Page, previous = '–'): Promise<strin
   return (await readHeader(page)).leader
 }
 
-/** Pauses playback and returns the state hash. */
-export async function pauseAndHash(page: Page): Promise<string> {
-  const button = page.locator('#play')
-  if ((await button.getAttribute('aria-label')) === 'Pause') await button.click()
-  await page.waitForFunction(() => (document.getElementById('state')?.textContent ?? '') !== '')
-  return page.locator('#state').innerText()
+/** Returns the text of each row of the logs. */
+export function readLogs(page: Page): Promise<string[]> {
+  return page.locator('#logs tbody tr').allTextContents()
 }
 
-/** Returns the accessible description of each log. */
-export async function readLogs(page: Page): Promise<readonly string[]> {
-  const label = (await page.locator('#log-canvas').getAttribute('aria-label')) ?? ''
-  return label.replace(/^.*?scroll\. /, '').split('; ')
+const axe = new URL('../../../../node_modules/axe-core/axe.min.js', import.meta.url)
+
+/** Returns the serious and critical accessibility violations that axe-core finds inside `selector`. */
+export async function violations(page: Page, selector = 'html'): Promise<string[]> {
+  if (await page.evaluate('globalThis.axe === undefined')) await page.evaluate(readFileSync(axe, 'utf8'))
+  await nextFrame(page)
+  return page.evaluate(`axe.run('${selector}', { resultTypes: ['violations'] }).then(({ violations }) => violations
+    .filter(({ impact }) => impact === 'serious' || impact === 'critical')
+    .flatMap(({ id, nodes }) => nodes.map(({ target, failureSummary }) => [id, target, failureSummary].join(' '))))`)
 }

@@ -15,21 +15,21 @@ describe('InteractiveSim', () => {
   test('elects a leader and applies a submitted command on every node', () => {
     const { sim, events } = start({})
     sim.run(3 * second)
-    expect(sim.act({ kind: 'submit', node: 'leader', key: 4, value: 9 })).toBeNull()
+    expect(sim.act({ kind: 'submit', node: 'leader', key: 'x', value: '9' })).toBeNull()
     sim.run(4 * second)
 
     expect(ofType(events, 'traced').filter(({ event }) => event.type === 'leaderElected')).toHaveLength(1)
     expect(new Set(ofType(events, 'applied').map(({ node }) => node))).toEqual(new Set([1, 2, 3, 4, 5]))
-    expect(ofType(events, 'responded').map(({ response }) => response.status)).toEqual(['done'])
+    expect(ofType(events, 'responded').map(({ status }) => status)).toEqual(['done'])
     expect(sim.failure).toBeNull()
   })
 
   test('replays the same events regardless of how the run is split', () => {
     const one = start({})
     one.sim.run(2 * second)
-    one.sim.act({ kind: 'partition', groups: [[1, 2]] })
+    one.sim.act({ kind: 'partition', nodes: [1, 2] })
     one.sim.run(4 * second)
-    one.sim.act({ kind: 'heal' })
+    one.sim.act({ kind: 'partition', nodes: [] })
     one.sim.run(6 * second)
 
     const two = start(one.sim.recording)
@@ -65,38 +65,23 @@ describe('InteractiveSim', () => {
     expect(ofType(events, 'started').at(-1)?.log.entries.length).toBeGreaterThan(0)
   })
 
-  test('delays, repeats and drops a message in flight', () => {
+  test('delays the messages of all nodes, also after a partition has ended', () => {
     const { sim, events } = start({})
-    const firstInFlight = (): number => {
-      const gone = new Set(events.map((event) => ('id' in event && event.type !== 'sent' ? event.id : null)))
-      return ofType(events, 'sent').find(({ id }) => !gone.has(id))?.id ?? 0
-    }
-    while (firstInFlight() === 0) sim.run(sim.now + 1000)
-    const id = firstInFlight()
-    const arrived = (messageId: number) => ofType(events, 'arrived').some((event) => event.id === messageId)
-    sim.act({ kind: 'message', id, operation: 'delay', delay: second })
-    sim.act({ kind: 'message', id, operation: 'repeat', delay: 1000 })
-    sim.run(sim.now + second / 2)
-    expect(arrived(id)).toBe(false)
-    sim.run(sim.now + second)
-    expect(arrived(id)).toBe(true)
-    while (firstInFlight() === 0) sim.run(sim.now + 1000)
-    const other = firstInFlight()
-    sim.act({ kind: 'message', id: other, operation: 'drop', delay: 0 })
-    sim.run(sim.now + second)
-    expect(arrived(other)).toBe(false)
+    sim.act({ kind: 'delay', delay: 200_000 })
+    sim.act({ kind: 'partition', nodes: [] })
+    sim.run(2 * second)
+    const delays = ofType(events, 'sent').map(({ at, arrival }) => arrival - at)
+    expect(delays.length).toBeGreaterThan(4)
+    expect(Math.min(...delays)).toBeGreaterThan(200_000)
   })
 
-  test('ends with a violation when disks drop fsyncs', () => {
-    const { sim, events } = start({})
-    sim.run(3 * second)
-    for (const node of [1, 2, 3, 4, 5]) sim.act({ kind: 'disk', node, fault: 'dropFsync', duration: 0 })
-    sim.act({ kind: 'submit', node: 'leader', key: 4, value: 1 })
-    sim.run(9 * second)
-    expect(sim.failure?.invariant).toBe('PersistBeforeSend')
-    expect(sim.isFinished).toBe(true)
+  test('ends with a violation when a rule is disabled', () => {
+    const { sim, events } = start({ config: { ...faultFreeConfig(7), disabledRules: ['one-vote'] } })
+    for (const node of [1, 2]) sim.act({ kind: 'campaign', node })
+    sim.run(second)
+    expect(sim.failure?.invariant).toBe('ElectionSafety')
     expect(events.at(-1)?.type).toBe('failed')
-    expect(sim.act({ kind: 'heal' })).toBe('the run is over')
+    expect(sim.act({ kind: 'crash', node: 1 })).toBe('the run is over')
   })
 
   test('adds a learner and replaces a voter through a joint configuration', () => {
@@ -119,8 +104,7 @@ describe('InteractiveSim', () => {
   test.each<[string, Action]>([
     ['there is no node 9', { kind: 'crash', node: 9 }],
     ['node 1 is running', { kind: 'restart', node: 1 }],
-    ['there is no leader', { kind: 'submit', node: 'leader', key: 0, value: 1 }],
-    ['message 99 is not in flight', { kind: 'message', id: 99, operation: 'drop', delay: 0 }],
+    ['there is no leader', { kind: 'submit', node: 'leader', key: 'x', value: '1' }],
     ['node 2 is not paused', { kind: 'resume', node: 2 }],
   ])('returns the reason for rejecting an action: %s', (reason, action) => {
     expect(start({}).sim.act(action)).toBe(reason)

@@ -22,6 +22,10 @@ describe('input validation', () => {
     ['a cluster can have at most 9 nodes', withConfig({ voters: 9, learners: 1 })],
     ['config.fifo must be a boolean', withConfig({ fifo: 1 })],
     ['config.faults.drop must be an integer from 0 to 1e9', withConfig({ faults: { drop: -1 } })],
+    [
+      'config.disabledRules may contain only one-vote, up-to-date, current-term',
+      withConfig({ disabledRules: [1] }),
+    ],
     ['config.raft is missing', withConfig({ raft: null })],
     ['script must be an array of at most 10000 actions', { ...valid, script: {} }],
     ['a scripted action must have a valid time', { ...valid, script: [{ action: { kind: 'heal' } }] }],
@@ -32,14 +36,13 @@ describe('input validation', () => {
   })
 
   test.each<[unknown, RegExp]>([
-    [{ kind: 'submit', node: 1, key: 4, value: 0 }, /^submit: value/],
-    [{ kind: 'submit', node: 0, key: 4, value: 1 }, /^submit: node/],
+    [{ kind: 'submit', node: 1, key: 'x', value: 0 }, /^submit: key and value/],
+    [{ kind: 'submit', node: 0, key: 'x', value: '1' }, /^submit: node/],
     [{ kind: 'read', node: 1, key: 3 }, /^read: key/],
-    [{ kind: 'cut', from: 1, to: 1 }, /^cut: /],
-    [{ kind: 'link', from: 1, to: 2, loss: 0, delay: 1e12 }, /^link: delay/],
+    [{ kind: 'partition', nodes: [0] }, /^partition: /],
+    [{ kind: 'delay', delay: 1e12 }, /^delay: /],
     [{ kind: 'change', changes: [{ type: 'AddNode', nodeId: 77 }], transition: 'auto' }, /^change: /],
     [{ kind: 'toString' }, /unknown action/],
-    [{ kind: 'disk', node: 1, fault: 'melt', duration: 0 }, /^disk: unknown fault/],
     ['heal', /must have a kind/],
   ])('rejects the invalid action %j', (action, message) => {
     expect(validateAction(action)).toMatch(message)

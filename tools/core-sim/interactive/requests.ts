@@ -1,0 +1,78 @@
+/** The client behind the `submit` and `read` actions. Its keys and values are text. */
+
+import type { ClientResult } from '../env/applier.ts'
+import type { SimNode } from '../env/node.ts'
+import { encodeCommand, readCommand } from '../env/state-machine.ts'
+import type { Simulation } from '../simulation.ts'
+import type { Action } from './action.ts'
+import type { EventReporter } from './event-reporter.ts'
+
+type Request = Extract<Action, { kind: 'submit' | 'read' }>
+
+/** Client ids, keys and values start here, above those of the simulated clients. */
+const firstNumber = 1_000_000
+const commandLength = 24
+
+export class Requests {
+  readonly #sim: Simulation
+  readonly #reporter: EventReporter
+  /** The state machine stores integers, so each key and value is numbered by its position in this list. */
+  readonly #texts: string[] = []
+  #lastId = firstNumber
+
+  constructor(sim: Simulation, reporter: EventReporter) {
+    this.#sim = sim
+    this.#reporter = reporter
+  }
+
+  /** Sends a request. Like a message between nodes, it takes time to arrive. */
+  send(node: SimNode, request: Request): void {
+    const { scheduler, config } = this.#sim
+    const id = ++this.#lastId
+    const delay = config.minDelayMs * 1000
+    const written = request.kind === 'submit' ? request.value : null
+    const arrival = scheduler.now + delay
+    this.#reporter.emit({ type: 'requested', id, node: node.id, key: request.key, value: written, arrival })
+    let hasResponded = false
+    const reply = (result: ClientResult): void => {
+      if (hasResponded) return
+      hasResponded = true
+      const number = request.kind === 'read' && result.status === 'done' ? Number(result.value) : 0
+      const value = this.#texts[number - firstNumber] ?? null
+      this.#reporter.emit({ type: 'responded', id, node: node.id, status: result.status, value })
+    }
+    scheduler.after(delay, () => {
+      // Multiples of 4 are registers, not lists.
+      const key = 4 * this.#numberOf(request.key)
+      const result =
+        request.kind === 'read'
+          ? node.read(id, key, reply)
+          : node.command(id, 1, this.#encode(id, key, request), reply)
+      if (result === 'rejected') reply({ status: 'lost' })
+      this.#reporter.markDirty(node.id)
+    })
+  }
+
+  /** The text follows the command, where the state machine takes it for padding. */
+  #encode(client: number, key: number, request: Extract<Request, { kind: 'submit' }>): Uint8Array {
+    const value = this.#numberOf(request.value)
+    const command = encodeCommand({ kind: 'put', client, serial: 1, key, value, expected: 0 }, 0)
+    const text = new TextEncoder().encode(JSON.stringify([request.key, request.value]))
+    return Uint8Array.from([...command, ...text])
+  }
+
+  #numberOf(text: string): number {
+    if (!this.#texts.includes(text)) this.#texts.push(text)
+    return firstNumber + this.#texts.indexOf(text)
+  }
+}
+
+/** Returns the key that an entry's command writes and the new value, or null if `data` is not a command. */
+export function readWrite(data: Uint8Array): { readonly key: string; readonly value: string } | null {
+  const command = readCommand(data)
+  if (command === null) return null
+  if (command.client < firstNumber)
+    return { key: `k${command.key}`, value: `${command.kind === 'append' ? '…' : ''}${command.value}` }
+  const [key, value] = JSON.parse(new TextDecoder().decode(data.subarray(commandLength))) as [string, string]
+  return { key, value }
+}
