@@ -281,6 +281,9 @@ export class Replicas {
     const { shutOut } = this.#member.lifecycle
     if (shutOut !== null)
       return this.#replicas.forEach(({ running }) => running?.lifecycle.markShutOut(shutOut))
+    this.#interruptAll(
+      new RefusedError('removed', `Host ${this.#options.name} has been removed from the cluster`),
+    )
     for (const name of new Set([...this.#replicas.keys(), ...this.#operations.keys()]))
       this.stop(name, (node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
   }
@@ -309,9 +312,17 @@ export class Replicas {
   /** Stops all replicas, and starts no more. Rejects with the first error. */
   async close(stopNode: (node: AnyNode) => Promise<void>): Promise<void> {
     this.#isClosed = true
+    const { failure } = this.#member.lifecycle
+    if (failure !== null)
+      this.#interruptAll(new RefusedError('stopped', `Host ${this.#options.name} has failed`, null, failure))
     const names = new Set([...this.#replicas.keys(), ...this.#operations.keys()])
     const results = await Promise.allSettled(Array.from(names, (name) => this.stop(name, stopNode)))
     for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  #interruptAll(error: RefusedError): void {
+    for (const { running } of this.#replicas.values())
+      if (running !== null) running.lifecycle.interruption = error
   }
 
   /** Runs the operations on one group in order. Those on different groups do not wait for each other. */
@@ -535,6 +546,9 @@ export class Replicas {
   /** Deletes a replica that the catalog no longer lists, or sets it aside if it is corrupt. */
   async #discard(replica: LocalReplica): Promise<void> {
     const { group, id, running } = replica
+    // The catalog may report a move before the replica has applied its own removal.
+    if (running !== null)
+      running.lifecycle.interruption = new RefusedError('removed', `Group ${group} has moved or was deleted`)
     await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
     const wasCorrupt = readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.wasCorrupt === true
     if (wasCorrupt) {

@@ -1,5 +1,6 @@
 /** Turns the commands and queries of a machine into methods. */
 
+import { UsageError } from '../core/errors.ts'
 import type { Random } from '../core/random.ts'
 import type { LogFields, Logger } from '../node/api/logger.ts'
 import { assertKnownOptions, type CallOptions } from '../node/api/options.ts'
@@ -7,7 +8,7 @@ import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { MachineCall } from './call.ts'
-import { type StandardSchema, validateArguments } from './schema.ts'
+import { assertEncodable, type StandardSchema, validateArguments } from './schema.ts'
 import type { Watched, WatchOptions } from './watchers.ts'
 
 /** Options of the commands and queries of a machine. */
@@ -38,7 +39,8 @@ export interface CommonMethods<Methods, Event> {
   /**
    * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
    * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
-   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`, or its replica
+   * moves or is deleted
    */
   watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
 }
@@ -85,21 +87,23 @@ export function createClient(
   node: Caller,
   watch: (options: WatchOptions) => AsyncIterableIterator<Watched<unknown>>,
 ): CommonMethods<object, unknown> {
-  function createMethod(method: string, send: (call: MachineCall) => Promise<unknown>) {
+  function createMethod(method: string, options: MachineCallOptions) {
+    const isCommand = machine.commands.has(method)
     const schemas = machine.schemas.get(method)
     const label = `${name}.${method}`
-    const submit = (args: unknown[]): Promise<unknown> => {
+    return async (...input: unknown[]): Promise<unknown> => {
+      const valid = schemas === undefined ? input : validateArguments(label, schemas, input)
+      // An unconditional `await` would let the caller change an argument before it is encoded.
+      const args = Array.isArray(valid) ? valid : await valid
       // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
       while (args.length > 0 && args.at(-1) === undefined) args.pop()
-      return send([name, method, ...args])
-    }
-    return (...args: unknown[]): Promise<unknown> => {
+      const call: MachineCall = [name, method, ...args]
+      if (!isCommand) return node.read(call, options)
       try {
-        const valid = schemas === undefined ? args : validateArguments(label, schemas, args)
-        return Array.isArray(valid) ? submit(valid) : valid.then(submit)
+        return (await node.propose(call, options)).result
       } catch (error) {
-        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- passes on what a schema threw
-        return Promise.reject(error)
+        if (error instanceof UsageError) assertEncodable(label, args)
+        throw error
       }
     }
   }
@@ -109,17 +113,11 @@ export function createClient(
     const { signal, timeoutMs, consistency, idempotencyKey } = options
     const proposeOptions = { signal, timeoutMs, idempotencyKey }
     const readOptions = { signal, timeoutMs, consistency }
-    const propose = (call: MachineCall): Promise<unknown> => node.propose(call, proposeOptions).then(resultOf)
-    const read = (call: MachineCall): Promise<unknown> => node.read(call, readOptions)
     const methods: Record<string, unknown> = {}
-    for (const method of machine.commands.keys()) methods[method] = createMethod(method, propose)
-    for (const method of machine.queries.keys()) methods[method] = createMethod(method, read)
+    for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)
+    for (const method of machine.queries.keys()) methods[method] = createMethod(method, readOptions)
     return methods
   }
 
   return { ...createMethods({}), with: createMethods, watch: (options = {}) => watch(options) }
-}
-
-function resultOf({ result }: { readonly result: unknown }): unknown {
-  return result
 }

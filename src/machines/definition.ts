@@ -5,6 +5,7 @@ import { assertInteger, isObject } from '../core/validate.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
+import { asyncAdvice } from './errors.ts'
 import type { HistoryOptions } from './history.ts'
 import type { StandardSchema } from './schema.ts'
 import type { TimerOptions } from './timers.ts'
@@ -253,8 +254,8 @@ function toHandlers(option: string, handlers: unknown): Map<string, Handler<unkn
   return new Map(Object.entries(handlers as Record<string, Handler<unknown>>))
 }
 
-/** The code after an `await` would run between later commands, at another point on each replica. */
 function assertSynchronous(option: string, value: unknown): void {
-  if (typeof value !== 'function' || Symbol.toStringTag in value)
-    throw new OptionsError(option, 'a function that is neither async nor a generator', value)
+  if (typeof value !== 'function') throw new OptionsError(option, 'a function', value)
+  if (Symbol.toStringTag in value)
+    throw new OptionsError(option, 'a function that is neither async nor a generator', value, asyncAdvice)
 }

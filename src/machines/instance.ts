@@ -7,6 +7,7 @@ import { CommandRejectedError } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import { isThenable } from '../node/util/async.ts'
 import type { CommandContext, QueryContext, ResolvedMachine } from './definition.ts'
+import { asyncAdvice } from './errors.ts'
 import { History, noEvents, type StoredEvents } from './history.ts'
 import { clearTimer, createTimers, setTimer, takeDueTimer, type TimerOptions, type Timers } from './timers.ts'
 import { WaitingWatchers } from './watchers.ts'
@@ -20,6 +21,7 @@ export interface ReplicatedData {
 
 /** The part of a snapshot that belongs to one machine. */
 export interface StoredMachine extends ReplicatedData {
+  readonly isUsed: boolean
   readonly events: StoredEvents
 }
 
@@ -42,6 +44,8 @@ export class Instance {
   #timers: Timers = createTimers()
   /** The entry that is being applied. */
   #entry: ApplyContext | null = null
+  #isUsed = false
+  #isInitial = true
 
   constructor(name: string, machine: ResolvedMachine, owner: InstanceOwner) {
     this.name = name
@@ -55,12 +59,26 @@ export class Instance {
     return this.#timers
   }
 
+  /** Whether a command or a migration has run. From then on, no member can do without the machine. */
+  get isUsed(): boolean {
+    return this.#isUsed
+  }
+
+  /**
+   * Whether the cluster was created with this state, so that snapshots hold it even while it is unused. Otherwise an upgrade
+   * that changes `state()` would give the upgraded members another state than the rest. A machine that was added later is in
+   * no snapshot until it is used, because each member would store its initial state at another time.
+   */
+  get isInitial(): boolean {
+    return this.#isInitial
+  }
+
   /** @throws CommandRejectedError if the command throws anything */
   apply(method: string, args: readonly unknown[], entry: ApplyContext): unknown {
     const command = this.machine.commands.get(method) as (...args: unknown[]) => unknown
     try {
       const result = command(this.#begin(entry), ...args)
-      if (isThenable(result)) throw new TypeError('it returned a promise, but must be synchronous')
+      if (isThenable(result)) throw new TypeError(`it returned a promise. ${asyncAdvice}`)
       return result
     } catch (error) {
       if (error instanceof CommandRejectedError) throw error
@@ -89,10 +107,12 @@ export class Instance {
     }
   }
 
+  /** The version that adds the machine also runs the earlier migrations, because `state()` returns the state before them. */
   migrate(entry: ApplyContext): void {
-    const migrate = this.machine.migrations.get(entry.version)
-    if (migrate === undefined) return
-    this.#state = this.#checkState(migrate(this.#begin(entry)) ?? this.#state)
+    const { migrations, firstVersion } = this.machine
+    for (const [version, migrate] of migrations)
+      if (Math.max(version, firstVersion) === entry.version)
+        this.#state = this.#checkState(migrate(this.#begin(entry)) ?? this.#state)
     this.#entry = null
   }
 
@@ -108,10 +128,12 @@ export class Instance {
     return { state: this.#state, timers: this.#timers, lastEvent: this.history.last }
   }
 
-  /** @param stored - `undefined` if the snapshot is from before the machine was added */
+  /** @param stored - `undefined` if the snapshot is from before the first use of a machine that was added */
   restore(stored: StoredMachine | undefined): void {
     const next = this.history.last + 1
     this.#state = stored === undefined ? this.machine.state() : stored.state
+    this.#isUsed = stored?.isUsed ?? false
+    this.#isInitial = stored?.isUsed === false
     this.#timers = stored?.timers ?? createTimers()
     this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? noEvents)
     this.waiting.restored(next)
@@ -121,6 +143,7 @@ export class Instance {
   #begin(entry: ApplyContext): CommandContext<unknown> {
     const { term, revision, timestamp, elapsed, version } = entry
     this.#entry = entry
+    this.#isUsed = true
     return {
       state: this.#state,
       emit: this.#emit,

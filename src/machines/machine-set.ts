@@ -4,7 +4,13 @@ import { crc32 } from '../codec/crc32.ts'
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import type { ApplyContext, StateMachine, VersionContext } from '../node/api/state-machine.ts'
+import type {
+  ApplyContext,
+  SnapshotBytes,
+  SnapshotView,
+  StateMachine,
+  VersionContext,
+} from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
@@ -21,6 +27,8 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
   /** In the order of their names, so that the order of the `machines` option affects neither timers nor checksums. */
   readonly #instances = new Map<string, Instance>()
   readonly #slice = new TimeSlice()
+  /** False only before the first snapshot, while the initial members compare their states. */
+  #isRestored = false
   #attached: {
     readonly environment: NodeEnvironment
     readonly timerTask: TimerTask
@@ -95,37 +103,54 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     for (const instance of this.#activeAt(context.version)) instance.migrate(context)
   }
 
-  /** The node reads the chunks in time slices, and applies no command until it has read the last one. */
-  snapshot({ version }: VersionContext): Iterable<Uint8Array> {
+  /**
+   * Serializes the state into memory, so that commands do not also wait for the disk. Before the node has started there are no
+   * callers to delay, and no clock for time slices, so the node reads the chunks from the live state.
+   */
+  async snapshot({ version }: VersionContext): Promise<SnapshotBytes | SnapshotView> {
     const stored = new Map<string, StoredMachine>()
-    for (const { name, data, history } of this.#activeAt(version))
-      stored.set(name, { ...data, events: history.save() })
-    return serialize(stored)
+    for (const { name, data, history, isUsed, isInitial } of this.#activeAt(version))
+      if (isUsed || isInitial) stored.set(name, { ...data, isUsed, events: history.save() })
+    if (this.#attached === null) return serialize(stored)
+    const { lifecycle } = this.#attached.environment
+    const chunks: Uint8Array[] = []
+    for (const chunk of serialize(stored)) {
+      chunks.push(chunk)
+      while (this.#slice.isOver()) await this.#slice.next()
+      // `stop()` waits for this method.
+      if (lifecycle.hasStopped()) lifecycle.assertServing()
+    }
+    return { serialize: () => chunks }
   }
 
   async restoreFrom(chunks: AsyncIterable<Uint8Array>, { version }: VersionContext): Promise<void> {
     const stored = (await deserialize(chunks, this.#slice)) as Map<string, StoredMachine>
-    for (const name of stored.keys())
-      if (!this.#instances.has(name))
+    // A host that has been upgraded may create a group with a machine that the other hosts lack. They can do without it until
+    // a command uses it.
+    for (const [name, { isUsed }] of stored)
+      if (isUsed && !this.#instances.has(name))
         throw new Error(`the snapshot has the machine ${name}, which the \`machines\` option lacks`)
     // A member that replays the log from an earlier snapshot would run the migrations that this one would skip.
     for (const { name, machine } of this.#activeAt(version))
       if (!stored.has(name) && [...machine.migrations.keys()].some((target) => target <= version))
         throw new Error(`the snapshot lacks the machine ${name}; add it with since(${version + 1})`)
     for (const [name, instance] of this.#instances) instance.restore(stored.get(name))
+    this.#isRestored = true
   }
 
+  /** In a running cluster it omits the unused machines, which some members lack during an upgrade that adds them. */
   async checksum({ version }: VersionContext): Promise<string> {
+    const compared = this.#activeAt(version).filter(({ isUsed }) => isUsed || !this.#isRestored)
     let crc = 0
-    for (const chunk of serialize(this.replicatedData(version))) {
+    for (const chunk of serialize(dataOf(compared))) {
       crc = crc32(chunk, crc)
       while (this.#slice.isOver()) await this.#slice.next()
     }
     return crc.toString(16)
   }
 
-  replicatedData(version: number = this.version): ReadonlyMap<string, ReplicatedData> {
-    return new Map(this.#activeAt(version).map(({ name, data }) => [name, data]))
+  replicatedData(): ReadonlyMap<string, ReplicatedData> {
+    return dataOf([...this.#instances.values()])
   }
 
   #activeAt(version: number): Instance[] {
@@ -166,6 +191,10 @@ export function versionOf(machines: Machines): number {
     version = Math.max(version, firstVersion, ...commandVersions.values(), ...migrations.keys())
   }
   return version
+}
+
+function dataOf(instances: readonly Instance[]): ReadonlyMap<string, ReplicatedData> {
+  return new Map(instances.map(({ name, data }) => [name, data]))
 }
 
 function isFireTimers(call: MachineCall): call is readonly [] {

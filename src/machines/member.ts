@@ -40,7 +40,9 @@ export function createMember(
       slice,
       barrier: (options) => node.barrier(options),
       onEnd: (listener) =>
-        onStop((error) => listener(lifecycle.isRunning || lifecycle.failure !== null ? error : null)),
+        onStop((error) =>
+          listener(lifecycle.isRunning || lifecycle.failure !== null ? error : lifecycle.interruption),
+        ),
     },
   }
 }

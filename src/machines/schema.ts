@@ -1,6 +1,8 @@
 /** Validates arguments with any library that implements Standard Schema (https://standardschema.dev). */
 
 import { argumentError } from '../core/errors.ts'
+import { stringifyValue } from '../node/api/codecs.ts'
+import { withoutFix } from '../node/api/errors.ts'
 import { isThenable } from '../node/util/async.ts'
 
 /** A schema of Zod, Valibot, ArkType or another library that implements Standard Schema, version 1. */
@@ -32,23 +34,38 @@ export function validateArguments(
   args: readonly unknown[],
 ): unknown[] | Promise<unknown[]> {
   const results = schemas.map((schema, i) => schema?.['~standard'].validate(args[i]) ?? { value: args[i] })
-  const collect = (settled: readonly SchemaResult<unknown>[]): unknown[] => {
-    const output = [...args]
-    for (const [i, result] of settled.entries()) {
-      if (result.issues === undefined) {
-        output[i] = result.value
-        continue
-      }
-      const problems = result.issues.map(({ message, path = [] }) => {
-        const keys = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment))
-        return keys.length === 0 ? message : `${keys.join('.')}: ${message}`
-      })
-      const summary = `Cannot call ${method}, because argument ${i + 1} is invalid: ${problems.join('; ')}`
-      throw argumentError(summary, '', args[i], result.issues)
+  if (!results.some(isThenable)) return collect(method, args, results as SchemaResult<unknown>[])
+  const pending = results.map((result) => Promise.resolve(result))
+  return Promise.all(pending).then((settled) => collect(method, args, settled))
+}
+
+function collect(
+  method: string,
+  args: readonly unknown[],
+  results: readonly SchemaResult<unknown>[],
+): unknown[] {
+  const output = results.map((result, i) => {
+    if (result.issues === undefined) return result.value
+    const problems = result.issues.map(({ message, path = [] }) => {
+      const keys = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment))
+      return keys.length === 0 ? message : `${keys.join('.')}: ${message}`
+    })
+    const summary = `Cannot call ${method}, because argument ${i + 1} is invalid: ${problems.join('; ')}`
+    throw argumentError(summary, '', args[i], result.issues)
+  })
+  return args.length > output.length ? [...output, ...args.slice(output.length)] : output
+}
+
+/**
+ * Names the argument that the codec cannot encode. The node's own error has a path within the whole call.
+ * @throws UsageError if there is one
+ */
+export function assertEncodable(method: string, args: readonly unknown[]): void {
+  for (const [i, argument] of args.entries())
+    try {
+      stringifyValue(argument)
+    } catch (cause) {
+      const summary = `Cannot call ${method}, because argument ${i + 1} is invalid. ${withoutFix(cause)}`
+      throw argumentError(summary, 'Pass plain data', argument)
     }
-    return output
-  }
-  return results.some(isThenable)
-    ? Promise.all(results.map((result) => Promise.resolve(result))).then(collect)
-    : collect(results as SchemaResult<unknown>[])
 }

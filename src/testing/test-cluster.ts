@@ -5,8 +5,9 @@ import type { MachineCall } from '../machines/call.ts'
 import type { Machines } from '../machines/definition.ts'
 import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { systemClock } from '../node/util/clock.ts'
-import { RefusedError } from '../node/api/errors.ts'
+import { RefusedError, StateMismatchError } from '../node/api/errors.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
+import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import { MemNetwork, MemTransport } from '../transport/mem-transport.ts'
@@ -56,7 +57,12 @@ export interface TestCluster<
    * becomes a voter if the cluster needs one.
    */
   addNode(options?: { readonly role?: 'voter' | 'learner' | undefined }): Promise<Node>
-  /** Stops all nodes. */
+  /**
+   * Stops all nodes. If the state machine has a `checksum`, as `machines` do, it then compares the nodes that were running and
+   * have applied the same commands.
+   * @throws StateMismatchError if their states differ
+   * @throws the error of `checksum`, such as that for a class instance in the state of a machine
+   */
   stop(): Promise<void>
   /** Calls {@link TestCluster.stop}. */
   [Symbol.asyncDispose](): Promise<void>
@@ -132,7 +138,10 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     }
   })()
   const owners = new WeakMap<object, string>()
-  const slots = new Map<string, { readonly storage: MemStorage; readonly seeds: Seeds; node?: Node }>()
+  const slots = new Map<
+    string,
+    { readonly storage: MemStorage; readonly seeds: Seeds; node?: Node; machine?: AnyStateMachine }
+  >()
 
   function slotOf(name: string) {
     const slot = slots.get(name)
@@ -161,6 +170,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
         `It returned the state machine of ${owner} for ${name}`,
       )
     if (isObject(machine)) owners.set(machine, name)
+    slot.machine = machine
     slot.node = await RaftNode.start({
       ...rest,
       ...slot.seeds,
@@ -179,6 +189,27 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     const name = nameAt(slots.size)
     slots.set(name, { storage: new MemStorage(), seeds })
     return start(name)
+  }
+
+  const stopAll = (): Promise<unknown> => Promise.all([...slots.keys()].map((name) => cluster.stopNode(name)))
+
+  async function compareStates(nodes: readonly Node[]): Promise<void> {
+    const checksums = new Map<string, { readonly name: string; readonly checksum: string | undefined }>()
+    for (const node of nodes) {
+      const { name } = node
+      const { machine } = slotOf(name)
+      const { appliedIndex } = node.metrics()
+      const checksum = await machine?.checksum?.({ version: node.status().version })
+      // Another version of the application may compute another checksum for the same state.
+      const key = `${appliedIndex} ${machine?.version}`
+      const other = checksums.get(key) ?? { name, checksum }
+      checksums.set(key, other)
+      if (other.checksum !== checksum)
+        throw new StateMismatchError(
+          `The states of ${other.name} and ${name} differ at index ${appliedIndex}`,
+          'Look for a command that reads a clock, a random number or outside data, or a query that changes the state. `simulate` shows the first command that differs',
+        )
+    }
   }
 
   const cluster: TestCluster<Command, Result, Query, QueryResult> = {
@@ -212,7 +243,11 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     },
     addNode: ({ role } = {}) => add({ join: [...slots.keys()], role }),
     async stop() {
-      await Promise.all([...slots.keys()].map((name) => cluster.stopNode(name)))
+      const compared = cluster.nodes.filter(({ name }) => slotOf(name).machine?.checksum !== undefined)
+      // Followers apply the last command later than the leader. A node that is cut off stays behind.
+      await Promise.allSettled(compared.map((node) => node.barrier({ timeoutMs: electionTimeoutMs })))
+      await stopAll()
+      await compareStates(compared)
     },
     [Symbol.asyncDispose]: () => cluster.stop(),
   }
@@ -225,7 +260,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     await cluster.leader()
     return cluster
   } catch (error) {
-    await cluster.stop()
+    await stopAll()
     throw error
   }
 }

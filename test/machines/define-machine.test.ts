@@ -1,9 +1,10 @@
-import { CommandRejectedError, defineMachine, type MachineNode, map } from 'quorate'
+import { combineMachines, CommandRejectedError, defineMachine, type MachineNode, map } from 'quorate'
 import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
-import { expect, expectTypeOf, test } from 'vitest'
+import { expect, expectTypeOf, test, vi } from 'vitest'
 import { z } from 'zod'
 import { clusterTest } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { running, start } from './cluster.ts'
 
@@ -87,6 +88,17 @@ clusterTest('a class instance prevents snapshots until it is replaced', async (c
   await cluster.node(1).snapshot()
 })
 
+clusterTest('commands do not wait while a snapshot is written', async (cluster) => {
+  const { values } = (await start(cluster, { values: map() }))(1)
+  await values.set('a', 1)
+  const store = cluster.host(1).storage.snapshotStore
+  const save = store.save.bind(store)
+  vi.spyOn(store, 'save').mockImplementation((chunks) => cluster.sleep(1000).then(() => save(chunks)))
+  const snapshot = cluster.node(1).snapshot()
+  await values.with({ timeoutMs: 100 }).set('a', 2)
+  await snapshot
+})
+
 clusterTest('calls take options, and results are copies', async (cluster) => {
   const on = await start(cluster, { bank })
   for (const id of [1, 2])
@@ -102,9 +114,12 @@ clusterTest('calls take options, and results are copies', async (cluster) => {
 })
 
 clusterTest('bad calls fail for their caller alone', async (cluster) => {
-  const on = await start(cluster, { bank })
+  const on = await start(cluster, { bank, values: map() })
   const { lastIndex } = cluster.node(1).status()
   await expect(on(2).bank.deposit('a', -1)).rejects.toThrow('argument 2 is invalid: too small')
+  await expect(on(2).values.set('a', { home: new URL('http://a') })).rejects.toThrow(
+    /^Cannot call values.set, because argument 2 .* an instance of URL at `home`. Pass plain data/,
+  )
   await expect(cluster.node(2).propose(['shop', 'buy'])).rejects.toThrow('Unknown machine "shop"')
   await expect(cluster.node(2).propose(['bank', 'constructor'])).rejects.toThrow(
     'Unknown method "constructor"',
@@ -120,27 +135,35 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
 })
 
 test.each([
-  ['commands.a', { commands: { a: async () => {} } }],
+  ['commands.a', { commands: { a: async () => {} } }, 'Do asynchronous work before the call'],
   ['commands', { commands: { watch() {} } }],
   ['queries', { commands: { a() {} }, queries: { a() {} } }],
   ['since.b', { commands: { a() {} }, since: { b: 2 } }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
   ['migrations', { commands: {}, migrations: { 1() {} } }],
-])('refuses an invalid %s', (option, definition) => {
+])('refuses an invalid %s', (option, definition, advice = '') => {
   expect(() => Reflect.apply(defineMachine, null, [{ state: () => ({}), ...definition }]) as unknown).toThrow(
-    `option \`${option}\``,
+    new RegExp(`option \`${option}\`.*${advice}`),
   )
 })
 
-clusterTest('checksums reveal a command that is not deterministic', async (cluster) => {
+test('the test cluster reports a command that is not deterministic', async () => {
   let calls = 0
   const bad = defineMachine({
     state: (): number[] => [],
     commands: { add: ({ state }) => state.push(calls++) },
   })
-  const on = await start(cluster, { bad }, { checksumIntervalMs: 100 })
-  await on(1).bad.add()
-  await cluster.until(() => cluster.node(1).metrics().stateMismatches > 0)
+  const cluster = await startTestCluster({ machines: { bad } })
+  await (await cluster.leader()).machines.bad.add()
+  await expect(cluster.stop()).rejects.toThrow('The states of node-1 and node-2 differ')
+  expect(cluster.nodes).toEqual([])
+})
+
+clusterTest('initial members with different initial states do not bootstrap', async (cluster) => {
+  cluster.initialMembers = [1, 2]
+  for (const id of cluster.initialMembers)
+    await cluster.start(id, running({ a: defineMachine({ state: () => [id], commands: {} }) }))
+  await cluster.until(() => cluster.host(1).warnings.some((message) => message.includes('initial state')))
 })
 
 const tags = {
@@ -182,16 +205,66 @@ clusterTest('an upgrade adds a command and a machine, and migrates the state', a
   ])
 })
 
+const oldCode = { tags: defineMachine(tags) }
+const checksumIntervalMs = 100
+
 clusterTest(
-  'a member stops rather than diverge at a command that was added without `since`',
+  'an upgrade can add a machine without `since` while it is unused, and be rolled back',
   async (cluster) => {
-    await start(cluster, { bank })
-    for (const id of [1, 2]) await cluster.restart(id, running({ bank, flags: map() }))
-    await cluster.node(1).propose(['flags', 'set', 'a', 1])
-    expect((await cluster.failure(3)).message).toContain('Unknown machine "flags"')
-    await cluster.restart(3, running({ bank, flags: map() }))
-    expect(await cluster.node(3).read(['flags', 'get', 'a'])).toBe(1)
-    await cluster.node(3).snapshot()
-    await expect(cluster.restart(3, running({ bank }))).rejects.toThrow('the snapshot has the machine flags')
+    const on = await start(cluster, oldCode, { checksumIntervalMs })
+    // The cluster keeps the state with which it was created.
+    const changed = defineMachine({ ...tags, state: () => new Set(['changed']) })
+    for (const machines of [{ tags: changed, flags: map() }, oldCode]) {
+      await cluster.restart(2, running(machines))
+      await on(1).tags.add('a')
+      await cluster.sleep(500)
+      await cluster.node(2).snapshot()
+      expect(await on(2).tags.all()).toEqual(['a'])
+    }
+    expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
   },
 )
+
+hostTest('an upgraded host creates a group with a machine that the others lack', async (cluster) => {
+  cluster.options = { stateMachine: () => combineMachines(oldCode) as never, checksumIntervalMs }
+  const stateMachine = () => combineMachines({ ...oldCode, flags: map() }) as never
+  const [a] = await Promise.all([
+    cluster.start('a', { stateMachine }),
+    cluster.start('b'),
+    cluster.start('c'),
+  ])
+  await a.createGroup('g', { hosts: ['a'] })
+  await a.setReplicas('g', ['a', 'b', 'c'])
+  await (await a.group('g')).propose(['tags', 'add', 'a'])
+  await cluster.sleep(3000)
+  expect(cluster.replicas('g').map((node) => node.metrics().stateMismatches)).toEqual([0, 0, 0])
+})
+
+clusterTest('a machine that is added later runs its earlier migrations', async (cluster) => {
+  const late = defineMachine({ ...tags, migrations: { 2: ({ state }) => state.add('migrated') } }).since(3)
+  const on = await start(cluster, { late })
+  await cluster.node(1).snapshot()
+  await cluster.restart(1)
+  expect(await on(1).late.all()).toEqual(['migrated'])
+})
+
+for (const [addition, call] of [
+  ['machine', ['more', 'add', 'a']],
+  ['method', ['tags', 'insert', 'a']],
+] as const)
+  clusterTest(
+    `a member stops rather than diverge at a ${addition} that was added without \`since\``,
+    async (cluster) => {
+      const commands = { ...tags.commands, insert: tags.commands.add }
+      const next = running({ tags: defineMachine({ ...tags, commands }), more: oldCode.tags })
+      await start(cluster, oldCode)
+      for (const id of [1, 2]) await cluster.restart(id, next)
+      await cluster.node(1).propose(call)
+      expect((await cluster.failure(3)).message).toContain(`Unknown ${addition}`)
+      await cluster.restart(3, next)
+      expect(await cluster.node(3).read([call[0], 'all'])).toEqual(['a'])
+      await cluster.node(3).snapshot()
+      if (addition === 'machine')
+        await expect(cluster.restart(3)).rejects.toThrow('the snapshot has the machine more')
+    },
+  )

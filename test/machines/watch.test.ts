@@ -1,6 +1,10 @@
-import { defineMachine, map } from 'quorate'
-import { expect } from 'vitest'
+import { combineMachines, defineMachine, type MachineNode, map } from 'quorate'
+import { startTestCluster } from 'quorate/testing'
+import { expect, vi } from 'vitest'
+import { catalogLogName } from '../../src/host/catalog-client.ts'
+import { WalError } from '../../src/storage/fs/wal-error.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
+import { type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
 import { start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
@@ -65,9 +69,15 @@ clusterTest('events are copies, which a snapshot preserves', async (cluster) => 
 
 clusterTest('a position from elsewhere or from the future is refused', async (cluster) => {
   const { a, b } = (await start(cluster, { a: map(), b: map() }))(2)
-  for (const values of [a, b]) await values.set('key', 1)
+  await using other = await startTestCluster({
+    machines: { b: map() },
+    size: 1,
+    clock: cluster.time.createClock(),
+  })
+  const otherCluster = (await other.leader()).machines.b
+  for (const values of [b, a, otherCluster]) await values.set('key', 1)
   const { position } = await a.list()
-  for (const after of [position, `9${position}`, 'nonsense', ''])
+  for (const after of [position, (await otherCluster.list()).position, `9${position}`, 'nonsense', ''])
     await expect(b.watch({ after }).next()).rejects.toMatchObject({ reason: 'unknown' })
 })
 
@@ -91,6 +101,39 @@ clusterTest(
     expect((await Promise.all(pending)).map(({ done }) => done)).toEqual([true, true, true])
   },
 )
+
+const interruptions: Record<string, (cluster: HostCluster, a: TestHost) => Promise<unknown>> = {
+  async 'its replica moves'(cluster, a) {
+    cluster.network.isolate('c')
+    await a.setReplicas('g', ['a', 'b'])
+    cluster.network.heal()
+  },
+  'its group is deleted': (_, a) => a.deleteGroup('g'),
+  async 'its host is removed'(cluster, a) {
+    cluster.network.isolate('c')
+    await a.setReplicas('g', ['a', 'b'])
+    await a.removeHost('c')
+    cluster.network.heal()
+  },
+  'its host fails'(cluster, a) {
+    const error = new WalError('ERR_WAL_FAILED', 'Cannot write', {})
+    const { storage } = cluster.machine('c')
+    vi.spyOn(storage.log(catalogLogName(storage)), 'write').mockRejectedValue(error)
+    return a.createGroup('h', { hosts: ['a'] })
+  },
+}
+
+for (const [cause, interrupt] of Object.entries(interruptions))
+  hostTest(`a watcher fails when ${cause}`, async (cluster) => {
+    const machines = { values: map() }
+    cluster.options = { stateMachine: () => combineMachines(machines) as never }
+    const [a, , c] = await cluster.bootstrap(['g'])
+    const watcher = ((await c.group('g')) as MachineNode<typeof machines>).machines.values.watch()
+    await interrupt(cluster, a)
+    await expect(watcher.next()).rejects.toMatchObject({
+      reason: cause === 'its host fails' ? 'stopped' : 'removed',
+    })
+  })
 
 clusterTest('watchers with a backlog yield to the event loop', async (cluster) => {
   const { values } = (await start(cluster, { values: map() }))(1)

@@ -1524,6 +1524,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     replace: 'if (outcome !== null) return',
     suites: ['test/node/slow-link.test.ts'],
   },
+  {
+    id: 'N130',
+    description: 'snapshots omit the initial state of a machine until it is used',
+    file: 'src/machines/machine-set.ts',
+    find: 'if (isUsed || isInitial)',
+    replace: 'if (isUsed)',
+    suites: ['test/machines/define-machine.test.ts'],
+  },
 ]
 
 /** Bugs that only hosts with several groups reveal. */

@@ -198,7 +198,7 @@ function unsupported(what: string, path: readonly (string | number)[]): Error {
   const location = path.length === 0 ? '' : ` at \`${path.join('.')}\``
   return argumentError(
     `The default codec cannot encode ${what}${location}`,
-    'Use plain data, or set the `codecs` option',
+    'Use plain data. With a `stateMachine`, you can also set the `codecs` option',
     undefined,
   )
 }

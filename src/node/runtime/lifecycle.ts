@@ -18,6 +18,8 @@ export const removal: Cancellation = {
 export class Lifecycle {
   /** Whether the node has asked to be evicted, so that it must not rejoin. */
   isLeaving = false
+  /** Set before the node is stopped for a reason other than a request of the application, which must then be told. */
+  interruption: RefusedError | null = null
   readonly #options: Options
   #phase: 'opening' | 'running' | 'stopping' | 'stopped' = 'opening'
   #isActive = false

@@ -4,9 +4,11 @@ import {
   CommandRejectedError,
   defineMachine,
   locks,
+  map,
   MemStorage,
   RaftError,
   RawNode,
+  scheduler,
   type StateMachine,
 } from 'quorate'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
@@ -55,9 +57,15 @@ async function runMachines(): Promise<void> {
     queries: { has: ({ state }, tag: string) => state.has(tag) },
     since: { add: 2 },
   })
-  const cluster = await startTestCluster({ machines: { tags, locks: locks() } })
+  const cluster = await startTestCluster({
+    machines: { tags, locks: locks(), slots: map<number>(), jobs: scheduler() },
+  })
   const node = await cluster.leader()
   const size: number = await node.machines.locks.request('a', () => node.machines.tags.add('x'))
+  const { slots, jobs } = node.machines
+  const changes = slots.watch()
+  jobs.schedule('job', { everyMs: 100 }, ({ slot }) => slots.set(String(slot), slot, { ttlMs: 1 }))
+  for await (const { event } of changes) if (event.type === 'expire') break
   await node.snapshot()
   const restarted = await cluster.restartNode(node.name)
   expectEqual([size, await restarted.machines.tags.has('x')], [1, true])
