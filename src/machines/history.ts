@@ -31,16 +31,14 @@ interface StoredEvent {
   readonly timestamp: number
 }
 
-export interface StoredEvents {
-  readonly keys: readonly string[]
-  /** A JSON array. */
-  readonly data: string
-  readonly bytes: readonly number[]
-  readonly revisions: readonly number[]
-  readonly timestamps: readonly number[]
-}
-
-export const noEvents: StoredEvents = { keys: [], data: '[]', bytes: [], revisions: [], timestamps: [] }
+/** An event in a snapshot. */
+type EventRow = readonly [
+  key: string,
+  data: string | object,
+  bytes: number,
+  revision: number,
+  timestamp: number,
+]
 
 export class History {
   readonly #limits: { readonly maxEvents: number; readonly maxBytes: number }
@@ -64,16 +62,18 @@ export class History {
     return this.#last + 1 - (this.#events.length - this.#start)
   }
 
-  /** Returns the retained events by column. A snapshot takes several times as long for an object as for its values. */
-  save(): StoredEvents {
+  /** Returns the retained events as JSON, which a snapshot serializes faster than their objects. */
+  save(): string {
     const events = this.#events.slice(this.#start) as StoredEvent[]
-    return {
-      keys: events.map(({ key }) => key),
-      data: JSON.stringify(events.map(({ data }) => data)),
-      bytes: events.map(({ bytes }) => bytes),
-      revisions: events.map(({ revision }) => revision),
-      timestamps: events.map(({ timestamp }) => timestamp),
-    }
+    return JSON.stringify(
+      events.map(({ key, data, bytes, revision, timestamp }): EventRow => [
+        key,
+        data,
+        bytes,
+        revision,
+        timestamp,
+      ]),
+    )
   }
 
   /** Returns an event, if it is retained. */
@@ -110,21 +110,14 @@ export class History {
   }
 
   /** Replaces the history with events that end at the sequence number `last`. */
-  restore(last: number, { keys, data, bytes, revisions, timestamps }: StoredEvents): void {
+  restore(last: number, saved: string): void {
+    const rows = JSON.parse(saved) as EventRow[]
     this.#events = []
     this.#start = 0
     this.#bytes = 0
-    this.#last = last - keys.length
-    for (const [i, item] of (JSON.parse(data) as unknown[]).entries()) {
-      const event = {
-        key: keys[i],
-        data: item,
-        bytes: bytes[i],
-        revision: revisions[i],
-        timestamp: timestamps[i],
-      }
-      this.#append(event as StoredEvent)
-    }
+    this.#last = last - rows.length
+    for (const [key, data, bytes, revision, timestamp] of rows)
+      this.#append({ key, data, bytes, revision, timestamp })
   }
 
   /**

@@ -8,7 +8,7 @@ import type { ApplyContext } from '../node/api/state-machine.ts'
 import { isThenable } from '../node/util/async.ts'
 import type { CommandContext, QueryContext, ResolvedMachine } from './definition.ts'
 import { asyncAdvice } from './errors.ts'
-import { History, noEvents, type StoredEvents } from './history.ts'
+import { History } from './history.ts'
 import { clearTimer, createTimers, setTimer, takeDueTimer, type TimerOptions, type Timers } from './timers.ts'
 import { WaitingWatchers } from './watchers.ts'
 
@@ -22,7 +22,7 @@ export interface ReplicatedData {
 /** The part of a snapshot that belongs to one machine. */
 export interface StoredMachine extends ReplicatedData {
   readonly isUsed: boolean
-  readonly events: StoredEvents
+  readonly events: string
 }
 
 /** The callbacks through which an instance reaches its node. */
@@ -135,7 +135,7 @@ export class Instance {
     this.#isUsed = stored?.isUsed ?? false
     this.#isInitial = stored?.isUsed === false
     this.#timers = stored?.timers ?? createTimers()
-    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? noEvents)
+    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? '[]')
     this.waiting.restored(next)
     this.#owner.timersChanged()
   }
