@@ -226,7 +226,7 @@ clusterTest(
 )
 
 hostTest('an upgraded host creates a group with a machine that the others lack', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines(oldCode) as never, checksumIntervalMs }
+  cluster.options = { stateMachine: () => combineMachines(oldCode), checksumIntervalMs }
   const stateMachine = () => combineMachines({ ...oldCode, flags: map() }) as never
   const [a] = await Promise.all([
     cluster.start('a', { stateMachine }),

@@ -126,7 +126,7 @@ const interruptions: Record<string, (cluster: HostCluster, a: TestHost) => Promi
 for (const [cause, interrupt] of Object.entries(interruptions))
   hostTest(`a watcher fails when ${cause}`, async (cluster) => {
     const machines = { values: map() }
-    cluster.options = { stateMachine: () => combineMachines(machines) as never }
+    cluster.options = { stateMachine: () => combineMachines(machines) }
     const [a, , c] = await cluster.bootstrap(['g'])
     const watcher = ((await c.group('g')) as MachineNode<typeof machines>).machines.values.watch()
     await interrupt(cluster, a)
