@@ -179,10 +179,10 @@ export class Mover {
   async #removeLeaving(
     group: Group,
     leaving: NodeId[],
-    { config, core, peers, reads, succession, admin }: RunningReplica,
+    { config, core, peers, reads, rpc, succession, stopHooks, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
-    const { id: self } = config
+    const { id: self, electionTimeoutMs } = config
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
@@ -192,6 +192,14 @@ export class Mover {
       if (!staying.every((id) => peers.isActive(id)))
         throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
     }
+    // A replica cannot release its locks once it has been removed.
+    const request = { type: 'prepareToStop', timeoutMs: electionTimeoutMs } as const
+    const active = leaving.filter((id) => id === self || peers.isActive(id))
+    await Promise.allSettled(
+      active.map((id) =>
+        id === self ? stopHooks.run(electionTimeoutMs) : rpc.request(id, request, 2 * electionTimeoutMs),
+      ),
+    )
     // An earlier step may have timed out after appending a change that adds one of these replicas.
     await reads.barrier(core.status().lastIndex, context)
     // Removing an active voter before an inactive one may leave no quorum.

@@ -20,6 +20,8 @@ export interface MachineCallOptions extends CallOptions {
   readonly consistency?: Consistency | undefined
   /** Applies to commands: a repeated command returns the first result. See {@link ProposeOptions.idempotencyKey}. */
   readonly idempotencyKey?: string | undefined
+  /** Applies to commands. See {@link ProposeOptions.priority}. */
+  readonly priority?: 'normal' | 'high' | undefined
 }
 
 /** An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and {@link RaftNode.read}. */
@@ -64,6 +66,11 @@ export interface ClientContext {
    * `RefusedError` with which requests then fail. Returns a function that removes the listener.
    */
   readonly onStop: (listener: (error: Error) => void) => () => void
+  /**
+   * Calls `listener` when the node is about to stop, leave or move to another host, or at once if that is already so. The node
+   * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
+   */
+  readonly beforeStop: (listener: () => unknown) => () => void
 }
 
 /** The parts of a definition that a client uses. */
@@ -79,7 +86,7 @@ interface Caller {
   read(call: MachineCall, options: MachineCallOptions): Promise<unknown>
 }
 
-const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey']
+const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey', 'priority']
 
 export function createClient(
   name: string,
@@ -110,8 +117,8 @@ export function createClient(
 
   function createMethods(options: MachineCallOptions): object {
     assertKnownOptions('options', options, optionNames)
-    const { signal, timeoutMs, consistency, idempotencyKey } = options
-    const proposeOptions = { signal, timeoutMs, idempotencyKey }
+    const { signal, timeoutMs, consistency, idempotencyKey, priority } = options
+    const proposeOptions = { signal, timeoutMs, idempotencyKey, priority }
     const readOptions = { signal, timeoutMs, consistency }
     const methods: Record<string, unknown> = {}
     for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)

@@ -69,7 +69,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
       })
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
-    const timerTask = new TimerTask(node, clock, () => instances.map(({ timers }) => timers))
+    const timerTask = new TimerTask(node, environment, () => instances.map(({ timers }) => timers))
     this.#slice.clock = clock
     this.#attached = { environment, timerTask, clients }
     Object.assign(node, { machines: clients })

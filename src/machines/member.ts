@@ -8,7 +8,7 @@ import type { WatchSource } from './watchers.ts'
 
 export function createMember(
   node: MachineHandle,
-  { config, lifecycle }: NodeEnvironment,
+  { config, lifecycle, stopHooks }: NodeEnvironment,
   slice: TimeSlice,
 ): { readonly context: ClientContext; readonly source: WatchSource } {
   const { clock, random, log } = config
@@ -34,8 +34,9 @@ export function createMember(
     if (!lifecycle.isServing) notifySoon()
     return () => void listeners.delete(entry)
   }
+  const beforeStop: ClientContext['beforeStop'] = (listener) => stopHooks.add(() => listener())
   return {
-    context: { clock, random, log, time: () => node.time(), onStop },
+    context: { clock, random, log, time: () => node.time(), onStop, beforeStop },
     source: {
       slice,
       barrier: (options) => node.barrier(options),

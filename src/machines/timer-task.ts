@@ -4,7 +4,7 @@
  */
 
 import { OutcomeUnknownError, RefusedError } from '../node/api/errors.ts'
-import type { Clock } from '../node/util/clock.ts'
+import type { NodeEnvironment } from '../node/raft-node.ts'
 import { fireTimers, type MachineHandle } from './call.ts'
 import { type Timers, timeUntilDue } from './timers.ts'
 
@@ -14,16 +14,16 @@ const retryMs = 100
 
 export class TimerTask {
   readonly #node: MachineHandle
-  readonly #clock: Clock
+  readonly #environment: NodeEnvironment
   readonly #timers: () => readonly Timers[]
-  /** Removes the leader task. There is none without timers, so that a host can leave the group idle. */
+  /** Removes the leader task and the stop hook. There are none without timers, so that a host can leave the group idle. */
   #remove: (() => void) | null = null
   #wake: (() => void) | null = null
   #isUpdateScheduled = false
 
-  constructor(node: MachineHandle, clock: Clock, timers: () => readonly Timers[]) {
+  constructor(node: MachineHandle, environment: NodeEnvironment, timers: () => readonly Timers[]) {
     this.#node = node
-    this.#clock = clock
+    this.#environment = environment
     this.#timers = timers
     this.#update()
   }
@@ -32,18 +32,35 @@ export class TimerTask {
   changed(): void {
     if (this.#isUpdateScheduled) return
     this.#isUpdateScheduled = true
-    this.#clock.defer(() => this.#update())
+    this.#environment.config.clock.defer(() => this.#update())
   }
 
   #update(): void {
     this.#isUpdateScheduled = false
     if (this.#timers().some(({ byKey }) => byKey.size > 0)) {
-      this.#remove ??= this.#node.whileLeader(({ signal }) => this.#run(signal))
+      this.#remove ??= this.#start()
       this.#wake?.()
     } else {
       this.#remove?.()
       this.#remove = null
     }
+  }
+
+  #start(): () => void {
+    const removeTask = this.#node.whileLeader(({ signal }) => this.#run(signal))
+    // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
+    // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.
+    const removeHook = this.#environment.stopHooks.add((signal) =>
+      this.#timers().some(({ elapsed }) => elapsed.length > 0) ? this.#fire(signal) : undefined,
+    )
+    return () => {
+      removeTask()
+      removeHook()
+    }
+  }
+
+  #fire(signal: AbortSignal): Promise<unknown> {
+    return this.#node.propose(fireTimers, { signal, priority: 'high' })
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -55,7 +72,7 @@ export class TimerTask {
           if (timers[clock].length > 0)
             sleepMs = Math.min(sleepMs, maxSleepMs[clock], timeUntilDue(timers, clock, now))
       try {
-        await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#node.propose(fireTimers, { signal }))
+        await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#fire(signal))
       } catch (error) {
         if (!(error instanceof RefusedError || error instanceof OutcomeUnknownError)) throw error
         await this.#sleep(retryMs, signal)
@@ -71,7 +88,7 @@ export class TimerTask {
         if (this.#wake === wake) this.#wake = null
         resolve()
       }
-      const cancel = this.#clock.setTimer(ms, wake)
+      const cancel = this.#environment.config.clock.setTimer(ms, wake)
       signal.addEventListener('abort', wake)
       this.#wake = wake
       if (signal.aborted) wake()

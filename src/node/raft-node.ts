@@ -31,6 +31,7 @@ import { type Embedding, notEmbedded, type StartedNode, startMember } from './op
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
+import type { StopHooks } from './requests/stop-hooks.ts'
 import { type Config, standalone } from './runtime/config.ts'
 import type { Lifecycle } from './runtime/lifecycle.ts'
 import type { RequestContext } from './runtime/waiters.ts'
@@ -66,6 +67,12 @@ export interface ProposeOptions extends CallOptions {
   readonly idempotencyKey?: string | undefined
   /** Deduplicates the retries of a remote client that numbers its own commands. See {@link Session.id}. */
   readonly requestId?: RequestId | undefined
+  /**
+   * With `high`, the command passes those that wait in an overloaded node's queue. Use it for a few small commands that must
+   * not be late, such as the renewal of a lease. Beyond 4,096 waiting commands or 8 MiB, it has no effect.
+   * @defaultValue 'normal'
+   */
+  readonly priority?: 'normal' | 'high' | undefined
 }
 
 /** Options of {@link RaftNode.read}. */
@@ -94,6 +101,7 @@ export interface EventOptions {
 export interface NodeEnvironment {
   readonly config: Config<'clock' | 'random' | 'log'>
   readonly lifecycle: Lifecycle
+  readonly stopHooks: Pick<StopHooks, 'add'>
 }
 
 /** A state machine of this library that also calls its node, for example to add a leader task. */
@@ -198,7 +206,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     // An async method would allocate a second promise and a frame for each command.
     try {
       const { config, proposals } = this.#node
-      const context = this.#begin(options, proposeOptions)
+      const context = withPriority(this.#begin(options, proposeOptions), options)
       const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
       const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
       const refusal = proposals.refusal(context)
@@ -508,14 +516,15 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Stops the node and its transport. Refuses new requests, gives pending requests `timeoutMs` to complete, and waits
-   * for storage writes in flight. A node from `openNode` also closes its storage; otherwise the caller does.
+   * Stops the node and its transport. Aborts leader tasks, jobs and the holders of locks, and waits for them. It then refuses
+   * new requests, gives pending requests `timeoutMs` to complete, and waits for storage writes in flight.
+   * A node from `openNode` also closes its storage; otherwise the caller does.
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
    */
   async stop(options: StopOptions = noOptions): Promise<void> {
     const { transfer, timeoutMs, writeTimeoutMs } = resolveStopOptions(options, 1000)
-    const { leaderTasks, lifecycle, core, tasks, shutdown } = this.#node
-    await leaderTasks.stop(timeoutMs)
+    const { leaderTasks, stopHooks, lifecycle, core, tasks, shutdown } = this.#node
+    await Promise.all([leaderTasks.stop(timeoutMs), stopHooks.run(timeoutMs)])
     // If no voter can take over, the remaining ones hold an ordinary election.
     if (transfer && timeoutMs > 0 && lifecycle.isServing && core.leader === this.id)
       await this.#node.admin.transferAsLeader(null, tasks.context(timeoutMs)).catch(() => {})
@@ -543,9 +552,15 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 }
 
 const noOptions = {}
-const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId']
+const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId', 'priority']
 const consistencies = /* @__PURE__ */ new Set(['linearizable', 'lease', 'local'])
 const readOptions = ['signal', 'timeoutMs', 'consistency']
+
+function withPriority(context: RequestContext, { priority = 'normal' }: ProposeOptions): RequestContext {
+  if (priority === 'normal') return context
+  if ((priority as unknown) === 'high') return { ...context, isHighPriority: true }
+  throw new OptionsError('priority', '"normal" or "high"', priority)
+}
 
 function checkRequestId(requestId: RequestId): RequestId {
   assertKnownOptions('requestId', requestId, ['session', 'sequence', 'acknowledged'])

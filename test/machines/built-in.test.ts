@@ -1,7 +1,12 @@
-import { type JobRun, type Lock, locks, map, scheduler } from 'quorate'
+import { combineMachines, defineMachine, type JobRun, type Lock, locks, type MachineNode, type MachineClients, map, scheduler } from 'quorate'
 import { describe, expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
+import { outcomeOf, range } from '../node/helpers.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { start } from './cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+import { running, start } from './cluster.ts'
 
 const aborted = ({ signal }: { signal: AbortSignal }) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve))
@@ -32,6 +37,21 @@ describe('map', () => {
     expect((await values.watch({ key: 'k999' }).next()).value).toMatchObject({ event: { type: 'expire' } })
     expect((await values.list()).entries).toEqual([['k0', 'kept']])
   })
+
+  for (const ids of [[1], [3, 2, 1]])
+    clusterTest(`counts idle time toward expiry across restarts of all of ${ids.length} members`, async (cluster) => {
+      const machines = { values: map() }
+      const values = () => (cluster.node(1) as MachineNode<typeof machines>).machines.values
+      Object.assign(cluster, { initialMembers: ids, options: running(machines) })
+      await Promise.all(ids.map((id) => cluster.start(id)))
+      await values().set('a', 1, { ttlMs: 3000 })
+      await cluster.sleep(2000)
+      for (const id of ids) await cluster.node(id).stop()
+      await Promise.all(ids.map((id) => cluster.restart(id)))
+      expect(await values().get('a')).toBe(1)
+      await cluster.sleep(1500)
+      expect(await values().get('a')).toBeUndefined()
+    })
 })
 
 describe('locks', () => {
@@ -62,6 +82,13 @@ describe('locks', () => {
       'failed',
     )
     expect(await on(2).locks.query()).toEqual([])
+  })
+
+  clusterTest('a lock has at most 10,000 requests', async (cluster) => {
+    const on = await start(cluster, { locks: locks() })
+    await Promise.all(range(10_000).map((i) => cluster.node(1).propose(['locks', 'claim', 'a', `${i}`, 60_000, true])))
+    await expect(on(2).locks.acquire('a')).rejects.toMatchObject({ reason: 'too-many-waiters' })
+    expect(await on(2).locks.query()).toMatchObject([{ waiting: 9999 }])
   })
 
   clusterTest('an isolated holder is aborted before the lock passes on', async (cluster) => {
@@ -156,5 +183,93 @@ describe('scheduler', () => {
       await cluster.until(() => slots.length > 1)
       expect(gaps(slots)[0]).toBe(gap)
       expect(() => jobs.schedule('b', {}, () => {})).toThrow('`everyMs`')
+      expect(() => jobs.schedule('b', { cron: '* * * * *' as never }, () => {})).toThrow('croner')
+      expect(() => jobs.schedule('a', { everyMs: 1 }, () => {})).toThrow('twice')
     })
+
+  clusterTest('continues from the present after a restore has set the time back', async (cluster) => {
+    const on = await start(cluster, { jobs: scheduler() })
+    const run = (id: number) => new Promise((resolve) => on(id).jobs.schedule('a', { everyMs: 500 }, resolve))
+    for (const id of cluster.ids) cluster.host(id).clock.wallOffsetMs = 1e10
+    await cluster.sleep(1000).then(() => run(1))
+    const backup = await concatChunks(cluster.node(1).backup())
+    for (const id of cluster.ids) cluster.crash(id)
+    const clock = (cluster.host(4).clock = cluster.time.createClock())
+    const storage = await cluster.openStorage(4)
+    await restoreBackup(storage, { id: 4, backup, clock }).then(() => storage.close())
+    await cluster.start(4).then(() => run(4))
+    expect(cluster.host(4).warnings).toContainEqual(expect.stringContaining('in the future'))
+  })
+})
+
+describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
+  const machines = { locks: locks(), jobs: scheduler() }
+  /** Resolves with the first grant, which lasts until `work` settles. */
+  const hold = (on: MachineClients<typeof machines>, work: (run: Lock | JobRun) => unknown = aborted, ttlMs = 10_000) =>
+    new Promise<Lock | JobRun>((resolve) => {
+      const callback = (run: Lock | JobRun) => Promise.all([resolve(run), work(run)])
+      if (kind === 'job') on.jobs.schedule('a', { everyMs: 100, ttlMs }, callback)
+      else on.locks.request('a', { ttlMs }, callback).catch(() => {})
+    })
+
+  for (const [title, holder, senders] of [
+    ['the leader that holds it', 1, [1]],
+    ['the follower that holds it', 2, [2]],
+    ['the other members', 2, [1, 3]],
+  ] as const)
+    clusterTest(`outlasts an overload by ${title}`, async (cluster) => {
+      const slow = defineMachine({ state: () => ({}), commands: { work() {} } })
+      const limits = { maxBacklogMs: 200, minWindow: 8 }
+      const on = await start(cluster, { ...machines, slow }, withInternals({ limits }))
+      // Only the leader is slow, so a follower that is not refused would never wait.
+      const { machine } = cluster.host(1)
+      const apply = machine.apply.bind(machine)
+      let last = Promise.resolve<unknown>(null)
+      machine.apply = (call, context) =>
+        (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
+      const { signal } = await hold(on(holder), aborted, 2000)
+      for (const _ of range(80)) {
+        for (const id of senders) for (const __ of range(10)) void outcomeOf(on(id).slow.work())
+        await cluster.sleep(50)
+      }
+      expect(signal.aborted).toBe(false)
+    })
+
+  clusterTest('is seen to have expired by the first code that runs after a pause', async (cluster) => {
+    const { signal } = await hold((await start(cluster, machines))(2))
+    const { clock } = cluster.host(2)
+    const isAborted = new Promise((resolve) => clock.setTimer(1000, () => resolve(signal.aborted)))
+    clock.pause(11_000)
+    expect(await isAborted).toBe(true)
+  })
+
+  for (const [id, method, workMs, isReleased] of [
+    [1, 'stop', 600, true],
+    [2, 'stop', 600, true],
+    [2, 'leave', 50, true],
+    [2, 'stop', 3000, false],
+  ] as const)
+    clusterTest(`passes on after ${workMs} ms of work during ${method}() of node ${id}`, async (cluster) => {
+      const on = await start(cluster, machines)
+      await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
+      const next = hold(on(3))
+      const stoppedAt = cluster.time.now
+      const stopped = cluster.node(id)[method]()
+      await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
+      await Promise.all([stopped, next])
+      expect(cluster.time.now - stoppedAt).toSatisfy((ms: number) => ms >= workMs && ms < 2000 === isReleased)
+    })
+
+  hostTest('passes on when its replica moves away', async (cluster) => {
+    cluster.options = { stateMachine: () => combineMachines(machines) }
+    const [a, b] = await cluster.bootstrap(['g'])
+    await cluster.start('d')
+    const on = async (host: typeof a) => ((await host.group('g')) as MachineNode<typeof machines>).machines
+    await hold(await on(a), (run) => aborted(run).then(() => cluster.sleep(50)))
+    const next = hold(await on(b))
+    await a.moveReplica('g', { from: 'a', to: 'd' })
+    const movedAt = cluster.time.now
+    await next
+    expect(cluster.time.now - movedAt).toBeLessThan(2000)
+  })
 })

@@ -17,7 +17,7 @@ const options: NodeOptions = {
   timeoutMs,
   electionTimeoutMs: 200,
   raft: { invariants: undefined },
-  ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }),
+  ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8, maxPriorityQueue: 8 } }),
 }
 
 /** Makes each call of a method take `ms`, one after another. */
@@ -73,6 +73,7 @@ const scenarios: Record<string, Scenario> = {
     },
     client: (node) => () => node.propose('x'.repeat(5000)),
   },
+  'high priority': { senders: all, client: proposer({ priority: 'high' }) },
   'short timeouts': { client: proposer({ timeoutMs: 150 }) },
   'a session': {
     client: (node) => node.openSession().then((session) => () => session.propose(0, { timeoutMs })),

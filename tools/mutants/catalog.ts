@@ -1011,8 +1011,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N120',
     description: 'a holder that cannot renew its lease keeps the lock until the cluster tells it otherwise',
     file: 'src/machines/built-in/lease.ts',
-    find: 'context.clock.now(), () => this.#expire())',
-    replace: 'context.clock.now(), () => {})',
+    find: 'sentAt + trustedShare * ttlMs',
+    replace: 'sentAt + 100 * ttlMs',
   },
   {
     id: 'N121',

@@ -1,10 +1,11 @@
 /** The requester's part of a lock: it waits for its turn, renews its lease, and notices when it may have lost the lock. */
 
 import { UsageError } from '../../core/errors.ts'
+import { RefusedError } from '../../node/api/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { LockLostError } from '../errors.ts'
 import type { LockCommands } from './lock-table.ts'
-import { retry, sleep } from './waiting.ts'
+import { checkOnRead, retry, retryMs, sleep } from './waiting.ts'
 
 /** A granted lock. */
 export interface Lock {
@@ -16,7 +17,7 @@ export interface Lock {
   readonly token: number
   /**
    * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's monotonic clock.
-   * It is also aborted when the lock is released or the node stops.
+   * It is also aborted when the lock is released, and when the node is about to stop, which waits briefly for the release.
    */
   readonly signal: AbortSignal
 }
@@ -34,6 +35,8 @@ export interface HeldLock extends Lock, AsyncDisposable {
 export interface LeaseOptions {
   readonly ttlMs: number
   readonly wait: boolean
+  /** The priority of the first command. The later ones keep a lease alive or end it, so theirs is always high. */
+  readonly priority: 'normal' | 'high'
   /** Aborts the request until it is granted. */
   readonly signal: AbortSignal | undefined
 }
@@ -49,7 +52,7 @@ export async function acquire(
   table: Table,
   context: ClientContext,
   name: string,
-  { ttlMs, wait, signal: callerSignal }: LeaseOptions,
+  { ttlMs, wait, priority, signal: callerSignal }: LeaseOptions,
 ): Promise<HeldLock | null> {
   callerSignal?.throwIfAborted()
   const { clock, random } = context
@@ -57,7 +60,9 @@ export async function acquire(
   const controller = new AbortController()
   const { signal } = controller
   const abort = (): void => controller.abort(callerSignal?.reason)
-  const unsubscribe = context.onStop((error) => controller.abort(error))
+  const stop = onStopping(context, (error) => controller.abort(error))
+  let hasClaimed = false
+  let sentAt = -Infinity
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
   signal.addEventListener('abort', () => wake.abort())
@@ -69,14 +74,15 @@ export async function acquire(
   awaitTurns().catch(() => {})
   try {
     for (;;) {
+      signal.throwIfAborted()
       wake = new AbortController()
-      let sentAt = 0
       const claim = (): Promise<number | null> => {
         sentAt = clock.now()
-        return table.with({ signal }).claim(name, id, ttlMs, wait)
+        return table.with({ signal, priority: hasClaimed ? 'high' : priority }).claim(name, id, ttlMs, wait)
       }
       const token = await (wait ? retry(context, signal, claim) : claim())
       signal.throwIfAborted()
+      hasClaimed = true
       if (token === null && !wait) return null
       if (token === null) await sleep(context, ttlMs / renewalsPerLease, wake.signal)
       // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
@@ -84,13 +90,40 @@ export async function acquire(
         return new Lease(table, context, { name, id, token, ttlMs }, sentAt)
     }
   } catch (error) {
-    table.release(name, id).catch(() => {})
+    if (sentAt > -Infinity)
+      void table
+        .with({ priority: 'high' })
+        .release(name, id)
+        .catch(() => {})
+        .then(stop.done)
+    // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
+    else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
   } finally {
     void turns.return?.()
-    unsubscribe()
+    stop.unsubscribe()
     callerSignal?.removeEventListener('abort', abort)
   }
+}
+
+interface Stopping {
+  /** Lets a graceful stop continue. */
+  readonly done: () => void
+  readonly unsubscribe: () => void
+}
+
+/** Calls `listener` when the node is about to stop, or no longer serves requests. */
+function onStopping(context: ClientContext, listener: (error: Error) => void): Stopping {
+  let done!: () => void
+  const finished = new Promise<void>((resolve) => (done = resolve))
+  const subscriptions = [
+    context.onStop(listener),
+    context.beforeStop(() => {
+      listener(new RefusedError('stopped', 'The node is about to stop'))
+      return finished
+    }),
+  ]
+  return { done, unsubscribe: () => subscriptions.forEach((unsubscribe) => unsubscribe()) }
 }
 
 interface Grant {
@@ -108,7 +141,8 @@ class Lease implements HeldLock {
   readonly #context: ClientContext
   readonly #grant: Grant
   readonly #controller = new AbortController()
-  #expiresAt = 0
+  readonly #stop: Stopping
+  #expiresAt = Infinity
   #cancelTimer = (): void => {}
   #isReleased = false
 
@@ -119,9 +153,15 @@ class Lease implements HeldLock {
     this.#table = table
     this.#context = context
     this.#grant = grant
-    const unsubscribe = context.onStop((error) => this.#lose('the node no longer serves requests', error))
+    // The lease is not released here. The holder may still be working, and the next one would run at the same time.
+    this.#stop = onStopping(context, (error) =>
+      this.#lose('the node is stopping or has left the cluster', error),
+    )
+    checkOnRead(this.signal, () => {
+      if (context.clock.now() >= this.#expiresAt) this.#expire()
+    })
     this.signal.addEventListener('abort', () => {
-      unsubscribe()
+      this.#stop.unsubscribe()
       this.#cancelTimer()
     })
     this.#renewFrom(sentAt).catch((error: unknown) => this.#lose('its renewal failed', error))
@@ -137,14 +177,13 @@ class Lease implements HeldLock {
         name,
       )
     this.#isReleased = true
-    // After a pause of the process, the holder may finish before the overdue timer fires.
-    if (this.#context.clock.now() >= this.#expiresAt) this.#expire()
     const wasLost = this.signal.aborted
     this.#controller.abort()
     const released = this.#table
-      .with({ timeoutMs: ttlMs })
+      .with({ timeoutMs: ttlMs, priority: 'high' })
       .release(name, id)
       .catch(() => {})
+      .then(this.#stop.done)
     if (wasLost) throw this.signal.reason as Error
     await released
   }
@@ -164,7 +203,7 @@ class Lease implements HeldLock {
     let sentAt = grantSentAt
     const renew = (): Promise<boolean> => {
       sentAt = context.clock.now()
-      return this.#table.with({ signal }).renew(name, id, token)
+      return this.#table.with({ signal, priority: 'high' }).renew(name, id, token)
     }
     do {
       if (signal.aborted) return
@@ -181,6 +220,6 @@ class Lease implements HeldLock {
   }
 
   #lose(problem: string, cause?: unknown): void {
-    if (!this.signal.aborted) this.#controller.abort(new LockLostError(this.name, problem, cause))
+    this.#controller.abort(new LockLostError(this.name, problem, cause))
   }
 }

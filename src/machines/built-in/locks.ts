@@ -93,7 +93,7 @@ export function locks(): Machine<LocksClient> {
           ttlMs: leaseTime,
         })
         const { ttlMs = 10_000, ifAvailable = false, signal } = options
-        return acquire(table, context, name, { ttlMs, wait: !ifAvailable, signal })
+        return acquire(table, context, name, { ttlMs, wait: !ifAvailable, priority: 'normal', signal })
       }
 
       async function request(name: string, ...rest: [Callback] | [LockOptions, Callback]): Promise<unknown> {

@@ -11,7 +11,7 @@ import { type CommandContext, defineMachine, type Machine, type QueryContext } f
 import { acquire, type HeldLock, type Lock } from './lease.ts'
 import { expireLease, type LockCommands, lockCommands, type LockTable } from './lock-table.ts'
 import { checkOptions, leaseTime, positiveInteger } from './schemas.ts'
-import { isTemporary, retry, sleep } from './waiting.ts'
+import { checkOnRead, isTemporary, retry, sleep } from './waiting.ts'
 
 /** A source of slots. A `Cron` of the croner package is one. */
 export interface Calendar {
@@ -55,6 +55,7 @@ export interface SchedulerClient {
    * a delay that grows from one second to one minute, and later slots wait for it.
    * @returns a function that cancels the job on this member
    * @throws OptionsError if the schedule is invalid
+   * @throws UsageError if this member has already scheduled the name, and has not cancelled it
    */
   schedule(name: string, options: ScheduleOptions, job: (run: JobRun) => unknown): () => void
 }
@@ -93,7 +94,7 @@ export function scheduler(): Machine<SchedulerClient> {
     commands: {
       ...lockCommands,
       register({ state, timestamp }, name: string) {
-        if (!state.doneUntil.has(name)) state.doneUntil.set(name, timestamp)
+        if (needsStart(state.doneUntil.get(name), timestamp)) state.doneUntil.set(name, timestamp)
         return state.doneUntil.get(name) as number
       },
       // A former holder may also record its slot. It started only after all earlier slots were done.
@@ -110,12 +111,36 @@ export function scheduler(): Machine<SchedulerClient> {
       }),
     },
     onTimer: expireLease,
-    client: (machine, context): SchedulerClient => ({
-      schedule: (name, options, job) => new Job(machine, context, name, options, job).start(),
-    }),
+    client(machine, context): SchedulerClient {
+      const jobs = new Map<string, Job>()
+      return {
+        schedule(name, options, run) {
+          const job = new Job(machine, context, name, options, run)
+          if (jobs.has(name))
+            throw new UsageError(
+              'ERR_INVALID_ARGUMENT',
+              `Cannot schedule the job ${JSON.stringify(name)} twice on one member`,
+              'Choose another name, or call the function that the first `schedule` returned',
+              name,
+            )
+          jobs.set(name, job)
+          return job.start(() => jobs.delete(name))
+        },
+      }
+    },
   })
 }
 
+/**
+ * Returns whether a job must start from the present, because it is new or its progress lies in the future. A restore sets back
+ * a timestamp that wrong clocks have advanced, and the job would otherwise not run until that date.
+ */
+function needsStart(doneUntil: number | undefined, timestamp: number): boolean {
+  return doneUntil === undefined || doneUntil > timestamp + maxSkewMs
+}
+
+/** A member starts a slot by its own estimate of the time, which may be ahead of the leader's. */
+const maxSkewMs = 5000
 /** The longest sleep, because the cluster's timestamp jumps with the wall clocks. */
 const pollMs = 1000
 const maxRetryDelayMs = 60_000
@@ -147,7 +172,7 @@ class Job {
     checkOptions(options, {
       everyMs: positiveInteger,
       cron: [
-        'an object with a method nextRun()',
+        "an object with a method nextRun(), such as `new Cron('0 9 * * *')` of the croner package",
         (value) => typeof (value as Calendar | null)?.nextRun === 'function',
       ],
       missed: ['"all" or "latest"', (value) => value === 'all' || value === 'latest'],
@@ -162,8 +187,9 @@ class Job {
     this.#run = run
   }
 
-  start(): () => void {
+  start(onCancel: () => void): () => void {
     const cancel = (): void => this.#controller.abort()
+    this.#controller.signal.addEventListener('abort', onCancel)
     void this.#loop().finally(this.#context.onStop(cancel))
     return cancel
   }
@@ -193,12 +219,18 @@ class Job {
   async #waitForSlot(): Promise<void> {
     const context = this.#context
     const { signal } = this.#controller
-    const machine = this.#machine.with({ signal, consistency: 'local' })
+    const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
     for (;;) {
       const progress = await retry(context, signal, () => machine.progress(this.#name))
-      const slot = this.#slotAfter(
-        progress.doneUntil ?? (await retry(context, signal, () => machine.register(this.#name))),
-      )
+      const doneUntil = needsStart(progress.doneUntil, context.time().timestamp)
+        ? await retry(context, signal, () => machine.register(this.#name))
+        : (progress.doneUntil as number)
+      if (doneUntil < (progress.doneUntil ?? doneUntil))
+        context.log(
+          'warn',
+          `the job ${this.#name} has run slots that are in the future; it continues from the present`,
+        )
+      const slot = this.#slotAfter(doneUntil)
       const remainingMs = (): number => slot - context.time().timestamp
       if (remainingMs() <= 0 && !progress.isTaken) return
       if (remainingMs() <= 0) await sleep(context, pollMs, signal)
@@ -211,7 +243,12 @@ class Job {
     const { signal } = this.#controller
     const { ttlMs = 10_000 } = this.#options
     try {
-      return await acquire(this.#machine, this.#context, this.#name, { ttlMs, wait: false, signal })
+      return await acquire(this.#machine, this.#context, this.#name, {
+        ttlMs,
+        wait: false,
+        priority: 'high',
+        signal,
+      })
     } catch (error) {
       if (!isTemporary(error)) throw error
       await sleep(this.#context, pollMs, signal)
@@ -226,9 +263,10 @@ class Job {
     const sources = [lock.signal, this.#controller.signal]
     const abort = (): void => run.abort(sources.find((source) => source.aborted)?.reason)
     for (const source of sources) source.addEventListener('abort', abort)
+    checkOnRead(signal, () => lock.signal.aborted)
     try {
       if (sources.some((source) => source.aborted)) return
-      const machine = this.#machine.with({ signal, consistency: 'local' })
+      const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
       // This member has applied its own claim, and therefore every slot that earlier holders have recorded.
       let doneUntil = (await retry(context, signal, () => machine.progress(this.#name))).doneUntil as number
       for (let slot = this.#dueSlot(doneUntil); slot !== null; slot = this.#dueSlot(doneUntil)) {

@@ -4,7 +4,7 @@ import { OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
 import type { ClientContext } from '../client.ts'
 
 /** The pause before a request is repeated. */
-const retryMs = 100
+export const retryMs = 100
 
 /** Resolves after `ms` milliseconds, or as soon as `signal` is aborted. */
 export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal): Promise<void> {
@@ -18,6 +18,23 @@ export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal)
     signal.addEventListener('abort', end)
     if (signal.aborted) end()
   })
+}
+
+/**
+ * Calls `check` whenever the state of a signal that is not yet aborted is read, so that it can abort the signal first.
+ *
+ * A timer alone is not enough. After a pause of the process, overdue timers fire in the order of their deadlines. A holder that
+ * slept for a second would therefore continue, and find its signal intact, before the timer of its expired lease has fired.
+ */
+export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
+  const read = (name: string): unknown => Reflect.get(AbortSignal.prototype, name, signal)
+  for (const name of ['aborted', 'reason', 'throwIfAborted'])
+    Object.defineProperty(signal, name, {
+      get() {
+        if (read('aborted') === false) check()
+        return read(name)
+      },
+    })
 }
 
 /** Returns whether a request has failed because of the state of the cluster, so that a later attempt may succeed. */

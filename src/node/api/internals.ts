@@ -20,6 +20,8 @@ export interface Limits {
   /** The small commands that a node may submit at once without a recent measurement, if they were cheap to apply before. */
   readonly minWindow: number
   readonly maxWindow: number
+  /** The small commands that may wait with high priority. Further ones are queued like any other. */
+  readonly maxPriorityQueue: number
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
   readonly maxApplyBatchOperations: number
   /** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
@@ -61,6 +63,7 @@ export const defaultLimits: Limits = {
   maxBacklogCommands: 65_536,
   minWindow: 128,
   maxWindow: 1024,
+  maxPriorityQueue: 4096,
   maxApplyBatchOperations: 1024,
   maxAsyncBatchMs: 50,
   maxCommittedBytesPerReady: 4 * MIB,

@@ -47,6 +47,13 @@ export interface SnapshotRequest {
   } | null
 }
 
+/** Appends the payloads as entries, if the recipient is the leader of `term`. */
+export interface ProposeRequest {
+  readonly type: 'propose'
+  readonly term: Term
+  readonly priority?: 'high' | undefined
+}
+
 export type RpcRequest =
   | { readonly type: 'hello'; readonly kind: string; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
@@ -57,11 +64,12 @@ export type RpcRequest =
       readonly address: string
       readonly timeoutMs: number
     }
-  /** Appends the payloads as entries, if the recipient is the leader of `term`. */
-  | { readonly type: 'propose'; readonly term: Term }
+  | ProposeRequest
   | SnapshotRequest
   /** Responds once the recipient has applied `index`. */
   | { readonly type: 'applied'; readonly index: LogIndex }
+  /** Announces the removal of the recipient, and responds once it has run its stop hooks. */
+  | { readonly type: 'prepareToStop'; readonly timeoutMs: number }
   | { readonly type: 'report'; readonly report: MemberReport }
   /** Responds once the recipient has applied `index` and could take over as leader. `elapsed` is the sender's. */
   | { readonly type: 'readyToLead'; readonly index: LogIndex; readonly elapsed: number }
@@ -83,6 +91,7 @@ export interface RpcResponses {
     | { readonly undecodable: readonly (readonly [position: number, problem: string])[] }
   snapshot: null
   applied: null
+  prepareToStop: null
   report: ReportResponse
   readyToLead: null
   /** The new leader. */
@@ -103,7 +112,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
     response: isNull,
   },
   propose: {
-    request: ({ term }) => isUint(term),
+    request: ({ term, priority }) => isUint(term) && (priority ?? 'high') === 'high',
     response(value) {
       const { index, undecodable } = (value ?? {}) as Fields
       return index === undefined
@@ -118,6 +127,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
     response: isNull,
   },
   applied: { request: ({ index }) => isUint(index), response: isNull },
+  prepareToStop: { request: ({ timeoutMs }) => isTimeout(timeoutMs), response: isNull },
   report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
   readyToLead: { request: ({ index, elapsed }) => isUint(index) && isUint(elapsed), response: isNull },
   transferLeadership: {

@@ -11,9 +11,9 @@ import { invariant, MessageError } from '../../core/errors.ts'
 import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { TraceEvent } from '../../core/trace.ts'
-import type { NodeId, Term } from '../../core/types.ts'
+import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
-import type { RpcResponses } from '../cluster/rpc.ts'
+import type { ProposeRequest, RpcResponses } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { PendingWork } from '../runtime/ticker.ts'
 import type { AppliedBatch } from '../state/applier.ts'
@@ -66,8 +66,12 @@ export class Driver {
   }
 
   /** Appends a follower's proposals. See {@link Proposals.appendForwarded}. */
-  receiveProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): RpcResponses['propose'] {
-    const result = this.#parts.proposals.appendForwarded(entries, term)
+  receiveProposals(
+    peer: NodeId,
+    request: ProposeRequest,
+    entries: readonly Uint8Array[],
+  ): RpcResponses['propose'] {
+    const result = this.#parts.proposals.appendForwarded(entries, request)
     if ('index' in result) this.#outbox.expedite(peer, result.index + entries.length - 1)
     return result
   }

@@ -22,6 +22,7 @@ import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
+import { StopHooks } from '../requests/stop-hooks.ts'
 import { Succession } from '../requests/succession.ts'
 import { Versions } from '../requests/versions.ts'
 import type { AgreedTime, NodeConfig } from '../runtime/config.ts'
@@ -60,6 +61,7 @@ export interface Parts {
   readonly proposals: Proposals
   readonly reads: Reads
   readonly leaderTasks: LeaderTasks
+  readonly stopHooks: StopHooks
   readonly checksums: Checksums
   readonly versions: Versions
   readonly succession: Succession
@@ -218,6 +220,7 @@ export function createParts(
     proposals,
     reads,
     leaderTasks,
+    stopHooks: new StopHooks(config, lifecycle),
     checksums,
     versions,
     succession,

@@ -17,11 +17,12 @@ export type MemberParts = AllParts & { readonly config: NodeConfig; readonly adm
  * at its next start. Fails like a membership change.
  */
 export async function leaveCluster(parts: MemberParts, context: RequestContext): Promise<void> {
-  const { config, lifecycle, tasks, core, applier, reads, admin } = parts
+  const { config, lifecycle, tasks, core, applier, reads, admin, stopHooks } = parts
   const { id: self, name, clock, electionTimeoutMs } = config
   lifecycle.isLeaving = true
   let doubt: OutcomeUnknownError | null = null
   try {
+    await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
     for (;;) {
       // A leader that removes itself leaves the cluster without one for an election timeout (thesis §4.2.2).
       if (core.leader === self) {
@@ -46,6 +47,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
     }
   } catch (error) {
     lifecycle.isLeaving = false
+    stopHooks.reset()
     const isDecided = !(error instanceof RefusedError) || error.reason === 'invalid-conf-change'
     throw isDecided ? error : (doubt ?? error)
   }

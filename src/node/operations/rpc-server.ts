@@ -28,6 +28,7 @@ type Parts = Pick<
   | 'filter'
   | 'snapshots'
   | 'succession'
+  | 'stopHooks'
   | 'reports'
   | 'incarnations'
 >
@@ -99,7 +100,8 @@ export class RpcServer {
         'not-leader',
         `Node ${peers.nameOf(this.#options.id)} is not the leader of node ${peers.nameOf(peer)}`,
       )
-    if (request.type === 'propose') return this.#driver.receiveProposals(peer, request.term, payloads)
+    if (request.type === 'propose') return this.#driver.receiveProposals(peer, request, payloads)
+    if (request.type === 'prepareToStop') return this.#parts.stopHooks.run(request.timeoutMs).then(() => null)
     const context = tasks.context(request.timeoutMs)
     return request.type === 'transferLeadership'
       ? this.#admin.transferAsLeader(request.target, context)

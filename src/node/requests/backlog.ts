@@ -121,12 +121,12 @@ export class Backlog {
    * A follower measures the delay until it applies its own proposals, which does not include the leader's backlog.
    * @throws RefusedError if this leader is too far behind to append a follower's proposals
    */
-  assertCanAppend(commands: number): void {
+  assertCanAppend(commands: number, isHighPriority: boolean): void {
     const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
-    // The leader's own proposals alone keep the backlog near `maxBacklogMs`.
-    const fits =
-      unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= 2 * maxBacklogMs
+    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and those of followers near twice that.
+    const maxMs = (2) * maxBacklogMs
+    const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return
     throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.#durationMs() / 4)
   }

@@ -4,10 +4,11 @@ import { type Link, LinkedList } from '../util/linked-list.ts'
 
 /**
  * - `internal`: an operation of the node itself, which precedes all others.
+ * - `high`: a command with `priority: 'high'`, which precedes the other commands.
  * - `patient`: the timeout is longer than the node's default. These take turns with the `normal` ones, which would otherwise
  *   be refused for as long as a large import is waiting.
  */
-export type Lane = 'internal' | 'normal' | 'patient'
+export type Lane = 'internal' | 'high' | 'normal' | 'patient'
 
 export interface Queued {
   /** Belongs to the queue. Initially `null`. */
@@ -18,7 +19,7 @@ export interface Queued {
 
 export class ProposalQueue<Item extends Queued> {
   readonly #items: Partial<Record<Lane, LinkedList<Item>>> = {}
-  readonly #work: Record<Lane, number> = { internal: 0, normal: 0, patient: 0 }
+  readonly #work: Record<Lane, number> = { internal: 0, high: 0, normal: 0, patient: 0 }
   #size = 0
   #lastLane: Lane = 'internal'
 
@@ -29,7 +30,8 @@ export class ProposalQueue<Item extends Queued> {
   /** Returns the queued work that precedes a new item, if `extra` work joins its lane first. */
   workAhead(lane: Lane, extra: number): number {
     const own = this.#work[lane] + extra
-    return own + Math.min(own, this.#work[lane === 'normal' ? 'patient' : 'normal'])
+    if (lane === 'high') return own
+    return this.#work.high + own + Math.min(own, this.#work[lane === 'normal' ? 'patient' : 'normal'])
   }
 
   add(item: Item): void {
@@ -42,13 +44,14 @@ export class ProposalQueue<Item extends Queued> {
     if (this.#items[item.lane]?.delete(item.queueLink) !== true) return
     this.#work[item.lane] -= item.work
     this.#size--
-    this.#lastLane = item.lane
+    if (item.lane !== 'high') this.#lastLane = item.lane
   }
 
-  /** Visits the items in order until `visitor` returns false. It may delete them. */
+  /** Visits the items in order until `visitor` returns false, which in the `high` lane ends only that lane. It may delete them. */
   visit(visitor: (item: Item) => boolean): void {
-    const { internal = [], normal = [], patient = [] } = this.#items
+    const { internal = [], high = [], normal = [], patient = [] } = this.#items
     for (const item of internal) if (!visitor(item)) return
+    for (const item of high) if (!visitor(item)) break
     const [first, second] = this.#lastLane === 'normal' ? [patient, normal] : [normal, patient]
     const others = second[Symbol.iterator]()
     for (const item of first) {

@@ -21,7 +21,7 @@ import {
 } from '../api/errors.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
-import type { RpcClient, RpcResponses } from '../cluster/rpc.ts'
+import type { ProposeRequest, RpcClient, RpcResponses } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -62,6 +62,8 @@ interface Submission {
   readonly leader: NodeId
   readonly term: Term
   readonly work: number
+  /** The part of `work` that has high priority. */
+  readonly priorityWork: number
   /** The work in the window once this submission had joined it. */
   readonly windowUsed: number
   readonly submittedAt: number
@@ -139,6 +141,7 @@ export class Proposals {
   readonly #window: Window
   readonly #admission: Admission
   #submittedCommands = 0
+  #submittedPriorityWork = 0
   /** The applied part of the oldest of those submissions. */
   #appliedWork = 0
   #pendingBytes = 0
@@ -176,8 +179,10 @@ export class Proposals {
    * @param waiting - the number of commands that the caller has yet to propose before this one
    */
   refusal(context: RequestContext, waiting = 0): Promise<never> | null {
+    const lane = this.#laneOf(context, 1)
+    if (lane === 'high') return this.#parts.ticker.refusal(context)
     if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
-    const ahead = this.#unappliedWork + this.#queue.workAhead(this.#laneOf(context), waiting)
+    const ahead = this.#unappliedWork + this.#queue.workAhead(lane, waiting)
     return this.#parts.ticker.refusal(context) ?? this.#admission.check(context, ahead)
   }
 
@@ -197,9 +202,10 @@ export class Proposals {
     tasks.wake()
     const id = this.#pending.nextId()
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
-    const lane = isInternal(operation) ? 'internal' : this.#laneOf(context)
+    const work = Math.ceil(data.length / bytesPerWork)
+    const lane = isInternal(operation) ? 'internal' : this.#laneOf(context, work)
     try {
-      if (lane !== 'internal') this.#reserve(data.length)
+      if (isOrdinary(lane)) this.#reserve(data.length)
     } catch (error) {
       if (this.#pendingBytes > 0) this.#memoryError = error as RefusedError
       return this.#admission.refuse(error as RefusedError)
@@ -209,7 +215,7 @@ export class Proposals {
         id,
         data,
         lane,
-        work: Math.ceil(data.length / bytesPerWork),
+        work,
         // Opening a session twice only leaves an unused one, which is eventually evicted. A command with an idempotency key
         // does not qualify. If the key were evicted between two copies of the command, the second would count as new and be
         // applied again. The second copy of a session command is refused instead, because its session is gone.
@@ -246,7 +252,7 @@ export class Proposals {
         if (proposal.submission === null) this.#refuse(proposal, error)
       return
     }
-    const proposals = this.#takeBatch()
+    const proposals = this.#takeBatch(leader !== id)
     if (proposals.length === 0) return
     const entries = this.#toEntries(proposals)
     const submission = this.#startSubmission(proposals, entries, leader, term)
@@ -268,7 +274,10 @@ export class Proposals {
    * @throws RefusedError if the node cannot append entries now
    * @throws RangeError if the request is malformed
    */
-  appendForwarded(entries: readonly Uint8Array[], term: Term): RpcResponses['propose'] {
+  appendForwarded(
+    entries: readonly Uint8Array[],
+    { term, priority }: ProposeRequest,
+  ): RpcResponses['propose'] {
     if (entries.length === 0) throw new RangeError('malformed propose request')
     this.#assertLeader(term)
     const { applier, backlog } = this.#parts
@@ -276,7 +285,8 @@ export class Proposals {
     const undecodable: [number, string][] = []
     const envelopes = entries.flatMap(decodeEnvelopes)
     for (const [position, { operation }] of envelopes.entries()) {
-      if (position === 0 && !isInternal(operation)) backlog.assertCanAppend(envelopes.length)
+      if (position === 0 && !isInternal(operation))
+        backlog.assertCanAppend(envelopes.length, priority === 'high')
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
@@ -374,7 +384,9 @@ export class Proposals {
     return Math.max(0, this.#window.used - this.#appliedWork)
   }
 
-  #laneOf({ timeoutMs }: RequestContext): Lane {
+  #laneOf({ timeoutMs, isHighPriority }: RequestContext, work: number): Lane {
+    if (isHighPriority && this.#queue.workAhead('high', work) <= this.#options.limits.maxPriorityQueue)
+      return 'high'
     return timeoutMs > this.#options.timeoutMs ? 'patient' : 'normal'
   }
 
@@ -393,8 +405,11 @@ export class Proposals {
     this.#pendingBytes += bytes
   }
 
-  /** Removes the proposals from the queue that fit in the window and in one request. Internal ones form their own batch. */
-  #takeBatch(): Proposal[] {
+  /**
+   * Removes the proposals from the queue that fit in the window and in one request. Internal ones form their own batch. So do
+   * forwarded ones of high priority, because the leader accepts or refuses a batch as a whole.
+   */
+  #takeBatch(isForwarded: boolean): Proposal[] {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
     const minimum = this.#minWindow()
@@ -402,14 +417,20 @@ export class Proposals {
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
     const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
-    const maxCommands =
-      Math.max(1, limits.maxBacklogMs / this.#parts.backlog.msPerCommand) - this.#submittedCommands
+    const affordable = Math.max(1, limits.maxBacklogMs / this.#parts.backlog.msPerCommand)
+    const maxCommands = affordable - this.#submittedCommands
+    // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
+    const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
     const proposals: Proposal[] = []
     let bytes = 0
     let work = 0
     this.#queue.visit((proposal) => {
-      if (proposal.lane !== 'internal') {
-        if (proposals[0]?.lane === 'internal') return false
+      const first = proposals[0]?.lane
+      const isSeparate = first === 'internal' || (first === 'high' && isForwarded)
+      if ((isSeparate && proposal.lane !== first) || proposals.length >= limits.maxProposalsPerBatch)
+        return false
+      if (proposal.lane === 'high' && work >= priorityRoom) return false
+      if (isOrdinary(proposal.lane)) {
         if (work >= room || proposals.length >= maxCommands) {
           this.#admission.saturated()
           return false
@@ -424,7 +445,8 @@ export class Proposals {
       if (proposals.length > 0 && bytes > maxBytes) return false
       work += proposal.work
       this.#queue.delete(proposal)
-      return proposals.push(proposal) < limits.maxProposalsPerBatch
+      proposals.push(proposal)
+      return true
     })
     return proposals
   }
@@ -464,12 +486,14 @@ export class Proposals {
     term: Term,
   ): Submission {
     const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
+    const priorityWork = proposals.reduce((sum, one) => (one.lane === 'high' ? sum + one.work : sum), 0)
     const submission: Submission = {
       proposals,
       entrySizes: entries.map(envelopeCount),
       leader,
       term,
       work,
+      priorityWork,
       windowUsed: (this.#window.used += work),
       submittedAt: this.#options.clock.now(),
       index: null,
@@ -479,6 +503,7 @@ export class Proposals {
     for (const proposal of proposals) proposal.submission = submission
     submission.link = this.#submitted.add(submission)
     this.#submittedCommands += proposals.length
+    this.#submittedPriorityWork += priorityWork
     return submission
   }
 
@@ -500,13 +525,14 @@ export class Proposals {
     this.#window.used -= submission.work
     this.#appliedWork = 0
     this.#submittedCommands -= submission.proposals.length
+    this.#submittedPriorityWork -= submission.priorityWork
   }
 
   /** Refuses the queued proposals that a new estimate shows to be too late, such as the end of a burst. */
   #refuseLate(): void {
     let ahead = this.#unappliedWork
     this.#queue.visit((proposal) => {
-      const error = proposal.lane === 'internal' ? null : this.#admission.errorIfLate(proposal.context, ahead)
+      const error = isOrdinary(proposal.lane) ? this.#admission.errorIfLate(proposal.context, ahead) : null
       if (error === null) ahead += proposal.work
       else this.#refuse(proposal, error)
       return true
@@ -559,8 +585,9 @@ export class Proposals {
     const { tasks, peers, rpc } = this.#parts
     const { leader, term, proposals } = submission
     const timeoutMs = 4 * this.#options.electionTimeoutMs
+    const priority = submission.priorityWork > 0 ? 'high' : undefined
     try {
-      const response = await rpc.request(leader, { type: 'propose', term }, timeoutMs, entries)
+      const response = await rpc.request(leader, { type: 'propose', term, priority }, timeoutMs, entries)
       if ('index' in response) return this.#appended(submission, response.index)
       for (const [position, problem] of response.undecodable) {
         const proposal = proposals[position]
@@ -658,7 +685,7 @@ export class Proposals {
   #settle(proposal: Proposal, outcome: Completion['outcome']): void {
     proposal.submission = null
     this.#pending.delete(proposal.id)
-    if (proposal.lane !== 'internal') {
+    if (isOrdinary(proposal.lane)) {
       this.#options.proposalQuota.release(this.#pendingBytes, proposal.data.length)
       this.#pendingBytes -= proposal.data.length
       this.#memoryError = null
@@ -673,6 +700,11 @@ export class Proposals {
 /** Returns whether the node itself proposes the operation. There are few of these, and they are never refused. */
 function isInternal({ type }: Operation): boolean {
   return type !== 'command' && type !== 'openSession' && type !== 'closeSession'
+}
+
+/** Returns whether admission control and `maxPendingBytes` apply to a lane. */
+function isOrdinary(lane: Lane): boolean {
+  return lane === 'normal' || lane === 'patient'
 }
 
 /** Returns the proposals of a submission that have not been settled or submitted again. */

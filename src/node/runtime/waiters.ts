@@ -5,6 +5,8 @@ import { type Link, LinkedList } from '../util/linked-list.ts'
 
 /** Limits how long a request waits. */
 export interface RequestContext {
+  /** Set for a proposal with `priority: 'high'`. */
+  readonly isHighPriority?: true
   /** A time on the node's clock. */
   readonly deadline: number
   readonly timeoutMs: number

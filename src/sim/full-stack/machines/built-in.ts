@@ -1,5 +1,6 @@
 /** The built-in application of machines. Every member watches, takes a lock and runs a job, and checks what it observes. */
 
+import type { Lock } from '../../../machines/built-in/lease.ts'
 import { locks } from '../../../machines/built-in/locks.ts'
 import { map } from '../../../machines/built-in/map.ts'
 import { type JobRun, scheduler } from '../../../machines/built-in/scheduler.ts'
@@ -134,7 +135,8 @@ async function watch(
 
 interface Holder {
   readonly token: number
-  readonly signal: AbortSignal
+  /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused holder. */
+  isAborted: boolean
   readonly clock: VirtualClock
 }
 
@@ -145,7 +147,7 @@ async function takeLocks({ machines, signal, sleep, random }: Member, process: M
   const { world, clock, cluster, stall } = process
   for (await sleep(random.between(0, 2000)); !signal.aborted; await sleep(random.between(500, 4000))) {
     const earlier = [...(holdersOf.get(cluster()) ?? [])]
-    const hold = async (lock: Omit<Holder, 'clock'>): Promise<void> => {
+    const hold = async (lock: Lock): Promise<void> => {
       const { token } = lock
       const holders = holdersOf.get(cluster()) ?? []
       if (holders.some((other) => other.token === token) || earlier.some((other) => other.token > token))
@@ -155,17 +157,19 @@ async function takeLocks({ machines, signal, sleep, random }: Member, process: M
         )
       // A lease assumes that clocks run at about the same speed. A paused holder must notice as soon as it resumes.
       for (const other of world.config.faults.skew > 5 ? [] : holders)
-        if (!other.signal.aborted) {
+        if (!other.isAborted) {
           world.cover('lock granted after a holder was lost')
           other.clock.defer(() => {
-            if (!other.signal.aborted)
+            if (!other.isAborted)
               world.violated(
                 'MutualExclusion',
                 `the token ${token} was granted while ${other.token} was held`,
               )
           })
         }
-      holdersOf.set(cluster(), [...holders, { ...lock, clock }])
+      const holder = { token, clock, isAborted: lock.signal.aborted }
+      lock.signal.addEventListener('abort', () => (holder.isAborted = true))
+      holdersOf.set(cluster(), [...holders, holder])
       const holdMs = random.pick([10, 300, 3 * ttlMs])
       const until = clock.now() + holdMs
       // Few faults outlast a lease.

@@ -88,7 +88,11 @@ export class SimulatedMachines extends MachineSet {
       throw new RefusedError('version-not-active', `This node does not have the query ${name}.${method} yet`)
   }
 
-  started(node: TaggedNode, { config, lifecycle }: NodeEnvironment, process: MachineProcess): void {
+  started(
+    node: TaggedNode,
+    { config, lifecycle, stopHooks }: NodeEnvironment,
+    process: MachineProcess,
+  ): void {
     const { world, clock, rng } = process
     const controller = new AbortController()
     const { signal } = controller
@@ -124,7 +128,11 @@ export class SimulatedMachines extends MachineSet {
         }
       },
     }
-    this.attachNode(handle, { config: { clock: config.clock, random: config.random, log }, lifecycle })
+    this.attachNode(handle, {
+      config: { clock: config.clock, random: config.random, log },
+      lifecycle,
+      stopHooks,
+    })
     if (signal.aborted) return
     const member = {
       machines: this.machines as MachineClients<Machines>,
