@@ -1,4 +1,14 @@
-import { combineMachines, defineMachine, type JobRun, type Lock, locks, type MachineNode, type MachineClients, map, scheduler } from 'quorate'
+import {
+  combineMachines,
+  defineMachine,
+  type JobRun,
+  type Lock,
+  locks,
+  type MachineNode,
+  type MachineClients,
+  map,
+  scheduler,
+} from 'quorate'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
@@ -39,19 +49,22 @@ describe('map', () => {
   })
 
   for (const ids of [[1], [3, 2, 1]])
-    clusterTest(`counts idle time toward expiry across restarts of all of ${ids.length} members`, async (cluster) => {
-      const machines = { values: map() }
-      const values = () => (cluster.node(1) as MachineNode<typeof machines>).machines.values
-      Object.assign(cluster, { initialMembers: ids, options: running(machines) })
-      await Promise.all(ids.map((id) => cluster.start(id)))
-      await values().set('a', 1, { ttlMs: 3000 })
-      await cluster.sleep(2000)
-      for (const id of ids) await cluster.node(id).stop()
-      await Promise.all(ids.map((id) => cluster.restart(id)))
-      expect(await values().get('a')).toBe(1)
-      await cluster.sleep(1500)
-      expect(await values().get('a')).toBeUndefined()
-    })
+    clusterTest(
+      `counts idle time toward expiry across restarts of all of ${ids.length} members`,
+      async (cluster) => {
+        const machines = { values: map() }
+        const values = () => (cluster.node(1) as MachineNode<typeof machines>).machines.values
+        Object.assign(cluster, { initialMembers: ids, options: running(machines) })
+        await Promise.all(ids.map((id) => cluster.start(id)))
+        await values().set('a', 1, { ttlMs: 3000 })
+        await cluster.sleep(2000)
+        for (const id of ids) await cluster.node(id).stop()
+        await Promise.all(ids.map((id) => cluster.restart(id)))
+        expect(await values().get('a')).toBe(1)
+        await cluster.sleep(1500)
+        expect(await values().get('a')).toBeUndefined()
+      },
+    )
 })
 
 describe('locks', () => {
@@ -86,7 +99,9 @@ describe('locks', () => {
 
   clusterTest('a lock has at most 10,000 requests', async (cluster) => {
     const on = await start(cluster, { locks: locks() })
-    await Promise.all(range(10_000).map((i) => cluster.node(1).propose(['locks', 'claim', 'a', `${i}`, 60_000, true])))
+    await Promise.all(
+      range(10_000).map((i) => cluster.node(1).propose(['locks', 'claim', 'a', `${i}`, 60_000, true])),
+    )
     await expect(on(2).locks.acquire('a')).rejects.toMatchObject({ reason: 'too-many-waiters' })
     expect(await on(2).locks.query()).toMatchObject([{ waiting: 9999 }])
   })
@@ -205,7 +220,11 @@ describe('scheduler', () => {
 describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
   const machines = { locks: locks(), jobs: scheduler() }
   /** Resolves with the first grant, which lasts until `work` settles. */
-  const hold = (on: MachineClients<typeof machines>, work: (run: Lock | JobRun) => unknown = aborted, ttlMs = 10_000) =>
+  const hold = (
+    on: MachineClients<typeof machines>,
+    work: (run: Lock | JobRun) => unknown = aborted,
+    ttlMs = 10_000,
+  ) =>
     new Promise<Lock | JobRun>((resolve) => {
       const callback = (run: Lock | JobRun) => Promise.all([resolve(run), work(run)])
       if (kind === 'job') on.jobs.schedule('a', { everyMs: 100, ttlMs }, callback)
