@@ -35,7 +35,7 @@ export interface HeldLock extends Lock, AsyncDisposable {
 export interface LeaseOptions {
   readonly ttlMs: number
   readonly wait: boolean
-  /** The priority of the first command. The later ones keep a lease alive or end it, so theirs is always high. */
+  /** Applies until the request has a lease, so that a flood of new requests cannot delay the renewals. */
   readonly priority: 'normal' | 'high'
   /** Aborts the request until it is granted. */
   readonly signal: AbortSignal | undefined
@@ -52,7 +52,7 @@ export async function acquire(
   table: Table,
   context: ClientContext,
   name: string,
-  { ttlMs, wait, priority, signal: callerSignal }: LeaseOptions,
+  { ttlMs, wait, priority: initialPriority, signal: callerSignal }: LeaseOptions,
 ): Promise<HeldLock | null> {
   callerSignal?.throwIfAborted()
   const { clock, random } = context
@@ -61,7 +61,7 @@ export async function acquire(
   const { signal } = controller
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
-  let hasClaimed = false
+  let priority = initialPriority
   let sentAt = -Infinity
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
@@ -78,11 +78,11 @@ export async function acquire(
       wake = new AbortController()
       const claim = (): Promise<number | null> => {
         sentAt = clock.now()
-        return table.with({ signal, priority: hasClaimed ? 'high' : priority }).claim(name, id, ttlMs, wait)
+        return table.with({ signal, priority }).claim(name, id, ttlMs, wait)
       }
       const token = await (wait ? retry(context, signal, claim) : claim())
       signal.throwIfAborted()
-      hasClaimed = true
+      priority = 'high'
       if (token === null && !wait) return null
       if (token === null) await sleep(context, ttlMs / renewalsPerLease, wake.signal)
       // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
@@ -91,11 +91,7 @@ export async function acquire(
     }
   } catch (error) {
     if (sentAt > -Infinity)
-      void table
-        .with({ priority: 'high' })
-        .release(name, id)
-        .catch(() => {})
-        .then(stop.done)
+      void table.with({ priority }).release(name, id).then(stop.done, stop.done)
     // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
@@ -182,8 +178,7 @@ class Lease implements HeldLock {
     const released = this.#table
       .with({ timeoutMs: ttlMs, priority: 'high' })
       .release(name, id)
-      .catch(() => {})
-      .then(this.#stop.done)
+      .then(this.#stop.done, this.#stop.done)
     if (wasLost) throw this.signal.reason as Error
     await released
   }
