@@ -231,24 +231,19 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
       else on.locks.request('a', { ttlMs }, callback).catch(() => {})
     })
 
-  for (const [title, holder, senders] of [
-    ['the leader that holds it', 1, [1]],
-    ['the follower that holds it', 2, [2]],
-    ['the other members', 2, [1, 3]],
-  ] as const)
-    clusterTest(`outlasts an overload by ${title}`, async (cluster) => {
+  for (const id of [1, 2])
+    clusterTest(`outlasts an overload by node ${id}, which holds it`, async (cluster) => {
       const slow = defineMachine({ state: () => ({}), commands: { work() {} } })
       const limits = { maxBacklogMs: 200, minWindow: 8 }
       const on = await start(cluster, { ...machines, slow }, withInternals({ limits }))
-      // Only the leader is slow, so a follower that is not refused would never wait.
       const { machine } = cluster.host(1)
       const apply = machine.apply.bind(machine)
       let last = Promise.resolve<unknown>(null)
       machine.apply = (call, context) =>
         (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
-      const { signal } = await hold(on(holder), aborted, 2000)
+      const { signal } = await hold(on(id), aborted, 2000)
       for (const _ of range(80)) {
-        for (const id of senders) for (const __ of range(10)) void outcomeOf(on(id).slow.work())
+        for (const __ of range(10)) void outcomeOf(on(id).slow.work())
         await cluster.sleep(50)
       }
       expect(signal.aborted).toBe(false)
@@ -268,7 +263,7 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     [2, 'leave', 50, true],
     [2, 'stop', 3000, false],
   ] as const)
-    clusterTest(`passes on after ${workMs} ms of work during ${method}() of node ${id}`, async (cluster) => {
+    clusterTest(`passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`, async (cluster) => {
       const on = await start(cluster, machines)
       await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
       const next = hold(on(3))

@@ -117,6 +117,16 @@ for (const [title, { slowDown, senders = [1], client = proposer({}) }] of Object
     expect([changes, leader.status().term]).toEqual([[], term])
   })
 
+clusterTest('a leader that the other members overload accepts high priority at once', async (cluster) => {
+  await cluster.bootstrap(5, options)
+  slow(cluster, [1], 'apply', true)
+  for (const step of range(60)) {
+    for (const id of [1, 3, 4, 5]) for (const i of range(4)) void outcomeOf(cluster.node(id).propose(i))
+    if (step % 5 === 0) await cluster.node(2).propose(0, { priority: 'high', timeoutMs: 100 })
+    await cluster.sleep(50)
+  }
+})
+
 clusterTest('the end of a burst is refused early, with a hint, and is never applied', async (cluster) => {
   const node = await cluster.bootstrap(1, options)
   const applied: unknown[] = []
