@@ -263,16 +263,21 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     [2, 'leave', 50, true],
     [2, 'stop', 3000, false],
   ] as const)
-    clusterTest(`passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`, async (cluster) => {
-      const on = await start(cluster, machines)
-      await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
-      const next = hold(on(3))
-      const stoppedAt = cluster.time.now
-      const stopped = cluster.node(id)[method]()
-      await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
-      await Promise.all([stopped, next])
-      expect(cluster.time.now - stoppedAt).toSatisfy((ms: number) => ms >= workMs && ms < 2000 === isReleased)
-    })
+    clusterTest(
+      `passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`,
+      async (cluster) => {
+        const on = await start(cluster, machines)
+        await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
+        const next = hold(on(3))
+        const stoppedAt = cluster.time.now
+        const stopped = cluster.node(id)[method]()
+        await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
+        await Promise.all([stopped, next])
+        expect(cluster.time.now - stoppedAt).toSatisfy(
+          (ms: number) => ms >= workMs && ms < 2000 === isReleased,
+        )
+      },
+    )
 
   hostTest('passes on when its replica moves away', async (cluster) => {
     cluster.options = { stateMachine: () => combineMachines(machines) }

@@ -1203,6 +1203,14 @@ export const fullStackMutants: readonly Mutant[] = [
 
 export const suiteMutants: readonly SuiteMutant[] = [
   {
+    id: 'N127',
+    description: 'after a pause, a holder reads its signal before the timer of its expired lease has fired',
+    file: 'src/machines/built-in/waiting.ts',
+    find: "if (read('aborted') === false) check()",
+    replace: '',
+    suites: ['test/machines/built-in.test.ts'],
+  },
+  {
     id: 'H75',
     description: 'keepalives go on covering a replica in a role or term that it has left',
     file: 'src/host/replica-ticker.ts',

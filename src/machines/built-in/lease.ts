@@ -90,8 +90,7 @@ export async function acquire(
         return new Lease(table, context, { name, id, token, ttlMs }, sentAt)
     }
   } catch (error) {
-    if (sentAt > -Infinity)
-      void table.with({ priority }).release(name, id).then(stop.done, stop.done)
+    if (sentAt > -Infinity) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
     // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
