@@ -209,7 +209,8 @@ describe('scheduler', () => {
     await cluster.sleep(1000).then(() => run(1))
     const backup = await concatChunks(cluster.node(1).backup())
     for (const id of cluster.ids) cluster.crash(id)
-    const clock = (cluster.host(4).clock = cluster.time.createClock())
+    const clock = cluster.time.createClock()
+    cluster.host(4).clock = clock
     const storage = await cluster.openStorage(4)
     await restoreBackup(storage, { id: 4, backup, clock }).then(() => storage.close())
     await cluster.start(4).then(() => run(4))
@@ -226,7 +227,10 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     ttlMs = 10_000,
   ) =>
     new Promise<Lock | JobRun>((resolve) => {
-      const callback = (run: Lock | JobRun) => Promise.all([resolve(run), work(run)])
+      const callback = (run: Lock | JobRun) => {
+        resolve(run)
+        return work(run)
+      }
       if (kind === 'job') on.jobs.schedule('a', { everyMs: 100, ttlMs }, callback)
       else on.locks.request('a', { ttlMs }, callback).catch(() => {})
     })
@@ -243,7 +247,7 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
         (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
       const { signal } = await hold(on(id), aborted, 2000)
       for (const _ of range(80)) {
-        for (const __ of range(10)) void outcomeOf(on(id).slow.work())
+        for (let i = 0; i < 10; i++) void outcomeOf(on(id).slow.work())
         await cluster.sleep(50)
       }
       expect(signal.aborted).toBe(false)

@@ -125,7 +125,7 @@ export class Backlog {
     const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
     // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and those of followers near twice that.
-    const maxMs = 2 * maxBacklogMs
+    const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return
     throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.#durationMs() / 4)

@@ -32,7 +32,9 @@ export class StopHooks {
     const controller = new AbortController()
     const { signal } = controller
     const pending = this.#run === null ? [...this.#hooks] : []
-    const { results } = (this.#run ??= { signal, results: [] })
+    // This is set first, because a hook may add another.
+    this.#run ??= { signal, results: [] }
+    const { results } = this.#run
     for (const hook of pending) results.push(call(hook, signal))
     await settlesWithin(this.#options.clock, timeoutMs, Promise.all(results))
     controller.abort()
