@@ -7,7 +7,7 @@ import { isCorruption, RefusedError, VersionError } from '../node/api/errors.ts'
 import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { Identity } from '../node/cluster/identity.ts'
-import { isEmpty, markCorrupt, markDeleted, readMetadata } from '../node/cluster/metadata.ts'
+import { isEmpty, markCorrupt, markDeleted, type Metadata, readMetadata } from '../node/cluster/metadata.ts'
 import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
 import { type StartedNode, startNode } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
@@ -232,6 +232,7 @@ export class Replicas {
     return (
       isHere &&
       !this.#restoring.has(name) &&
+      this.#marks({ group: name, id }).wasCorrupt !== true &&
       this.#callbacks.storage.log(logName({ group: name, id })).lastIndex() === 0
     )
   }
@@ -293,7 +294,7 @@ export class Replicas {
     this.retire()
     await this.#enqueue(name, async () => {
       const replica = this.#replicas.get(name)
-      if (replica?.running === null && !this.#isClosed && !this.#isDeleted(replica))
+      if (replica?.running === null && !this.#isClosed && this.#marks(replica).isDeleted !== true)
         await this.#start(replica, undefined)
     })
     const running = this.#replicas.get(name)?.running ?? null
@@ -386,13 +387,19 @@ export class Replicas {
     return replica
   }
 
-  #isDeleted(replica: LocalReplica): boolean {
-    return readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.isDeleted === true
+  /** A damaged log can be neither read nor marked, and counts as corrupt. */
+  #marks(replica: Pick<LocalReplica, 'group' | 'id'>): Pick<Metadata, 'isDeleted' | 'wasCorrupt'> {
+    try {
+      return readMetadata(this.#callbacks.storage.log(logName(replica)), {}) ?? {}
+    } catch (error) {
+      if (isCorruption(error)) return { wasCorrupt: true }
+      throw error
+    }
   }
 
   #isObsolete(replica: LocalReplica): boolean {
     const { group, id } = replica
-    if (this.#isDeleted(replica)) return true
+    if (this.#marks(replica).isDeleted === true) return true
     return this.#catalog.hasAssigned(id) && findReplica(this.#catalog.groups.get(group), id) === undefined
   }
 
@@ -550,7 +557,7 @@ export class Replicas {
     if (running !== null)
       running.lifecycle.interruption = new RefusedError('removed', `Group ${group} has moved or was deleted`)
     await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
-    const wasCorrupt = readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.wasCorrupt === true
+    const { wasCorrupt = false } = this.#marks(replica)
     if (wasCorrupt) {
       this.#putAside(replica)
       this.#options.log('info', 'set aside the corrupt replica on this host', { group, id })
@@ -585,8 +592,10 @@ export class Replicas {
   async #delete(replica: Pick<LocalReplica, 'group' | 'id'>): Promise<void> {
     const { group, id } = replica
     // After a crash, the catalog replays its log and lists the replica again for a while. Without the mark, the replica would
-    // start with its log but without its database, and serve an incomplete state.
-    await markDeleted(this.#callbacks.storage.log(logName(replica)))
+    // start with its log but without its database, and serve an incomplete state. One with a damaged log cannot start.
+    await markDeleted(this.#callbacks.storage.log(logName(replica))).catch((error: unknown) => {
+      if (!isCorruption(error)) throw error
+    })
     await this.#callbacks.onReplicaDeleted?.(group, id)
     await this.#callbacks.storage.deleteLog(logName(replica))
     this.#options.log('info', 'deleted the replica on this host', { group, id })

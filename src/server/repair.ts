@@ -163,7 +163,7 @@ export class MemberDirectory<Storage extends Closable> {
     if (isDamaged || storage === null) {
       await storage?.close()
       const path = await this.#run(this.#setAside(record))
-      // The damaged record of a shared log may belong to any group, so none of them can be read from it.
+      // A shared WAL fails to open only if the damage may belong to any group, so none of them can be read from it.
       const advice =
         kind.nextMembershipLog === undefined
           ? 'it is no longer used, and can be deleted'

@@ -306,7 +306,7 @@ describe('a host', () => {
   )
 
   rigTest(
-    'with a corrupt log sets it aside, and replaces the replicas of the groups that have a quorum',
+    'with a corrupt segment header sets its log aside, and replaces the replicas of the groups that have a quorum',
     async (rig) => {
       const { a, c: old } = await bootstrap(rig)
       rig.corrupt('c', /\.wal$/)
@@ -315,6 +315,31 @@ describe('a host', () => {
       expect(Object.values(rig.files('c', /corrupt-1/))).toEqual(corrupt)
     },
   )
+
+  for (const [group, text] of Object.entries({ shared: 'of shared', solo: 'of solo', catalog: 'spare' }))
+    rigTest(`with a damaged entry of ${group} keeps the replicas of all other groups`, async (rig) => {
+      const { a, c: old } = await bootstrap(rig)
+      for (const name of ['shared', 'solo']) await (await old.group(name)).propose(`of ${name}`)
+      await old.createGroup('spare', { hosts: ['a'] })
+      await rig.sleep(1000)
+      rig.kill('c')
+      const [path, file] = Object.entries(rig.files('c', /\.wal$/))[0]!
+      rig.disk('c').flipBit(path, 8 * Buffer.from(file, 'base64').indexOf(text))
+      for (let restart = 0; restart < 2; restart++) {
+        const c = await start(rig, 'c')
+        await rig.until(() => c.health() === 'ready' && c.metrics().moving === 0)
+        for (const { group: name, id } of old.replicas()) {
+          const isReplaced = name === group && name === 'shared'
+          expect([name, replicaOf(c, name)?.id !== id]).toEqual([name, isReplaced])
+          if (name === group && !isReplaced) await expect(read(c, name)).rejects.toThrow(/is damaged/)
+          else expect(await read(c, name)).toEqual(name === 'pair' ? [value] : [value, `of ${name}`])
+        }
+        expect(c.hosts().find(({ name }) => name === 'c')?.id !== 3).toBe(group === 'catalog')
+      }
+      expect(deleted).toEqual([])
+      for (const { name } of a.groups()) await a.deleteGroup(name)
+      await rig.until(() => Object.keys(rig.files('c', /\.snapshot$/)).length === 0)
+    })
 
   rigTest('with a corrupt snapshot of the catalog rejoins, and keeps its replicas', async (rig) => {
     const { a, c: old } = await bootstrap(rig)

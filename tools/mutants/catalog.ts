@@ -1320,8 +1320,16 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'W44',
     description: 'the checksum chain between records is not verified',
     file: `${wal}segment-scanner.ts`,
-    find: 'if (header === null || header.number !== next.number || header.prevChecksum !== next.prevChecksum)',
-    replace: 'if (header === null || header.number !== next.number)',
+    find: ' && prevChecksum === this.next.prevChecksum',
+    replace: '',
+    suites: walSuites,
+  },
+  {
+    id: 'W69',
+    description: 'a log that has lost a vote continues, because its entries are complete',
+    file: `${wal}recovery.ts`,
+    find: 'missing === null && isSuperseded',
+    replace: 'missing === null',
     suites: walSuites,
   },
   {
@@ -1595,7 +1603,7 @@ export const hostMutants: readonly Mutant[] = [
     description: 'a deletion is not recorded before the database is deleted',
     file: 'src/host/replicas.ts',
     find: 'await markDeleted(this.#callbacks.storage.log(logName(replica)))',
-    replace: '',
+    replace: 'await Promise.resolve()',
   },
   {
     id: 'H08',

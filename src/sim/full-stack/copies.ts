@@ -18,6 +18,7 @@ import type { AsyncStorage, SharedStorage } from '../../storage/storage.ts'
 import type { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Computer } from './computer.ts'
+import { isDamaged } from './disk.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import { computerOf, formatAddress, SimulatedTransport, type Wire } from './transport.ts'
 import { toRandom, type World } from './world.ts'
@@ -262,5 +263,5 @@ function isShared(wal: object): wal is SharedStorage {
 function metadataOf(wal: object | null): ReturnType<typeof readMetadata> {
   if (wal === null || !isShared(wal)) return wal && readMetadata(wal as AsyncStorage, {})
   const name = catalogLogName(wal)
-  return wal.logs().includes(name) ? readMetadata(wal.log(name), {}) : null
+  return wal.logs().includes(name) && !isDamaged(wal.log(name)) ? readMetadata(wal.log(name), {}) : null
 }

@@ -237,11 +237,12 @@ export abstract class Disk<W extends Wal = Wal> {
     for (const path of this.snapshotFiles) if (!path.endsWith('.tmp')) this.corrupt(path, rng)
   }
 
-  /** Flips a bit in the durable part of a segment. */
-  corruptLog(rng: Rng): void {
+  /** Flips a bit in the durable part of a segment. Returns whether the bit is in a record, rather than the segment's header. */
+  corruptLog(rng: Rng): boolean {
     const target = pickLogBit(this.files.durableCopy(), rng)
-    if (target !== null && this.files.paths().includes(target.path))
-      this.corrupt(target.path, rng, target.bit)
+    if (target === null || !this.files.paths().includes(target.path)) return false
+    this.corrupt(target.path, rng, target.bit)
+    return target.bit >= 8 * sectorSize
   }
 
   corrupt(path: string, rng: Rng, position?: number): void {
@@ -279,7 +280,7 @@ export abstract class Disk<W extends Wal = Wal> {
     return byte === undefined ? -1 : (byte >> (bit % 8)) & 1
   }
 
-  /** Flips a bit in a copy of the log, which must then either fail to open or have every acknowledged write. */
+  /** Flips a bit in a copy of the log, which must then either report the damage or have every acknowledged write. */
   async checkCorruptedLog(rng: Rng): Promise<void> {
     if (this.isCorrupt || this.#setAsideAs !== null) return
     const copy = this.files.durableCopy()
@@ -419,6 +420,16 @@ function pickLogBit(files: SimulatedFileSystem, rng: Rng): { path: string; bit: 
 function isReclamation(call: FileCall): boolean {
   if (call.op === 'rename') return /manifest/i.test(call.to)
   return (call.op === 'remove' || (call.op === 'open' && call.mode === 'read')) && call.path.endsWith('.wal')
+}
+
+/** Returns whether a shared WAL has marked a log as damaged, so that it cannot be read. */
+export function isDamaged(log: AsyncStorage): boolean {
+  try {
+    log.metadata()
+    return false
+  } catch {
+    return true
+  }
 }
 
 export function imageOf(storage: AsyncStorage): LogImage {

@@ -3,14 +3,15 @@
  *
  * Records are aligned to 8 bytes. Integers are little-endian.
  *
- *      0  u32  payload length
- *      4  u32  XOR mask applied to the payload, low byte first; 0 for none
- *      8  u64  record number, starting at 1 and continuing across segments
+ *      0  u32  length of the payload and the table
+ *      4  u32  XOR mask applied to both, low byte first; 0 for none
+ *      8  u32  record number modulo 2^32, starting at 1 and continuing across segments
+ *     12  u32  length of the table (operation-table.ts); 0 unless the logs are named
  *     16  u32  offset of this record in its file
  *     20  u32  checksum of the previous record; 0 for record 1
  *     24  u32  CRC-32 of the masked payload
  *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
- *     32       payload, then 1 to 8 padding bytes (0xA5)
+ *     32       payload, table, then 1 to 8 padding bytes (0xA5)
  *
  * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment are zeros, so a
  * zero sector within a record indicates a torn write rather than corruption.
@@ -30,7 +31,9 @@ export const maxPayloadSize: number = 2 ** 30
 const padding = 0xa5
 
 export interface RecordHeader {
+  /** Includes the table. */
   readonly length: number
+  readonly tableLength: number
   readonly mask: number
   readonly number: number
   readonly prevChecksum: number
@@ -57,12 +60,12 @@ export function recordSize(payloadLength: number): number {
 }
 
 /**
- * Fills in the header and padding around a payload of `length` bytes, and masks the payload if necessary.
+ * Fills in the header and padding around a payload and its table, and masks them if necessary.
  * @param known - ranges of the payload whose checksums are known
  */
 export function finishRecord(
   bytes: Uint8Array,
-  length: number,
+  { length, tableLength }: Pick<RecordHeader, 'length' | 'tableLength'>,
   position: RecordPosition,
   known: readonly ChecksummedRange[],
 ): Pick<RecordHeader, 'checksum' | 'mask'> {
@@ -70,21 +73,17 @@ export function finishRecord(
   bytes.fill(padding, recordHeaderSize + length)
   view.setUint32(0, length, true)
   view.setUint32(4, 0, true)
-  setUint64(view, 8, position.number)
+  view.setUint32(8, position.number >>> 0, true)
+  view.setUint32(12, tableLength, true)
   view.setUint32(16, position.offset, true)
   view.setUint32(20, position.prevChecksum, true)
   maskZeros(bytes, view, length, position.offset)
-  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length - tableLength)
   const mask = view.getUint32(4, true)
   view.setUint32(24, combinedChecksum(payload, mask === 0 ? known : []), true)
   const checksum = crc32(bytes.subarray(0, 28), position.seed)
   view.setUint32(28, checksum, true)
   return { checksum, mask }
-}
-
-function setUint64(view: DataView, offset: number, value: number): void {
-  view.setUint32(offset, value >>> 0, true)
-  view.setUint32(offset + 4, Math.floor(value / 2 ** 32), true)
 }
 
 /** Masks the payload if the record would otherwise contain a zero sector. */
@@ -176,15 +175,28 @@ export function readRecordHeader(
   if (view.getUint32(start + 16, true) !== offset) return null
   const checksum = view.getUint32(start + 28, true)
   if (crc32(new Uint8Array(view.buffer, view.byteOffset + start, 28), seed) !== checksum) return null
-  const number = view.getUint32(start + 8, true) + view.getUint32(start + 12, true) * 2 ** 32
   return {
     length: view.getUint32(start, true),
     mask: view.getUint32(start + 4, true),
-    number,
+    number: view.getUint32(start + 8, true),
+    tableLength: view.getUint32(start + 12, true),
     prevChecksum: view.getUint32(start + 20, true),
     payloadChecksum: view.getUint32(start + 24, true),
     checksum,
   }
+}
+
+/** Returns the header that differs from `damaged` in at most one byte, or `null` if there is none. */
+export function correctRecordHeader(damaged: Uint8Array, offset: number, seed: number): RecordHeader | null {
+  const view = new DataView(damaged.slice(0, recordHeaderSize).buffer)
+  for (let i = 0; i < view.byteLength; i++)
+    // The last increment restores the byte.
+    for (let step = 0; step < 256; step++) {
+      const header = readRecordHeader(view, 0, offset, seed)
+      if (header !== null) return header
+      view.setUint8(i, view.getUint8(i) + 1)
+    }
+  return null
 }
 
 /** Unmasks the payload of the record at `offset` in place and returns it, or returns `null` if it is damaged. */
@@ -193,7 +205,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   if (offset + recordSize(header.length) > bytes.length) return null
   for (let i = start + header.length; i < offset + recordSize(header.length); i++)
     if (bytes[i] !== padding) return null
-  const payload = bytes.subarray(start, start + header.length)
+  const payload = bytes.subarray(start, start + header.length - header.tableLength)
   if (crc32(payload) !== header.payloadChecksum) return null
   applyMask(payload, header.mask)
   return payload

@@ -12,7 +12,7 @@ import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
   readonly lines: readonly string[]
-  /** Whether the log can be opened. */
+  /** Whether all logs can be opened. */
   readonly isIntact: boolean
   /** `null` if the manifest is damaged. */
   readonly identity: Manifest['identity'] | null
@@ -216,7 +216,7 @@ function describeLogs(index: WalIndex, { log: filter, all }: InspectOptions, lin
     lines.push(`  and ${logs.length - listed.length} more, which are no larger; use --all or --log NAME`)
 }
 
-/** Runs recovery as `open` would, and returns `null` if it fails. */
+/** Runs recovery as `open` would, and returns `null` if it fails or finds a damaged log. */
 function* tryRecovery(
   directory: string,
   { identity, kind }: Manifest,
@@ -248,6 +248,9 @@ function* tryRecovery(
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
+    const damaged = [...index.logs.values()].flatMap(({ damage }) => damage ?? [])
+    for (const { message } of damaged) lines.push(`DAMAGED: ${message}`)
+    if (damaged.length > 0) return null
     lines.push('INTACT: the log can be opened')
     return { lastEntry }
   } catch (error) {

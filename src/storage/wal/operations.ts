@@ -65,7 +65,7 @@ export interface PlacedOperation {
   readonly checksum: number
 }
 
-const opcodes = {
+export const opcodes = {
   state: 1,
   hardState: 2,
   entries: 3,

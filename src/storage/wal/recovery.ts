@@ -1,6 +1,7 @@
 /**
- * Rebuilds a WAL from its files, without modifying them. Recovery fails if durable data is damaged or missing.
- * The only data it drops is a torn final record. It builds an index of the entries and does not keep their data.
+ * Rebuilds a WAL from its files, without modifying them. Recovery fails if durable data is damaged or missing, unless it
+ * can tell which named logs are affected, and marks those. The only data it drops is a torn final record. It builds an
+ * index of the entries and does not keep their data.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
@@ -22,7 +23,13 @@ import {
 } from './format.ts'
 import { changesState, MalformedError, readOperations, writeOperation } from './operations.ts'
 import { wrapReadError } from './segment-reader.ts'
-import { readOutline, type RecordSpan, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
+import {
+  readOutline,
+  type RecordSpan,
+  SegmentScanner,
+  type TailState,
+  type ValidRecord,
+} from './segment-scanner.ts'
 import { type IndexedLog, Segment, WalIndex } from './wal-index.ts'
 
 export interface RecoveryOptions {
@@ -95,6 +102,10 @@ class Recovery {
   readonly #index: WalIndex
   readonly #dropped = new Set<number>()
   readonly #rewriter: TailRewriter
+  /** The segments in which each log has lost operations, oldest first, and the offset of the last such record. */
+  readonly #losses = new Map<IndexedLog, { readonly segments: readonly Segment[]; readonly offset: number }>()
+  /** The position after the last record. */
+  #next: ChainPosition = { number: 1, prevChecksum: 0 }
   #torn: TornTail | null = null
 
   constructor(options: RecoveryOptions, manifest: Manifest) {
@@ -110,15 +121,22 @@ class Recovery {
     const segment = new Segment(sequence, span.segment, scanner.next)
     segment.end = end
     this.#index.addSegment(segment)
+    let tail: TailState = 'corrupt'
     while (scanner.next.number < (end?.number ?? Infinity)) {
-      const record = yield* scanner.read()
+      let record = yield* scanner.read()
+      if (record === null && end === null && scanner.next.number > span.number)
+        tail = yield* scanner.classifyTail()
+      // A torn write was never acknowledged, so it must not cost any log its identity.
+      if (tail === 'corrupt' || (tail === 'ambiguous' && this.#options.tornTail === 'strict'))
+        record ??= yield* scanner.salvage()
       if (record === null) break
       this.#apply(segment, record)
+      this.#next = scanner.next
     }
     // The first record was durable before the manifest listed the segment, so it cannot be torn.
     if (scanner.next.number === span.number)
       throw this.#corrupt('The first record of a segment is damaged', file, scanner.offset)
-    if (end === null) yield* this.#checkTail(scanner, file)
+    if (end === null) this.#checkTail(tail, file, segment.size)
     else if (scanner.next.number < end.number)
       throw this.#corrupt('A record is damaged or missing', file, scanner.offset)
     else if (scanner.next.prevChecksum !== end.prevChecksum)
@@ -137,7 +155,7 @@ class Recovery {
       throw new WalError('ERR_WAL_CORRUPT', 'A segment is missing', {
         file: `${directory}/${segmentFileName(missing.sequence)}`,
       })
-    for (const log of index.logs.values()) checkComplete(log, directory)
+    for (const log of index.logs.values()) this.#checkLog(log)
     const isLeftover = (name: string): boolean => {
       const sequence = parseSequence(name)
       if (sequence === null) return /^(MANIFEST|segment)\.tmp$/.test(name)
@@ -147,11 +165,38 @@ class Recovery {
     return { manifest, index, rewritten: this.#rewritten(), dropped, leftovers, torn: this.#torn }
   }
 
+  /** Marks a log as damaged if it may need an operation that it has lost. Throws if it is incomplete for another reason. */
+  #checkLog(log: IndexedLog): void {
+    const missing = findMissing(log, this.#options.directory)
+    const loss = this.#losses.get(log)
+    if (loss === undefined && missing !== null) throw missing
+    if (loss === undefined) return
+    const live = this.#index.segmentsOf(log)
+    const { sequence, path } = loss.segments.at(-1) as Segment
+    // A complete log may still be wrong: if the lost operation was a vote, or replaced entries, then replay has kept the
+    // earlier ones. It does not matter only if the state, the snapshot and all entries have been written since.
+    const isSuperseded =
+      log.snapshotPlacement !== null && live.every((segment) => segment.sequence > sequence)
+    if (missing === null && isSuperseded) return
+    const message = `A durable record of log ${JSON.stringify(log.name)} is damaged`
+    const fix =
+      'Its data is kept, and the other logs are not affected. A host replaces such a replica if its group has a quorum'
+    log.damage = new WalError('ERR_WAL_CORRUPT', message, { file: path, offset: loss.offset }, undefined, fix)
+    // These segments may hold the only copy of the log. The damaged record is also what marks it at the next open:
+    // without that record, the log could appear intact.
+    for (const segment of [...live, ...loss.segments]) {
+      segment.keptFor.add(log.number)
+      this.#dropped.delete(segment.sequence)
+    }
+  }
+
   #rewritten(): Recovered['rewritten'] {
-    const records = this.#rewriter.records(this.#torn !== null)
+    const kept = [...this.#index.segments.values()].findLast(({ keptFor }) => keptFor.size > 0)
+    const keptUntil = kept === undefined ? 0 : (kept.end ?? this.#next).number
+    const records = this.#rewriter.records(this.#torn !== null).filter(({ span }) => span.number >= keptUntil)
     const [first] = records
     if (first === undefined)
-      return { position: { number: 1, prevChecksum: 0 }, offset: 0, payload: new Uint8Array() }
+      return { position: this.#next, offset: this.#index.active?.size ?? 0, payload: new Uint8Array() }
     const writer = new ByteWriter()
     for (const { payload } of records) writer.raw(payload)
     // The record moves to a new segment, which needs the state of each log that the record changes.
@@ -170,7 +215,7 @@ class Recovery {
     const { number, offset, end } = record.span
     const location = { segment, offset, mask: record.mask }
     try {
-      for (const placed of readOperations(record.payload)) {
+      for (const placed of record.salvaged?.operations ?? readOperations(record.payload)) {
         if (placed.operation.type === 'drop') this.#dropped.add(placed.operation.sequence)
         this.#index.apply(location, placed)
       }
@@ -178,13 +223,17 @@ class Recovery {
       if (!(error instanceof MalformedError)) throw error
       throw this.#corrupt(`Record ${number} is malformed: ${error.message}`, segment.path, offset, error)
     }
+    for (const lost of record.salvaged?.lost ?? []) {
+      const log = this.#index.mention(segment, lost.log)
+      if (log === null) continue
+      log.name ||= lost.name
+      this.#losses.set(log, { segments: [...(this.#losses.get(log)?.segments ?? []), segment], offset })
+    }
     this.#index.resize(segment, end)
     this.#rewriter.add(record, number === segment.start.number)
   }
 
-  *#checkTail(scanner: SegmentScanner, file: string): FileSteps {
-    const { offset } = scanner
-    const kind = yield* scanner.classifyTail()
+  #checkTail(kind: TailState, file: string, offset: number): void {
     if (kind === 'clean') return
     if (kind === 'growing') throw this.#corrupt('A record changed while it was being read', file, offset)
     if (kind === 'corrupt') throw this.#corrupt('A durable record is damaged', file, offset)
@@ -195,24 +244,25 @@ class Recovery {
 
   #corrupt(message: string, file: string, offset: number, cause?: unknown): WalError {
     const [log] = this.#index.logs.values()
-    // A damaged record does not tell which named logs it belongs to.
+    // The named logs that this damage affects are unknown.
     const indexes =
       this.#manifest.kind === 'named' ? undefined : { from: (log?.state.lastIndex ?? 0) + 1, to: null }
     return new WalError('ERR_WAL_CORRUPT', message, { file, offset, indexes }, cause)
   }
 }
 
-/** Throws unless the segments hold the state, the snapshot and all entries of a log. */
-function checkComplete({ number, name, state, extents, statePlacement }: IndexedLog, file: string): void {
+/** Returns an error unless the segments hold the state, the snapshot and all entries of a log. */
+function findMissing(log: IndexedLog, file: string): WalError | null {
+  const { number, name, state, extents, statePlacement } = log
   const subject = name === '' ? `log ${number}` : `log ${JSON.stringify(name)}`
   if (statePlacement === null)
-    throw new WalError('ERR_WAL_CORRUPT', `The state of ${subject} is missing`, { file })
+    return new WalError('ERR_WAL_CORRUPT', `The state of ${subject} is missing`, { file })
   if ((state.snapshot?.index ?? 0) < state.compacted.index)
-    throw new WalError('ERR_WAL_CORRUPT', `The snapshot of ${subject} is missing`, { file })
+    return new WalError('ERR_WAL_CORRUPT', `The snapshot of ${subject} is missing`, { file })
   const from = extents.firstMissing(state.compacted.index + 1)
-  if (from > state.lastIndex) return
+  if (from > state.lastIndex) return null
   const indexes = { from, to: state.lastIndex }
-  throw new WalError('ERR_WAL_CORRUPT', `Entries of ${subject} are missing`, { file, indexes })
+  return new WalError('ERR_WAL_CORRUPT', `Entries of ${subject} are missing`, { file, indexes })
 }
 
 function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): FileSteps<Manifest> {
@@ -311,6 +361,13 @@ class TailRewriter {
   }
 
   add(record: ValidRecord, isFirstOfSegment: boolean): void {
+    // A copy would give the damaged bytes a valid checksum, so only the records after them can be rewritten.
+    if (record.salvaged !== null) {
+      this.#segments.length = 0
+      this.#bytes = 0
+      this.#last = null
+      return
+    }
     this.#last = record
     if (isFirstOfSegment) this.#segments.push([])
     const segment = this.#segments.at(-1)

@@ -52,6 +52,8 @@ export class Relocator {
   #running: Promise<void> | null = null
   /** The version of the index at which a segment could not be freed. The next attempt waits for a different one. */
   #stalledAt = -1
+  /** The segments in which a damaged record was found, and `true` once all that is readable has been copied. */
+  readonly #damaged = new WeakMap<Segment, boolean>()
   /** The size of the live data that has been written again since opening. */
   relocatedBytes: ByteCount = 0
 
@@ -80,16 +82,18 @@ export class Relocator {
   #select(): Segment | null {
     const { index, segmentSize } = this.#context
     const active = index.active as Segment
-    const garbage = index.size - index.liveBytes - (active.size - active.liveBytes)
-    if (garbage <= index.liveBytes + 2 * segmentSize || index.obsoleteSegments().length > 0) return null
+    const limit = index.liveBytes + 2 * segmentSize
+    let garbage = index.size - index.liveBytes - (active.size - active.liveBytes)
+    if (garbage <= limit || index.obsoleteSegments().length > 0) return null
     let best: Segment | null = null
-    for (const segment of index.segments.values())
-      if (
-        segment !== active &&
-        (best === null || segment.liveBytes / segment.size < best.liveBytes / best.size)
-      )
-        best = segment
-    return best
+    for (const segment of index.segments.values()) {
+      if (segment === active) continue
+      // Such a segment cannot be freed. It would be selected every time, and no other would be relocated.
+      if (segment.keptFor.size > 0 || this.#damaged.get(segment) === true)
+        garbage -= segment.size - segment.liveBytes
+      else if (best === null || segment.liveBytes / segment.size < best.liveBytes / best.size) best = segment
+    }
+    return garbage > limit ? best : null
   }
 
   async #run(segment: Segment): Promise<void> {
@@ -135,6 +139,9 @@ export class Relocator {
       const scanner = new SegmentScanner(file, span, maxStepSize)
       while (segment.entryBytes > 0 && scanner.offset < segment.size)
         await this.#write(copyRuns(await runAsync(fileSystem, this.#scan(scanner, segment)), segment))
+      if (segment.entryBytes === 0 || !this.#damaged.has(segment)) return
+      this.#damaged.set(segment, true)
+      throw new WalError('ERR_WAL_CORRUPT', 'Entries in a durable record are damaged', { file: segment.path })
     } finally {
       await runAsync(fileSystem, ignoreFailure({ op: 'close', file }))
     }
@@ -147,14 +154,16 @@ export class Relocator {
       let size = 0;
       size < Math.min(this.#stepSize, segment.entryBytes) && scanner.offset < segment.size;
     ) {
-      const record = yield* scanner.read()
+      const record = (yield* scanner.read()) ?? (yield* scanner.salvage())
       this.#context.committer.checkOpen()
       if (record === null)
         throw new WalError('ERR_WAL_CORRUPT', 'A durable record is damaged', {
           file: segment.path,
           offset: scanner.offset,
         })
-      for (const { log: number, operation: run, offset: start, length } of readOperations(record.payload)) {
+      if (record.salvaged !== null) this.#damaged.set(segment, false)
+      const operations = record.salvaged?.operations ?? readOperations(record.payload)
+      for (const { log: number, operation: run, offset: start, length } of operations) {
         const log = this.#context.logs.get(number)
         const offset = record.span.offset + recordHeaderSize + start
         if (log === undefined || !isEntryRun(run) || liveExtent(log, run, segment, offset) === null) continue

@@ -5,8 +5,10 @@ import type { FileHandle } from '../fs/file-system.ts'
 import { readInto, type FileSteps, withFile } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
 import {
+  applyMask,
   type ChainPosition,
   checksumSeed,
+  correctRecordHeader,
   decodeSegmentHeader,
   endOfContent,
   hasZeroSector,
@@ -18,6 +20,7 @@ import {
   type SegmentHeader,
   segmentHeaderSize,
 } from './format.ts'
+import { type Salvaged, salvageOperations } from './operation-table.ts'
 
 export interface SegmentFile {
   readonly path: string
@@ -32,13 +35,15 @@ export interface RecordSpan extends ChainPosition {
   readonly end: number
 }
 
-/** A record that passed verification. */
+/** A record that passed verification, as a whole or in parts. */
 export interface ValidRecord {
   readonly span: RecordSpan
   /** A view of the scanner's window. Copy the parts that are kept for long. */
   readonly payload: Uint8Array
   /** The mask of the payload on disk. */
   readonly mask: number
+  /** Set if the record is damaged. Only these operations of the payload can then be used. */
+  readonly salvaged: Salvaged | null
 }
 
 /**
@@ -99,24 +104,55 @@ export class SegmentScanner {
 
   /** Returns the next record, or `null` if it is absent or invalid. */
   *read(): FileSteps<ValidRecord | null> {
-    const { offset, next } = this
+    const { offset } = this
     if (!this.#covers(offset + recordHeaderSize)) yield* this.#load(offset + recordHeaderSize)
     const header = this.#headerAt(offset)
-    if (header === null || header.number !== next.number || header.prevChecksum !== next.prevChecksum)
-      return null
+    if (header === null || !this.#continuesChain(header)) return null
     const end = offset + recordSize(header.length)
     if (!this.#covers(end)) yield* this.#load(end + recordHeaderSize)
     const payload = readPayload(this.#window, offset - this.#windowOffset, header)
-    if (payload === null) return null
-    this.offset = end
-    const { number, prevChecksum } = next
-    this.next = { number: number + 1, prevChecksum: header.checksum }
-    return { span: { segment: this.#segment, offset, end, number, prevChecksum }, payload, mask: header.mask }
+    return payload === null ? null : this.#advance(header, payload, null)
   }
 
-  /** Classifies the rest of the segment after `read` has returned `null`. This ends the scan. */
+  /** Returns the record that `read` has rejected, or `null` if its table cannot tell which operations are intact. */
+  *salvage(): FileSteps<ValidRecord | null> {
+    const { offset } = this
+    const rest = (): Uint8Array => this.#window.subarray(offset - this.#windowOffset)
+    const header = correctRecordHeader(rest(), offset, this.#segment.seed)
+    if (header === null || !this.#continuesChain(header)) return null
+    const end = offset + recordSize(header.length)
+    if (end > this.#end) return null
+    if (!this.#covers(end)) yield* this.#load(end)
+    const bytes = rest().slice(recordHeaderSize, recordHeaderSize + header.length)
+    applyMask(bytes, header.mask)
+    const payload = bytes.subarray(0, header.length - header.tableLength)
+    const salvaged = salvageOperations(payload, bytes.subarray(payload.length), header.prevChecksum)
+    return salvaged === null ? null : this.#advance(header, payload, salvaged)
+  }
+
+  #continuesChain({ number, prevChecksum }: RecordHeader): boolean {
+    return number === this.next.number >>> 0 && prevChecksum === this.next.prevChecksum
+  }
+
+  #advance(
+    { length, mask, checksum }: RecordHeader,
+    payload: Uint8Array,
+    salvaged: Salvaged | null,
+  ): ValidRecord {
+    const span = {
+      segment: this.#segment,
+      offset: this.offset,
+      end: this.offset + recordSize(length),
+      ...this.next,
+    }
+    this.offset = span.end
+    this.next = { number: span.number + 1, prevChecksum: checksum }
+    return { span, payload, mask, salvaged }
+  }
+
+  /** Classifies the rest of the segment after `read` has returned `null`. */
   *classifyTail(): FileSteps<TailState> {
-    const { offset, next } = this
+    const { offset } = this
     // The writer always leaves room for another header, so the file was truncated.
     if (offset + recordHeaderSize > this.#end) return 'corrupt'
     const end = yield* this.#endOfContent()
@@ -130,7 +166,7 @@ export class SegmentScanner {
     if (header === null)
       return this.#hasUnwrittenSector(Math.max(end, offset + recordHeaderSize)) ? 'torn' : 'ambiguous'
     // A valid header that breaks the chain cannot result from a torn write.
-    if (header.number !== next.number || header.prevChecksum !== next.prevChecksum) return 'corrupt'
+    if (!this.#continuesChain(header)) return 'corrupt'
     const recordEnd = offset + recordSize(header.length)
     if (recordEnd > this.#end || end > recordEnd) return 'corrupt'
     return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'

@@ -36,6 +36,7 @@ import {
   segmentHeaderSize,
   writeManifest,
 } from './format.ts'
+import { writeTable } from './operation-table.ts'
 import { type PlacedOperation, readOperations } from './operations.ts'
 import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
@@ -94,6 +95,8 @@ export class SegmentWriter {
   /** Files that could not be deleted. They are tried again with the next deletion or rotation. */
   readonly #undeleted: string[] = []
   readonly #onWarning: (warning: WalError) => void
+  /** The table of the record that is being written. It stays empty unless the logs are named. */
+  readonly #table = new ByteWriter()
   /** The number of records written since opening. */
   recordCount = 0
 
@@ -132,6 +135,8 @@ export class SegmentWriter {
     // cache evicts it, and relocation would report the segment as corrupt.
     if (index.active !== null && !isObsolete(index.active)) index.resize(index.active, rewritten.offset)
     yield* this.#reader.open(kept.map(({ path }) => path))
+    const placed = readOperations(rewritten.payload)
+    this.#prepareTable(rewritten.payload, placed)
     const begin = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite. The record that dropped them may be readable only from the page cache,
@@ -147,7 +152,7 @@ export class SegmentWriter {
       yield* this.remove(dropped.splice(0))
       record = yield* begin()
     }
-    for (const operation of readOperations(rewritten.payload)) index.apply(record, operation)
+    for (const operation of placed) index.apply(record, operation)
     for (const segment of obsolete) index.removeSegment(segment)
     yield* this.remove([
       ...new Set([...dropped, ...obsolete.map(({ sequence }) => segmentFileName(sequence))]),
@@ -167,9 +172,12 @@ export class SegmentWriter {
     // full segment, and the later records would be lost silently.
     const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
     const { segment, size } = this.#activeSegment()
-    const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
+    const end = (): number =>
+      segment.size + recordSize(pending.bytes.length - recordHeaderSize + this.#table.length) + margin
+    this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
     if (end() > size) {
       pending.prepareForNewSegment()
+      this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
       const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), end())
       if (record !== null) return record
     }
@@ -269,18 +277,24 @@ export class SegmentWriter {
     return this.#active as ActiveSegment
   }
 
+  #prepareTable(payload: Uint8Array, placed: readonly PlacedOperation[]): void {
+    if (this.#manifest.kind !== 'named') return
+    this.#table.clear()
+    writeTable(this.#table, payload, placed, this.#next.prevChecksum)
+  }
+
   #finishRecord(
     bytes: ByteWriter,
     segment: Segment,
     placed: readonly PlacedOperation[] = [],
   ): FinishedRecord {
-    const length = bytes.length - recordHeaderSize
+    const length = bytes.raw(this.#table.view()).length - recordHeaderSize
     bytes.reserve(recordSize(length) - bytes.length)
     const { size: offset, seed } = segment
     const { number, prevChecksum } = this.#next
     const { checksum, mask } = finishRecord(
       bytes.view(),
-      length,
+      { length, tableLength: this.#table.length },
       { number, offset, prevChecksum, seed },
       placed,
     )
@@ -294,8 +308,9 @@ export class SegmentWriter {
     targetSize: number,
   ): FileSteps<RecordLocation> {
     const { directory } = this.#layout
-    const bytes = newRecordBuffer(recordSize(payload.length)).raw(payload)
-    const minAllocated = segmentHeaderSize + recordSize(payload.length) + this.#reserve
+    const firstSize = recordSize(payload.length + this.#table.length)
+    const bytes = newRecordBuffer(firstSize).raw(payload)
+    const minAllocated = segmentHeaderSize + firstSize + this.#reserve
     const size = Math.max(targetSize, alignToPage(minAllocated))
     const sequence = (this.#index.active?.sequence ?? 0) + 1
     const start = this.#next

@@ -7,7 +7,7 @@ import type { TornTail } from './recovery.ts'
 import type { StoredLog } from './stored-log.ts'
 import { addLog, closeWal, openWal, resumeReclamation, type Wal } from './wal.ts'
 import type { IndexedLog } from './wal-index.ts'
-import { checkNotDeleted, WalLog } from './wal-log.ts'
+import { checkWritable, WalLog } from './wal-log.ts'
 import { resolveWalOptions, type WalOptions } from './wal-options.ts'
 import { Change } from './commit-queue.ts'
 
@@ -33,6 +33,7 @@ export interface WalStats {
  * Each log has its own `snapshotStore`, which keeps a snapshot of up to 2 KiB in its reference instead of a file.
  *
  * An invalid write affects no other log. After `ERR_WAL_FAILED`, all writes to all logs fail. `ERR_WAL_FULL` is recoverable.
+ * A log that `open` finds damaged is still listed, and can be deleted. Its methods fail with `ERR_WAL_CORRUPT`.
  *
  * @example
  * ```ts
@@ -63,8 +64,8 @@ export class SharedWal implements SharedStorage {
   /**
    * Opens the logs in a directory, creating it if necessary.
    * @throws OptionsError if an option is invalid
-   * @throws WalError if the directory is damaged, locked or inaccessible, belongs to another node or to a `WalStorage`, or
-   * has an unsupported version
+   * @throws WalError if the directory is locked or inaccessible, belongs to another node or to a `WalStorage`, has an
+   * unsupported version, or has damage that cannot be attributed to particular logs
    */
   static async open(options: WalOptions): Promise<SharedWal> {
     const resolved = resolveWalOptions(options)
@@ -172,7 +173,7 @@ class NamedLog implements SnapshotOwner {
 
   checkOpen(): void {
     this.#wal.committer.checkOpen()
-    checkNotDeleted(this.log)
+    checkWritable(this.log)
   }
 
   async persist(): Promise<void> {

@@ -36,7 +36,7 @@ export class StoredLog implements LogBounds, Tail {
     this.indexed = indexed
     this.state = indexed.state
     this.pending = new PendingLog(this)
-    this.exists = indexed.statePlacement !== null
+    this.exists = indexed.statePlacement !== null || indexed.damage !== null
     this.#caches = caches
     this.#tail = new EntryList(indexed.state.lastIndex + 1, 16)
   }

@@ -8,6 +8,7 @@
 
 import { invariant } from '../../core/errors.ts'
 import type { ByteCount, EntryId } from '../../core/types.ts'
+import type { WalError } from '../fs/wal-error.ts'
 import { ExtentList, type ReleaseExtent } from './extent-list.ts'
 import {
   type ChainPosition,
@@ -36,6 +37,8 @@ export class Segment implements SegmentFile, ListedSegment {
   readonly logs: Set<number> = new Set()
   /** Set while relocation reads the file, which must not be deleted meanwhile. */
   isPinned = false
+  /** The numbers of the damaged logs for which this segment is neither deleted, relocated nor rewritten. */
+  readonly keptFor: Set<number> = new Set()
 
   constructor(sequence: number, { path, seed }: SegmentFile, start: ChainPosition) {
     this.sequence = sequence
@@ -68,6 +71,8 @@ export interface IndexedLog {
   /** The latest `state` operation. All later changes of the state are in the same segment. */
   statePlacement: Placement | null
   snapshotPlacement: Placement | null
+  /** Set if recovery found that the log may have lost a write. It can then only be deleted. */
+  damage: WalError | null
 }
 
 export class WalIndex {
@@ -96,7 +101,8 @@ export class WalIndex {
   /** Adds an empty log. */
   createLog(name: string, number: number = this.#lastNumber + 1): IndexedLog {
     const extents = new ExtentList(this.#releaseExtent)
-    const log = { number, name, state: emptyState, extents, statePlacement: null, snapshotPlacement: null }
+    const placements = { statePlacement: null, snapshotPlacement: null }
+    const log = { number, name, state: emptyState, extents, ...placements, damage: null }
     this.logs.set(number, log)
     this.#lastNumber = Math.max(this.#lastNumber, number)
     return log
@@ -126,7 +132,7 @@ export class WalIndex {
   obsoleteSegments(): Segment[] {
     const obsolete: Segment[] = []
     for (const segment of this.#unused)
-      if (segment !== this.active && !segment.isPinned) obsolete.push(segment)
+      if (segment !== this.active && !segment.isPinned && segment.keptFor.size === 0) obsolete.push(segment)
     return obsolete
   }
 
@@ -142,14 +148,25 @@ export class WalIndex {
     return [...this.#tombstones]
   }
 
+  /** Records that a segment has an operation of a log, and returns that log unless it is deleted. */
+  mention(segment: Segment, number: number): IndexedLog | null {
+    segment.logs.add(number)
+    return this.#tombstones.has(number) ? null : (this.logs.get(number) ?? this.createLog('', number))
+  }
+
+  /** Returns the segments with live data of a log. */
+  segmentsOf({ extents, statePlacement, snapshotPlacement }: IndexedLog): Segment[] {
+    const sequences = new Set([statePlacement?.segment.sequence, snapshotPlacement?.segment.sequence])
+    for (let position = 0; position < extents.length; position++) sequences.add(extents.at(position).sequence)
+    return [...this.segments.values()].filter(({ sequence }) => sequences.has(sequence))
+  }
+
   /** Applies an operation of a durable record. */
   apply(record: RecordLocation, placed: PlacedOperation): void {
     const { log: number, operation, length } = placed
     const { segment } = record
-    if (operation.type === 'drop') return
-    segment.logs.add(number)
-    if (this.#tombstones.has(number)) return
-    const log = this.logs.get(number) ?? this.createLog('', number)
+    const log = operation.type === 'drop' ? null : this.mention(segment, number)
+    if (log === null) return
     log.state = stateAfter(log.state, operation)
     switch (operation.type) {
       case 'state':
@@ -176,6 +193,7 @@ export class WalIndex {
       case 'hardState':
       case 'confState':
       case 'metadata':
+      case 'drop':
     }
   }
 
@@ -218,6 +236,7 @@ export class WalIndex {
     log.extents.dropFrom(0)
     log.statePlacement = this.#move(log.statePlacement, null)
     log.snapshotPlacement = this.#move(log.snapshotPlacement, null)
+    if (log.damage !== null) for (const { keptFor } of this.segments.values()) keptFor.delete(log.number)
     this.logs.delete(log.number)
     this.#tombstones.add(log.number)
     this.version++

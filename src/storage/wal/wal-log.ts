@@ -37,28 +37,28 @@ export class WalLog implements AsyncStorage {
   }
 
   metadata(): Uint8Array | null {
-    return this.#log.state.metadata
+    return this.#intact.state.metadata
   }
 
   hardState(): HardState | null {
-    return this.#log.state.hardState
+    return this.#intact.state.hardState
   }
 
   confState(): StoredConfState {
-    return this.#log.confState()
+    return this.#intact.confState()
   }
 
   firstIndex(): LogIndex {
-    return this.#log.compacted.index + 1
+    return this.#intact.compacted.index + 1
   }
 
   lastIndex(): LogIndex {
-    return this.#log.lastIndex
+    return this.#intact.lastIndex
   }
 
   term(index: LogIndex): Term | Compacted | Unavailable {
     checkIndex('index', index)
-    return this.#log.term(index)
+    return this.#intact.term(index)
   }
 
   /**
@@ -69,11 +69,11 @@ export class WalLog implements AsyncStorage {
     checkIndex('lo', lo)
     checkIndex('hi', hi)
     checkMaxSize(maxSize)
-    return this.#log.entries(lo, hi, maxSize)
+    return this.#intact.entries(lo, hi, maxSize)
   }
 
   snapshot(): Snapshot | 'temporarily-unavailable' {
-    return this.#log.snapshot ?? 'temporarily-unavailable'
+    return this.#intact.snapshot ?? 'temporarily-unavailable'
   }
 
   /**
@@ -135,9 +135,14 @@ export class WalLog implements AsyncStorage {
     this.#committer.compact(this.#log, { index, term: checkCompact(this.#log, index) })
   }
 
+  get #intact(): StoredLog {
+    if (this.#log.indexed.damage !== null) throw this.#log.indexed.damage
+    return this.#log
+  }
+
   #checkOpen(): void {
     this.#committer.checkOpen()
-    checkNotDeleted(this.#log)
+    checkWritable(this.#log)
   }
 
   #batchChange(batch: WriteBatch): Change {
@@ -160,8 +165,9 @@ export class WalLog implements AsyncStorage {
   }
 }
 
-/** @throws WalError `ERR_WAL_CLOSED` if the log is deleted */
-export function checkNotDeleted({ isDeleted, indexed }: StoredLog): void {
+/** @throws WalError `ERR_WAL_CLOSED` if the log is deleted, or `ERR_WAL_CORRUPT` if it is damaged */
+export function checkWritable({ isDeleted, indexed }: StoredLog): void {
+  if (indexed.damage !== null) throw indexed.damage
   if (!isDeleted) return
   const fix = 'Call `log` again to create an empty log with the same name'
   throw new WalError(

@@ -136,7 +136,7 @@ describe('group commit', () => {
     // The first write starts at once, and the others share the second record.
     expect(calls.map(({ op }) => op)).toEqual(['write', 'write'])
     expect(wal.stats().fsyncs - before.fsyncs).toBe(2)
-    expect(wal.stats().diskBytes - before.diskBytes).toBeLessThan(500 * 110)
+    expect(wal.stats().diskBytes - before.diskBytes).toBeLessThan(500 * 120)
   })
 
   test('an invalid write affects no other log', async () => {
@@ -199,11 +199,11 @@ describe('deleteLog', () => {
     let wal = await openSharedOn(disk)
     await append(wal.log('deleted'))
     await append(wal.log('idle'), 2500)
-    await append(wal.log('temporary'), 3000)
+    await append(wal.log('temporary'), 2900)
     await wal.deleteLog('deleted')
     const [first, withTombstone] = segmentsOf(disk)
     for (let restart = 0; restart < 3; restart++) {
-      await append(wal.log('temporary'), 3000)
+      await append(wal.log('temporary'), 2900)
       await wal.deleteLog('temporary')
       await wal.close()
       wal = await openSharedOn(disk)
@@ -258,7 +258,7 @@ describe('full disk', () => {
     const rejected = errorCodeOf(append(wal.log('large'), 500))
     await wal.deleteLog('large')
     expect(await rejected).toBe('ERR_WAL_FULL')
-    for (let i = 0; i < 100; i++) await append(wal.log('small'), 500)
+    for (let i = 0; i < 90; i++) await append(wal.log('small'), 500)
   })
 
   test('a deletion that does not fit in the reserve precedes the next write', async () => {

@@ -8,7 +8,7 @@ import { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { Database } from '../database.ts'
-import { directory, Disk, findLoss } from '../disk.ts'
+import { directory, Disk, findLoss, isDamaged } from '../disk.ts'
 
 /** An upper bound of the metadata, the configuration and the inline snapshot of a log. */
 const maxStateBytes = 4096
@@ -29,10 +29,16 @@ export class HostDisk extends Disk<SharedWal> {
   /** The logs for which `deleteLog` was called, and whether it has resolved. */
   readonly #deletions = new Map<string, boolean>()
 
-  /** The logs that the storage has acknowledged. */
+  /** The logs that the storage has acknowledged, except the damaged ones. */
   get logs(): ReadonlyMap<string, AsyncStorage> {
     const { storage } = this
-    return new Map(storage?.logs().map((name) => [name, storage.log(name)]))
+    const logs = storage?.logs().map((name) => [name, storage.log(name)] as const)
+    return new Map(logs?.filter(([, log]) => !isDamaged(log)))
+  }
+
+  get damagedLogs(): readonly string[] {
+    const { storage } = this
+    return storage?.logs().filter((name) => isDamaged(storage.log(name))) ?? []
   }
 
   get catalog(): AsyncStorage | undefined {
@@ -65,6 +71,8 @@ export class HostDisk extends Disk<SharedWal> {
 
   /** Describes how the segments exceed the bound that `SharedWal` documents, or returns `null`. */
   get excess(): string | null {
+    // The segments of a damaged log are kept.
+    if (this.isCorrupt) return null
     const { segments, diskBytes, liveBytes } = (this.storage as SharedWal).stats()
     const files = this.files
       .paths()
@@ -129,6 +137,7 @@ export class HostDisk extends Disk<SharedWal> {
     if (revived !== undefined) return `the deletion of the log ${revived}`
     for (const name of acknowledged.logs()) {
       if (this.#deletions.has(name) && !recovered.logs().includes(name)) continue
+      if (isDamaged(acknowledged.log(name)) || isDamaged(recovered.log(name))) continue
       const loss = findLoss(acknowledged.log(name), recovered.log(name))
       if (loss !== null) return `${loss} of the log ${name}`
     }

@@ -10,7 +10,7 @@ import { Clients, type Target } from '../clients.ts'
 import { CommandLog } from '../command-log.ts'
 import type { Computer } from '../computer.ts'
 import type { Database } from '../database.ts'
-import { imageOf } from '../disk.ts'
+import { imageOf, isDamaged } from '../disk.ts'
 import { haveSameOrigin, History } from '../history.ts'
 import type { LeaderTask } from '../leader-task.ts'
 import type { World } from '../world.ts'
@@ -50,8 +50,9 @@ export class Groups {
     return this.all.filter(({ running }) => running.length > 0)
   }
 
-  /** Returns the group that a log belongs to, or `null` if its replica has not joined one. */
+  /** Returns the group that a log belongs to, or `null` if its replica has not joined one or it is damaged. */
   of(name: string, log: AsyncStorage): Group | null {
+    if (isDamaged(log)) return null
     const { cluster = null, isFromBackup = false } = readMetadata(log, {}) ?? {}
     // An interrupted restore is repeated with another identity.
     if (cluster === null || (isFromBackup && log.lastIndex() === 0)) return null

@@ -14,7 +14,7 @@ import { logName, parseLogName } from './disk.ts'
 import type { Group, GroupMember } from './groups.ts'
 import { prepareRestore } from './maintenance.ts'
 import type { Operator } from './operator.ts'
-import { missVolume } from './repair.ts'
+import { damageRecord, missVolume } from './repair.ts'
 
 /** The simulated time within which a healed cluster must complete each step. */
 const limitMs = 30_000
@@ -76,6 +76,7 @@ export class Healing {
     await this.#leave()
     await this.#removeHost()
     if (world.config.faults.missingVolume > 0) await missVolume(this.#deployment)
+    else await damageRecord(this.#deployment)
     for (const computer of all) computer.isOff = true
     await Promise.all(this.#deployment.running.map((process) => process.stop(false)))
     await world.sleep(5)
@@ -139,12 +140,17 @@ export class Healing {
     const catalogs = [...disk.logs.keys()].filter((log) => log.startsWith(catalogLog))
     if (!haveSameItems([...disk.logs.keys()], [...catalogs, ...current, ...setAside]))
       return `host ${number} keeps the logs ${[...disk.logs.keys()].join(', ')}`
-    if (disk.databases.size !== replicas.length + setAside.length)
+    const damaged = disk.damagedLogs.filter((log) => log.includes('@')).map(parseLogName)
+    if (damaged.some(({ group }) => !catalog.some((info) => info.name === group)))
+      return `host ${number} keeps the damaged log of a deleted group`
+    const kept = setAside.length + damaged.filter(({ id }) => disk.databases.has(id)).length
+    if (disk.databases.size !== replicas.length + kept)
       return `host ${number} keeps the database of a deleted replica`
     // Each log has at most one snapshot with data.
     const snapshots = [...disk.logs.values()].map((log) => log.snapshot())
     const stored = snapshots.filter((snapshot) => typeof snapshot === 'object' && snapshot.data.length > 0)
-    if (disk.snapshotFiles.length > stored.length) return `host ${number} keeps obsolete snapshot files`
+    if (disk.snapshotFiles.length > stored.length && disk.damagedLogs.length === 0)
+      return `host ${number} keeps obsolete snapshot files`
     return null
   }
 

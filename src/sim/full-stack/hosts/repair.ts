@@ -7,7 +7,7 @@ import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 
 const limitMs = 30_000
 
-/** Corrupts the shared log or the catalog's snapshot. The host must then rejoin, like one that was wiped. */
+/** Corrupts the shared log or the catalog's snapshot. The host may then have to rejoin, like one that was wiped. */
 export function corruptHost({ world }: HostDeployment, computer: HostComputer, rng: Rng): void {
   const { disk, number } = computer
   const { catalogSnapshot } = disk
@@ -19,6 +19,26 @@ export function corruptHost({ world }: HostDeployment, computer: HostComputer, r
     disk.corruptLog(rng)
   }
   if (rng.below(3) > 0) computer.kill('crash')
+}
+
+/** Flips a bit in a record of an idle host. All its replicas but one must continue under their ids. */
+export async function damageRecord({ world, running }: HostDeployment): Promise<void> {
+  if (running.length < 3) return
+  const rng = world.rng.fork('record')
+  const { computer, host } = rng.pick(running)
+  const before = host.replicas()
+  if (computer.disk.isCorrupt || !computer.disk.corruptLog(rng)) return
+  world.note(`a bit flips in a record of host ${computer.number}`)
+  computer.wasWiped = true
+  computer.kill('crash')
+  if (!(await world.waitFor(() => computer.running?.host.health() === 'ready', limitMs)))
+    world.violated('Liveness', `host ${computer.number} does not become ready after damage to a record`)
+  const lost = before.filter(({ id }) => computer.running?.replicas.has(id) !== true)
+  if (lost.length > 1)
+    world.violated(
+      'StorageDurability',
+      `one flipped bit has cost host ${computer.number} ${lost.length} replicas`,
+    )
 }
 
 /** Returns whether a replica has failed because of corrupt data, and the others of its group have a quorum. */
