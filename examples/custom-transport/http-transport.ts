@@ -52,7 +52,8 @@ export class HttpTransport implements Transport {
   }
 
   async start(self: NodeId, handler: TransportHandler): Promise<void> {
-    if (this.#server !== null) {
+    // A node that takes a new id calls this again.
+    if (this.#server?.listening === false) {
       const { hostname, port } = new URL(`http://${this.advertisedAddress}`)
       const host = hostname.replaceAll(/[[\]]/g, '')
       // `exclusive` keeps the workers of node:cluster from sharing the port.

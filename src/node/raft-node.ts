@@ -145,7 +145,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
    * @throws VersionError if the cluster has activated a later version than that of the state machine
-   * @throws WipedNodeError if the node has already stopped with this error on this storage
+   * @throws WipedNodeError if a node with an `id` has already stopped with this error on this storage
    */
   static start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
@@ -173,7 +173,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     return this.#node.config.name ?? String(this.id)
   }
 
-  /** The id of this node. */
+  /** The id of this node. That of a named node may change until it is a member, if it turns out to have lost its storage. */
   get id(): NodeId {
     return this.#node.config.id
   }

@@ -170,7 +170,7 @@ export class MemTransport implements Transport {
   /**
    * Joins the network, in place of any earlier transport of node `self` until this one stops.
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
-   * running
+   * running with it
    */
   start(self: NodeId, handler: TransportHandler): Promise<void> {
     const reject = (problem: string, fix: string): Promise<void> =>
@@ -180,8 +180,9 @@ export class MemTransport implements Transport {
         `Expected \`self\` to be a node id, got ${describeValue(self)}`,
         'Pass a safe integer >= 1',
       )
-    if (this.#handler !== null)
+    if (this.#handler !== null && self === this.#self)
       return reject(`The transport of node ${this.#self} is already running`, 'Create one for each node')
+    this.#network.unregister(this.#self, this)
     this.#self = self
     this.#handler = handler
     this.#network.register(self, this)

@@ -94,18 +94,23 @@ describe('moving replicas', () => {
     expect(c.replicas()[0]?.node?.health()).toBe('removed')
   })
 
-  hostTest('rebuilds the replicas of a host that has lost its data', async (cluster) => {
-    const [, b] = await cluster.bootstrap(groupNames(4))
-    for (const name of groupNames(4)) await (await b.group(name)).propose(name)
-    cluster.crash('a')
-    cluster.machine('a').storage = new MemSharedStorage()
-    const a = await cluster.start('a')
-    await cluster.until(() => a.health() === 'ready')
-    expect(a.metrics().replicas).toBe(4)
-    await cluster.until(() => a.metrics().moving === 0)
-    cluster.crash('b')
-    for (const name of groupNames(4)) expect(await (await a.group(name)).read(null)).toEqual([name])
-  })
+  for (const peers of [[], ['b', 'c']])
+    hostTest(
+      `rebuilds the replicas of a host that has lost its data, and starts before [${peers.join()}]`,
+      async (cluster) => {
+        const [, b] = await cluster.bootstrap(groupNames(4))
+        for (const name of groupNames(4)) await (await b.group(name)).propose(name)
+        for (const name of ['a', ...peers]) cluster.crash(name)
+        cluster.machine('a').storage = new MemSharedStorage()
+        const a = await cluster.start('a')
+        for (const name of peers) await cluster.start(name)
+        await cluster.until(() => a.health() === 'ready')
+        expect(a.metrics().replicas).toBe(4)
+        await cluster.until(() => a.metrics().moving === 0)
+        cluster.crash('b')
+        for (const name of groupNames(4)) expect(await (await a.group(name)).read(null)).toEqual([name])
+      },
+    )
 
   hostTest('reports a group whose only replica was on a lost disk', async (cluster) => {
     const [, b] = await cluster.bootstrap()

@@ -78,21 +78,24 @@ clusterTest('each node in turn loses its storage and returns under its name', as
 })
 
 clusterTest(
-  'a wiped initial member that starts before its peers rejoins at its next start',
+  'a wiped initial member that starts before its peers rejoins once they are up',
   async (cluster) => {
     await bootstrapNamed(cluster)
-    // The second time, the id of the initial member has been removed.
-    for (const _ of range(2)) {
-      for (const host of [1, 2]) cluster.crash(host)
-      cluster.wipe(3)
-      await start(cluster, 3)
-      await Promise.all([start(cluster, 1), start(cluster, 2)])
-      expect((await cluster.failure(3)).message).toContain('it will rejoin')
-      cluster.crash(3)
-      await start(cluster, 3)
+    // The second time, its initial id has been removed. The last time, so have those of its peers, which get no hello.
+    for (const wiped of [3, 3, 2, 1]) {
+      const others = [1, 2, 3].filter((host) => host !== wiped)
+      for (const host of others) cluster.crash(host)
+      cluster.wipe(wiped)
+      const node = await start(cluster, wiped)
+      const proposed = node.propose(wiped, { timeoutMs: 30_000 })
+      const reportedIds = new Set<number>()
+      node.on('applied', (event) => reportedIds.add(event.node))
+      await Promise.all([proposed, ...others.map((host) => start(cluster, host))])
       await ready(cluster)
+      expect(node.id).toBeGreaterThan(3)
+      expect([...reportedIds]).toEqual([node.id])
     }
-    expect(await cluster.converged()).toEqual(['a'])
+    expect(await cluster.converged()).toEqual(['a', 3, 3, 2, 1])
   },
 )
 
@@ -176,8 +179,7 @@ clusterTest(
       expect.stringMatching(/waiting for a majority.*host-1.*host-3/),
     ])
     await (await start(cluster, 1, {})).propose('a')
-    expect(await cluster.failure(2)).toMatchObject({ code: 'ERR_JOIN', reason: 'restart-required' })
-    await cluster.restart(2, { name: 'n2', members })
+    await ready(cluster)
     expect(await cluster.converged()).toEqual(['a'])
   },
 )

@@ -46,19 +46,23 @@ test('a node joins through a follower, after the log was compacted', async () =>
   expect(joiner.metrics().snapshotsInstalled).toBe(1)
 })
 
-test('a wiped initial member returns under its name with a new id', async () => {
-  const { members, nodes } = await bootstrapCluster()
-  await nodes[0].propose(5)
-  await nodes[0].stop()
-  rmSync(members[0].directory, { recursive: true })
-  const returned = await members[0].open()
-  expect(returned.id).not.toBe(nodes[0].id)
-  await untilMembers(returned, 'a:voter b:voter c:voter')
-  await until(() => returned.members().some(({ id, role }) => id === returned.id && role === 'voter'))
-  await nodes[1].stop()
-  expect((await returned.propose(1)).result).toBe(6)
-  expect(members.flatMap(({ handshakeWarnings }) => handshakeWarnings)).toEqual([])
-})
+test.for(['up', 'down'])(
+  'a wiped initial member returns under a new id if its peers are %s at first',
+  async (peers) => {
+    const { members, nodes } = await bootstrapCluster()
+    await nodes[0].propose(5)
+    for (const node of peers === 'up' ? [nodes[0]] : nodes) await node.stop({ transfer: false })
+    rmSync(members[0].directory, { recursive: true })
+    const returned = await members[0].open()
+    const [second] = peers === 'up' ? [nodes[1]] : [await members[1].open(), await members[2].open()]
+    await untilMembers(returned, 'a:voter b:voter c:voter')
+    await until(() => returned.members().some(({ id, role }) => id === returned.id && role === 'voter'))
+    expect(returned.id).not.toBe(nodes[0].id)
+    await second.stop()
+    expect((await returned.propose(1)).result).toBe(6)
+    expect(members.flatMap(({ handshakeWarnings }) => handshakeWarnings)).toEqual([])
+  },
+)
 
 test('a wiped joiner returns under its name with a new id', async () => {
   const { members, nodes } = await bootstrapCluster()

@@ -240,18 +240,17 @@ export class ShutdownTimeoutError extends RaftError {
 
 /**
  * Fatal: the storage is empty, but a peer knows this node as an existing member (`ERR_LOG_LOST`). A node that has lost
- * its vote and its acknowledged entries cannot safely rejoin under the same id (thesis §3.8).
+ * its vote and its acknowledged entries cannot safely rejoin under the same id (thesis §3.8). A node with a `name` takes a
+ * new id instead.
  */
 export class WipedNodeError extends RaftError {
   static override readonly name = 'WipedNodeError'
 
-  constructor(id: NodeId, peer: NodeId, name: string | null) {
+  constructor(id: NodeId, peer: NodeId) {
     super(
       'ERR_LOG_LOST',
-      `The storage of node ${name ?? id} is empty, but the peer with id ${peer} knows it as a current or former member`,
-      name !== null
-        ? 'Start it again; it will rejoin under a new id'
-        : 'Start it on its old storage, or remove it and add it under a new id',
+      `The storage of node ${id} is empty, but the peer with id ${peer} knows it as a current or former member`,
+      'Start it on its old storage, or remove it and add it under a new id',
       id,
     )
   }
@@ -286,16 +285,8 @@ export class JoinError extends RaftError {
    * - `name-in-use`: a member with the same name is running.
    * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
    * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
-   * - `restart-required`: the node was waiting to create a cluster when a peer started one. It stops with this error, and
-   *   joins that cluster at its next start.
    */
-  readonly reason:
-    | 'unreachable'
-    | 'rejected'
-    | 'name-in-use'
-    | 'timeout'
-    | 'other-cluster'
-    | 'restart-required'
+  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'other-cluster'
 
   constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
     const advice = {
@@ -304,7 +295,6 @@ export class JoinError extends RaftError {
       'name-in-use': 'Choose another name, or stop that member first',
       'other-cluster':
         "Decide which data to keep. For this node's, stop that cluster or remove its addresses from the options. For that cluster's, delete this node's data and start it again. Restore a backup on one node only",
-      'restart-required': 'Start the node again; it will join that cluster',
       timeout: 'Check that a quorum is running and that the members can reach this node',
     }
     super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)

@@ -105,14 +105,14 @@ const allEvents = '*'
 /** Buffers events until {@link EventQueue.flush}, which the driver calls when its state is consistent. */
 export class EventQueue {
   readonly #emitter = new EventEmitter<Record<keyof NodeEvents | typeof allEvents, AnyListener>>()
-  readonly #node: NodeId
+  readonly #node: { readonly id: NodeId }
   readonly #clock: Clock
   readonly #onListenerError: (error: unknown) => void
   readonly #guarded = new WeakMap<object, AnyListener>()
   readonly #queue: NodeEvent[] = []
   #sequence = 0
 
-  constructor(node: NodeId, clock: Clock, onListenerError: (error: unknown) => void) {
+  constructor(node: { readonly id: NodeId }, clock: Clock, onListenerError: (error: unknown) => void) {
     this.#node = node
     this.#clock = clock
     this.#onListenerError = onListenerError
@@ -141,7 +141,7 @@ export class EventQueue {
     if (this.#emitter.listenerCount(allEvents) + this.#emitter.listenerCount(type) === 0) return
     this.#queue.push({
       type,
-      node: this.#node,
+      node: this.#node.id,
       sequence,
       at: this.#clock.now(),
       ...payload,

@@ -297,7 +297,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly seeds: readonly string[]
   /** `null` unless the node may bootstrap a cluster of that size. */
   readonly expectedSize: number | null
-  /** Whether the node has chosen its own id, and may choose another for as long as it is not part of a cluster. */
+  /** Whether the node has chosen its own id. Until it is active, `Formation.takeNewId` may then change `id` and `initialMembers`. */
   readonly choosesId: boolean
   /** `null` if it is turned off, or the node was started with an `id`. */
   readonly autopilot: Defined<AutopilotOptions> | null

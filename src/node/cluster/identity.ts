@@ -48,7 +48,7 @@ export class Identity {
     const hadSeenCluster = hasSeenCluster(metadata)
     // A named node may take another id for as long as it is not part of a cluster.
     if (metadata?.node !== id) metadata = null
-    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy, name)
+    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy)
     if ((metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
@@ -76,6 +76,11 @@ export class Identity {
       await writeMetadata(storage, metadata)
     }
     return new Identity(options, metadata)
+  }
+
+  /** Records the id with which a node joins a running cluster. It then never bootstraps, even after a restart. */
+  setId(node: NodeId): Promise<void> {
+    return this.#write(() => ({ node, hasSeenCluster: true }))
   }
 
   get cluster(): Cluster | null {
@@ -163,8 +168,8 @@ export class Identity {
     await this.updateCluster(() => cluster)
     // A report that arrived during the write is queued behind it.
     await this.#updates
-    const { node, name, wipeReportedBy } = this.#metadata
-    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy, name)
+    const { node, wipeReportedBy } = this.#metadata
+    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy)
   }
 
   /** The latest version of the application with which this node would bootstrap a cluster. */

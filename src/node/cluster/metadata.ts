@@ -36,7 +36,7 @@ export interface Metadata extends StoredIncarnations {
   readonly wasCorrupt?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
-  /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps by `expectedSize`. */
+  /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps beside it. */
   readonly hasSeenCluster?: boolean | undefined
   readonly ballot?: Ballot | undefined
   /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
@@ -129,12 +129,7 @@ export function readMetadata(
 export function hasSeenCluster(metadata: Metadata | null): boolean {
   if (metadata === null) return false
   // Only a member, or a node that replaces one, restores a snapshot.
-  return (
-    metadata.isRestoring === true ||
-    metadata.hasSeenCluster === true ||
-    metadata.cluster !== null ||
-    metadata.wipeReportedBy !== undefined
-  )
+  return metadata.isRestoring === true || metadata.hasSeenCluster === true || metadata.cluster !== null
 }
 
 export function isEmpty(storage: AsyncStorage): boolean {

@@ -88,7 +88,7 @@ export function createParts(
   const incarnation = randomId(random)
 
   const lifecycle = new Lifecycle(config)
-  const events = new EventQueue(id, clock, (err) =>
+  const events = new EventQueue(config, clock, (err) =>
     log('error', `a listener threw: ${describeCause(err)}`, { err }),
   )
   const loop = new Loop(config, lifecycle)

@@ -65,8 +65,8 @@ export class Candidacy {
     return { id, name, address, storageId, kind, initialState, version, sees: this.#sees, ...ballot }
   }
 
-  /** Polls the peers once, and takes the next step. Resolves with `join` if a cluster without this node is running. */
-  async advance(): Promise<'wait' | 'join' | 'done'> {
+  /** Polls the peers once, and takes the next step. If a cluster without this node is running, it records that instead. */
+  async advance(): Promise<void> {
     const { seeds, clock, log, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, identity, formation } = this.#parts
     // DNS may no longer list the members of the set.
@@ -74,12 +74,12 @@ export class Candidacy {
       identity.ballot.vote?.cluster.initialMembers.flatMap(({ address }) => address ?? []) ?? []
     const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees] }).catch(withoutFix)
     const { self } = this
-    if (!lifecycle.isRunning || self === null) return 'done'
+    if (!lifecycle.isRunning || self === null) return
     const running = typeof found === 'string' ? [] : found.responses.map(({ cluster }) => cluster)
     const own = running.find((cluster) => positionOf(self, cluster) >= 0)
     if (own === undefined && running.length > 0) {
       formation.setWaitingReason('this node is joining a running cluster')
-      return tasks.spawn(identity.markClusterSeen()).then(() => 'join')
+      return void (await tasks.spawn(identity.markClusterSeen()))
     }
     const step = own ?? (typeof found === 'string' ? found : this.#nextStep(self, found))
     if (typeof step === 'string') {
@@ -89,11 +89,7 @@ export class Candidacy {
     } else if ('round' in step) {
       await tasks.spawn(identity.setBallot(step))
       this.#changedAt = clock.now()
-    } else {
-      formation.bootstrap(step)
-      return 'done'
-    }
-    return 'wait'
+    } else formation.bootstrap(step)
   }
 
   #nextStep(self: Candidate, found: Discovery): Step {

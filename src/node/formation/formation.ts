@@ -26,10 +26,11 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'
-import { initialMembership } from '../state/membership.ts'
+import { emptyMembership, initialMembership } from '../state/membership.ts'
 import { promiseTry } from '../util/async.ts'
 import { completeRecovery } from './complete-recovery.ts'
 import { Handshake } from './handshake.ts'
+import { randomNodeId } from './node-id.ts'
 
 type Options = Config<
   | 'id'
@@ -37,6 +38,7 @@ type Options = Config<
   | 'choosesId'
   | 'kind'
   | 'clock'
+  | 'random'
   | 'log'
   | 'phrases'
   | 'storage'
@@ -68,6 +70,8 @@ interface Parts {
 }
 
 export class Formation {
+  /** Makes the transport use the node's new id. */
+  onNewId: () => Promise<void> = () => Promise.resolve()
   readonly #options: Options
   readonly #parts: Parts
   readonly #handshake: Handshake
@@ -128,6 +132,25 @@ export class Formation {
   /** Activates the node as an initial member of a cluster on which its candidates have agreed. */
   bootstrap(cluster: Cluster): void {
     if (this.#isWaiting) void this.#parts.tasks.spawn(this.#activate(cluster))
+  }
+
+  /**
+   * Gives up an id that a cluster knows with another storage, or does not expect. The node must then ask to be added.
+   *
+   * Until the node is active, it has neither a core nor a log, so nothing depends on its id. Once it has decided to become
+   * active, it is too late: it keeps the id, and the peers report a mismatch or its removal.
+   */
+  async takeNewId(reason: string): Promise<void> {
+    const { log, random } = this.#options
+    const { lifecycle, identity, peers } = this.#parts
+    if (!this.#isWaiting || !lifecycle.isRunning) return
+    const id = randomNodeId(random)
+    log('warn', `joining the cluster under a new id: ${reason}`, { id })
+    Object.assign(this.#options, { id, initialMembers: null })
+    this.#handshake.reset()
+    this.setWaitingReason('this node is joining a running cluster')
+    peers.update(emptyMembership)
+    await Promise.all([this.onNewId(), identity.setId(id)])
   }
 
   /** Sets the explanation of timeouts until the node is active. */
@@ -205,7 +228,7 @@ export class Formation {
   }
 
   async #exchangeHellos(peer: NodeId): Promise<void> {
-    const { kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const { id, kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const { lifecycle, applier, incarnations, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
     const request = {
@@ -220,6 +243,8 @@ export class Formation {
       return null
     })
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
+    // The response is about an id that this node has given up since.
+    if (id !== this.#options.id) return
     if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello)
     const mismatch = this.#handshake.unreachable(peer)
     if (mismatch !== null && !lifecycle.hasStopped())
@@ -227,13 +252,15 @@ export class Formation {
   }
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
-    const { id, name, electionTimeoutMs } = this.#options
+    const { id, choosesId, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, core, applier, identity, peers, incarnations, proposals } = this.#parts
     // A stranger could otherwise change the cluster's id, or tell this node that it has been removed.
     const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
     if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
-    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
+    if (verdict.type === 'wiped' && !choosesId) throw new WipedNodeError(id, peer)
+    if (verdict.type === 'wiped')
+      return this.takeNewId(`node ${peers.nameOf(peer)} knows id ${id} as a current or former member`)
     const haveOneCluster =
       verdict.type === 'compatible' && hello.cluster !== null && identity.cluster !== null
     if (haveOneCluster && !applier.membership.removed.has(peer))

@@ -89,8 +89,10 @@ export class Handshake {
       const verdict = this.#receiveAsNewNode(peer, hello)
       // The report is stored. Suppose that two of three initial members are wiped, and that a supervisor keeps restarting
       // them. As soon as the third is down, nobody would contradict them, and they would bootstrap an empty cluster.
-      if (verdict.type === 'wiped') await this.#identity.markWiped(peer)
-      else if (this.contacts().includes(peer)) await this.#recordAgreement(peer, verdict)
+      // A node that chooses its id stores a new one instead.
+      if (verdict.type === 'wiped' && !this.#options.choosesId) await this.#identity.markWiped(peer)
+      if (verdict.type !== 'wiped' && this.contacts().includes(peer))
+        await this.#recordAgreement(peer, verdict)
       return verdict
     }
     if (hello.cluster === null) {
@@ -100,7 +102,7 @@ export class Handshake {
       if (known !== null)
         return mismatch(
           membership.names.has(peer)
-            ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin at its next start`
+            ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
             : `node ${peer} has lost its storage; remove it and add it under a new id`,
         )
       if (hello.bootstrap !== null)
@@ -175,6 +177,11 @@ export class Handshake {
   /** Durably joins a cluster. See {@link Identity.join}. */
   async join(cluster: Cluster): Promise<void> {
     await this.#identity.join(cluster)
+    this.reset()
+  }
+
+  /** Forgets the hellos so far. */
+  reset(): void {
     this.#hellos.clear()
   }
 

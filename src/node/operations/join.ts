@@ -13,20 +13,22 @@ import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
 import { assertVersion, JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
-import { type Cluster, formatClusterId, haveSameMembers, isSameCluster } from '../cluster/cluster-record.ts'
+import {
+  type Cluster,
+  formatClusterId,
+  haveSameMembers,
+  initialMemberOf,
+  isSameCluster,
+} from '../cluster/cluster-record.ts'
 import { hasSeenCluster, readMetadata } from '../cluster/metadata.ts'
 import type { Parts } from '../driver/parts.ts'
-import type { Candidacy } from '../formation/candidacy.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
+import { minRandomId, randomNodeId } from '../formation/node-id.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import type { Admin } from './admin.ts'
 import type { Autopilot } from './autopilot.ts'
 import { type MemberParts, rejoinIfEvicted } from './leave.ts'
-
-// The ids of initial members are lower. The range is small enough for ids to be readable; the leader refuses a duplicate.
-const minRandomId = 1e6
-const maxRandomId = 1e9
 
 /**
  * Returns the id of a node, and no `initialMembers` if the node must join.
@@ -38,31 +40,31 @@ export async function assignId(
   const { name, storage, initialMembers, seeds, random } = options
   if (name === null) return { id: options.id, initialMembers }
   const metadata = readMetadata(storage, { name })
-  if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined)
-    return { initialMembers, id: metadata.node }
+  if (metadata !== null && metadata.cluster !== null) return { initialMembers, id: metadata.node }
   // The other candidates may have voted for a set with this id.
   if (metadata !== null && metadata.node >= minRandomId && isCandidate(options))
     return { initialMembers, id: metadata.node }
-  const initial = initialMembers?.find((candidate) => candidate.name === name)
+  const id = initialMembers?.find((initial) => initial.name === name)?.id
   // Once a node has seen a running cluster, it must not bootstrap another while that one is unreachable.
   const mustJoin =
-    seeds.length > 0 &&
-    metadata !== null &&
-    (metadata.wipeReportedBy !== undefined || metadata.node >= minRandomId)
-  if (initial !== undefined && !mustJoin) {
-    // If an address has changed since the bootstrap, the cluster refuses this node as an initial member, so it must join.
-    const isExpected = ({ cluster, members }: Description): boolean =>
-      members.some((member) => member.id === initial.id && member.name === name) &&
-      cluster.initialMembers.some(
-        ({ id, storageId }) =>
-          id === initial.id &&
-          (storageId === null
-            ? haveSameMembers(cluster.initialMembers, initialMembers ?? [])
-            : storageId === metadata?.storageId),
-      )
-    if ((await discover(options)).responses.every(isExpected)) return { initialMembers, id: initial.id }
+    seeds.length > 0 && metadata !== null && (hasSeenCluster(metadata) || metadata.node >= minRandomId)
+  if (id !== undefined && !mustJoin) {
+    const { responses } = await discover(options)
+    if (responses.every((response) => isExpected({ ...options, id }, response))) return { initialMembers, id }
   }
-  return { initialMembers: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
+  return { initialMembers: null, id: randomNodeId(random) }
+}
+
+/** Returns whether a running cluster accepts this node as one of its initial members. */
+function isExpected(options: ResolvedNodeOptions, { cluster, members }: Description): boolean {
+  const { id, name, storage, initialMembers } = options
+  const initial = initialMemberOf(cluster, id)
+  if (initial === undefined || !members.some((member) => member.id === id && member.name === name))
+    return false
+  // If an address has changed since the bootstrap, the cluster refuses a late initial member, so that one must join.
+  return initial.storageId === null
+    ? haveSameMembers(cluster.initialMembers, initialMembers ?? [])
+    : initial.storageId === readMetadata(storage, {})?.storageId
 }
 
 /** Returns whether the node may bootstrap a cluster of an expected size. */
@@ -71,22 +73,18 @@ export function isCandidate({ name, storage, expectedSize }: ResolvedNodeOptions
 }
 
 /**
- * Waits until a candidate has bootstrapped a cluster or found one, and joins it in that case. There is no timeout, because
- * `start` has resolved, and the other replicas may take any time to appear.
+ * Waits until an initial member or a candidate has bootstrapped a cluster or found one without it, and joins it in that case.
+ * There is no timeout, because `start` has resolved, and the other nodes may take any time to appear.
  */
-export async function bootstrapOrJoin(
-  options: NodeConfig,
-  parts: Parts,
-  candidacy: Candidacy,
-): Promise<void> {
-  const { lifecycle, tasks } = parts
+export async function bootstrapOrJoin(options: NodeConfig, parts: MemberParts): Promise<void> {
+  const { lifecycle, tasks, identity, candidacy } = parts
   try {
-    let outcome: Awaited<ReturnType<Candidacy['advance']>> = 'wait'
-    while (outcome === 'wait') {
+    while (!identity.hasSeenCluster) {
       await tasks.sleep(options.electionTimeoutMs / 4)
-      outcome = lifecycle.isRunning ? await candidacy.advance() : 'done'
+      if (!lifecycle.isRunning) return
+      await candidacy?.advance()
     }
-    if (outcome === 'join') await joinCluster({ ...options, joinTimeoutMs: Infinity }, parts)
+    if (identity.cluster === null) await joinCluster({ ...options, joinTimeoutMs: Infinity }, parts)
     await tasks.when(() => lifecycle.isActive)
   } catch (error) {
     if (lifecycle.isRunning) lifecycle.fail(error)
@@ -125,7 +123,7 @@ export function finalConfState(storage: LogReader): ConfState {
  */
 export async function joinCluster(
   options: NodeConfig,
-  parts: Parts,
+  parts: MemberParts,
   accepts: (description: Description) => boolean = () => true,
 ): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity } = parts
@@ -184,7 +182,7 @@ export async function joinCluster(
     await tasks.sleep(electionTimeoutMs / 2)
     lifecycle.assertServing()
   }
-  options.log('info', 'joined the cluster as a learner', { id: options.id })
+  options.log('info', 'joined the cluster as a learner', { id: parts.config.id })
 }
 
 /**
@@ -198,11 +196,12 @@ export async function completeStartup(
   autopilot: Autopilot,
 ): Promise<void> {
   const { tasks, lifecycle, reads, applier, peers } = parts
-  const { id, name, role, transport, electionTimeoutMs } = options
+  const { name, role, transport, electionTimeoutMs } = options
   const context = () => tasks.backgroundContext(5 * electionTimeoutMs)
   while (lifecycle.isServing) {
     try {
       await reads.barrier('linearizable', context())
+      const { id } = options
       const self = membersOf(applier.membership).find((member) => member.id === id)
       if (name === null || self === undefined) return lifecycle.markCaughtUp()
       const address = transport.advertisedAddress ?? self.address
@@ -231,8 +230,9 @@ export async function completeStartup(
  */
 export async function watchPeers(options: ResolvedNodeOptions, parts: MemberParts): Promise<void> {
   const { lifecycle, core, applier, peers, tasks } = parts
-  const { id: self, seeds, electionTimeoutMs } = options
+  const { seeds, electionTimeoutMs } = options
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
+    const { id: self } = options
     const isLeaderless = peers.activeLeader === null
     // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
     const watched = core.leader === self || isLeaderless ? membersOf(applier.membership) : []
@@ -261,27 +261,21 @@ function handleDiscovery(
   { responses, nonMembers, problems }: Discovery,
   isFirst: boolean,
 ): void {
-  const { identity, lifecycle, formation, peers } = parts
+  const { identity, formation, peers } = parts
   const { cluster } = identity
   if (cluster === null) {
+    // The node has given up its id, and is joining.
+    if (options.initialMembers === null) return
     for (const { advertised, initialMembers } of nonMembers) {
-      const peer = options.initialMembers?.find(({ address }) => address === advertised)?.id
+      const peer = options.initialMembers.find(({ address }) => address === advertised)?.id
       if (peer === undefined || initialMembers === null) continue
       void parts.tasks.spawn(formation.compareMembers(peer, initialMembers))
     }
-    const ownStorageId = readMetadata(options.storage, {})?.storageId
-    const running = responses.find(
-      ({ cluster: { initialMembers } }) =>
-        !haveSameMembers(initialMembers, options.initialMembers ?? []) &&
-        !initialMembers.some(({ storageId }) => storageId === ownStorageId),
-    )
-    // The transport has been started with an initial member's id, and joining needs another.
+    // No hello reports this if the other initial members have been replaced, or have never been part of that cluster.
+    const running = responses.find((response) => !isExpected(options, response))
     if (running !== undefined)
-      lifecycle.fail(
-        new JoinError(
-          'restart-required',
-          `a cluster has started at ${running.address} while this node was waiting to create one`,
-        ),
+      void parts.tasks.spawn(
+        formation.takeNewId(`the cluster at ${running.address} is running without this storage`),
       )
     else if (!isFirst && responses.length === 0)
       options.log('warn', `waiting for a majority of the initial members: ${problems}`)

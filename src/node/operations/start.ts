@@ -67,7 +67,9 @@ export async function startNode(config: NodeConfig, createTicker?: CreateTicker)
     handleRequest: (peer, request, peerName) => detached(() => server.serve(peer, request, peerName)),
     describe: () => describeCluster(config, parts),
   }
-  if (parts.lifecycle.shutOut === null) await config.transport.start(config.id, handler)
+  const listen = (): Promise<void> => config.transport.start(config.id, handler)
+  parts.formation.onNewId = listen
+  if (parts.lifecycle.shutOut === null) await listen()
   driver.start()
   parts.formation.announce()
   return Object.assign(parts, { config, admin, shutdown })
@@ -82,25 +84,24 @@ export async function startMember(
 ): Promise<StartedNode> {
   const unassigned = rejoin === null ? given : { ...given, storage: rejoin.storage, initialMembers: null }
   const expectedSize = rejoin === null && isCandidate(unassigned) ? unassigned.expectedSize : null
-  const config = { ...unassigned, ...(await assignId(unassigned)), expectedSize }
+  let hasStarted = false
+  const onStopped = (): void | Promise<void> => (hasStarted ? given.onStopped() : undefined)
+  const config = { ...unassigned, ...(await assignId(unassigned)), expectedSize, onStopped }
   // The database of an on-disk state machine belongs to the old log. It is ignored until the leader's snapshot replaces it.
   if (rejoin !== null) await (await Identity.open(config)).setRestoring(true)
   const isNew = rejoin === null && config.storage.lastIndex() === 0
   const clusterOfOne = soleMemberCluster(config)
   if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
-  let hasStarted = false
-  const onStopped = (): void | Promise<void> => (hasStarted ? config.onStopped() : undefined)
-  const node = await startNode({ ...config, onStopped }, createTicker)
+  const node = await startNode(config, createTicker)
   onStarted(node)
   const autopilot = new Autopilot(config, node, node.admin)
-  let waiting: Promise<void> | null = null
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
     if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
-    else if (node.candidacy !== null && (await node.candidacy.advance()) !== 'join')
-      waiting = bootstrapOrJoin(config, node, node.candidacy)
-    else if (config.name !== null && config.initialMembers === null && node.identity.cluster === null)
+    await node.candidacy?.advance()
+    const mayBootstrap = config.initialMembers !== null || (node.candidacy?.self ?? null) !== null
+    if (config.name !== null && !mayBootstrap && node.identity.cluster === null)
       await joinCluster(
         { ...config, seeds: [...new Set([...config.seeds, ...(rejoin?.seeds ?? [])])] },
         node,
@@ -115,8 +116,12 @@ export async function startMember(
   hasStarted = true
   void completeStartup(config, node, node.admin, autopilot)
   void autopilot.run()
-  if (waiting !== null) void waiting.then(() => watchPeers(config, node))
-  else if (config.name !== null) void watchPeers(config, node)
+  if (config.name !== null) {
+    const active = bootstrapOrJoin(config, node)
+    // A candidate polls its peers itself until then.
+    if (node.candidacy === null) void watchPeers(config, node)
+    else void active.then(() => watchPeers(config, node))
+  }
   // An empty list of peers may come from a missing environment variable or DNS record.
   if (
     isNew &&

@@ -30,14 +30,15 @@ export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['st
   return lifecycle.isActive ? 'running' : 'starting'
 }
 
-export function statusOf(parts: Parts): NodeStatus {
-  const { ticker, identity, core, applier } = parts
+export function statusOf(parts: Parts & { readonly config: Config<'id'> }): NodeStatus {
+  const { config, ticker, identity, core, applier } = parts
   return {
     state: stateOf(parts),
     isQuiesced: ticker.isQuiesced,
     clusterId: identity.clusterId,
     version: applier.version,
     ...core.status(),
+    id: config.id,
     confIndex: applier.membership.confIndex,
   }
 }

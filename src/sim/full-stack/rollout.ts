@@ -119,9 +119,12 @@ export class Rollout {
     return true
   }
 
-  /** Adds the checks of activations to the observer of a node that is starting. */
-  observe(computer: number, id: NodeId, observer: StateObserver<SystemState>): StateObserver<SystemState> {
+  identified(computer: number, id: NodeId): void {
     this.#computers.set(id, (this.#computers.get(id) ?? new Set<number>()).add(computer))
+  }
+
+  /** Adds the checks of activations to the observer of a node that is starting. */
+  observe(observer: StateObserver<SystemState>): StateObserver<SystemState> {
     let version = 1
     return {
       executed: (envelope, state) => observer.executed(envelope, state),

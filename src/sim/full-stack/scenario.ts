@@ -26,6 +26,7 @@ export const commonCoverage: readonly string[] = [
   'key evicted by age',
   'key evicted by count',
   'key evicted by size',
+  'new id taken without a restart',
   'recovered from load: slowApply',
   'recovered from load: slowLink',
   'recovered from load: stalledDisk',

@@ -89,7 +89,7 @@ interface Endpoint {
 export interface MessageObserver {
   /** Returns a value that identifies the node's cluster, or `null` if it has none. */
   readonly history: object | null
-  /** Reports the id with which the transport starts. */
+  /** Reports the id with which the transport starts, and any later one. */
   identified(id: NodeId): void
   /** Observes a message before it is sent. */
   sent(message: TransportMessage): void
@@ -129,6 +129,7 @@ export class SimulatedTransport implements Transport {
   }
 
   start(self: NodeId, handler: TransportHandler): Promise<void> {
+    if (this.handler !== null) this.#world.cover('new id taken without a restart')
     this.#id = self
     this.handler = handler
     this.#wire.listeners.set(this.#endpoint.address, this)

@@ -2,7 +2,7 @@
 
 import type { Transport } from '../../transport/transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
-import type { Peer, TransportCase, TransportFixture } from './fixture.ts'
+import { Peer, type TransportCase, type TransportFixture } from './fixture.ts'
 import { heartbeat } from './messages.ts'
 
 type Outcome = { readonly description: Uint8Array } | { readonly error: unknown }
@@ -87,6 +87,19 @@ const cases: readonly TransportCase[] = [
         from.transport.setPeer?.(to.id, addressOf(to))
         await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
       }
+    },
+  },
+  {
+    name: 'changes its id if it is started again',
+    async run(fixture) {
+      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
+      await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
+      const node3 = new Peer(3, node2.transport, fixture)
+      await node3.transport.start(3, node3)
+      node1.transport.setPeer?.(3, addressOf(node3))
+      await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+      const request = (): void => void node3.transport.request?.(1, Uint8Array.of(7)).catch(() => {})
+      await fixture.until('a request from the new id', () => node1.requests.includes(3), request)
     },
   },
 ]

@@ -405,6 +405,10 @@ export class InboundConnections {
       if (inbound.peer === peer && inbound.name !== name) this.#remove(inbound)
   }
 
+  closeAll(): void {
+    for (const inbound of this.#connections) this.#remove(inbound)
+  }
+
   /** Flushes responses and closes all connections. */
   async stop(): Promise<void> {
     // Let request handlers that have already resolved queue their responses.

@@ -81,13 +81,14 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Starts listening and dials the known peers.
+   * Starts listening and dials the known peers. If it is running under another id, it reconnects under this one.
    * @throws TransportError (`ERR_TRANSPORT_LISTEN`) if the address cannot be bound; `start` may be retried
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport was already
-   * started
+   * started with it
    */
   async start(self: NodeId, handler: TransportHandler): Promise<void> {
     if (!isNodeId(self)) throw argumentError('`self` to be a node id', self, 'Pass a safe integer >= 1')
+    if (this.#isRunning() && self !== this.#context.self) return this.#changeId(self, handler)
     if (this.#state !== 'new')
       throw argumentError('a transport that has not been started', this.#state, 'Create a new transport')
     this.#state = 'running'
@@ -288,6 +289,15 @@ export class TcpTransport implements Transport {
 
   #isRunning(): boolean {
     return this.#state === 'running'
+  }
+
+  /** A connection is bound to both ids in its handshake, so none can be kept. */
+  #changeId(self: NodeId, handler: TransportHandler): void {
+    this.#context.self = self
+    this.#context.handler = handler
+    this.#inbound.closeAll()
+    for (const peer of this.#peers.values())
+      peer.reset(connectionError(`This node now has id ${self}`, 'No action is needed'))
   }
 
   async #stop(): Promise<void> {

@@ -112,28 +112,37 @@ interface Catalogs {
 
 /** The catalog's node in one process. */
 export class ObservedCatalog implements StateObserver<SystemState> {
-  readonly id: NodeId
   /** `null` until the node has a core. */
   history: CatalogHistory | null = null
   readonly #owner: Catalogs
+  readonly #node: { readonly id: NodeId }
   readonly #label: string
   readonly #catalog: Catalog
   readonly #log: AsyncStorage
   /** The commands of the entry that is being applied. */
   readonly #commands: CatalogCommand[] = []
 
-  constructor(owner: Catalogs, host: number, id: NodeId, catalog: Catalog, log: AsyncStorage) {
-    this.id = id
+  constructor(
+    owner: Catalogs,
+    host: number,
+    node: { readonly id: NodeId },
+    catalog: Catalog,
+    log: AsyncStorage,
+  ) {
+    this.#node = node
     this.#owner = owner
     this.#label = `the catalog of host ${host}`
     this.#catalog = catalog
     this.#log = log
-    owner.hostIds.set(host, [...new Set([...(owner.hostIds.get(host) ?? []), id])])
     const apply = catalog.apply.bind(catalog)
     catalog.apply = (command) => {
       this.#commands.push(structuredClone(command))
       return apply(command)
     }
+  }
+
+  get id(): NodeId {
+    return this.#node.id
   }
 
   /** Attaches the checkers to a new core of the node. */

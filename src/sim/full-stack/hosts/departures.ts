@@ -40,6 +40,11 @@ export class Departures {
         this.#lose(rng, (computer) => {
           world.note(`the operator wipes the disk of host ${computer.number}`)
           wipe(computer)
+          if (rng.below(2) === 0) return
+          // An initial member that reaches nobody at first starts under its old id.
+          const { network } = this.#deployment.wire
+          network.isolate(computer.number, true)
+          world.after(rng.between(1_000, 4_000), () => network.isolate(computer.number, false))
         }),
       corruptLog: (rng) => {
         world.spawn(rng.pick(this.#deployment.all).disk.checkCorruptedLog(rng.fork('copy')))

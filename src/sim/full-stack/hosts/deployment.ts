@@ -8,7 +8,7 @@ import { Catalog } from '../../../host/catalog.ts'
 import type { HostInternals } from '../../../host/limits.ts'
 import { catalogLog, catalogLogName } from '../../../host/catalog-client.ts'
 import type { RaftHost } from '../../../host/raft-host.ts'
-import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
+import { JoinError } from '../../../node/api/errors.ts'
 import { withInternals } from '../../../node/api/internals.ts'
 import { readMetadata } from '../../../node/cluster/metadata.ts'
 import { hostKind } from '../../../server/repair.ts'
@@ -127,7 +127,11 @@ export class HostProcess extends Process {
   /** The transport carries only the catalog's messages one by one. */
   override readonly observer: MessageObserver = {
     history: null,
-    identified() {},
+    identified: (id) => {
+      const { hostIds, rollout } = this.#deployment
+      hostIds.set(this.number, [...new Set([...(hostIds.get(this.number) ?? []), id])])
+      rollout.identified(this.number, id)
+    },
     sent: (message) => this.#catalog?.history?.durability.sent(this.#catalog.id, message),
     received() {},
     mustIgnore() {},
@@ -221,11 +225,9 @@ export class HostProcess extends Process {
 
   protected override isExpected(error: unknown): boolean {
     if (this.#deployment.rollout.explains(error, this)) return true
-    return error instanceof WipedNodeError
-      ? this.computer.wasWiped
-      : error instanceof JoinError
-        ? isJoinExcused(error, this.computer.wasWiped || this.#deployment.wire.revoked.has(this.name))
-        : super.isExpected(error)
+    return error instanceof JoinError
+      ? isJoinExcused(error, this.computer.wasWiped || this.#deployment.wire.revoked.has(this.name))
+      : super.isExpected(error)
   }
 
   protected reportsLeader(): boolean {
@@ -269,11 +271,12 @@ export class HostProcess extends Process {
         },
         trace: (event) => this.#catalog?.history?.traced(event, this.number),
       },
-      observe: ({ id, stateMachine }) => {
+      observe: (node) => {
+        const { id, stateMachine } = node
         if (!(stateMachine instanceof Catalog))
           return (this.replicas.get(id) as ObservedReplica).stateObserver
-        this.#catalog = new ObservedCatalog(this.#deployment, this.number, id, stateMachine, catalog())
-        return this.#deployment.rollout.observe(this.number, id, this.#catalog)
+        this.#catalog = new ObservedCatalog(this.#deployment, this.number, node, stateMachine, catalog())
+        return this.#deployment.rollout.observe(this.#catalog)
       },
     }
   }

@@ -263,10 +263,8 @@ export class NodeProcess extends Process implements MessageObserver {
         ...computer.placement,
         ...withInternals({
           limits: world.config.limits,
-          observe: ({ id }: { id: NodeId }) =>
+          observe: () =>
             this.#deployment.rollout.observe(
-              number,
-              id,
               observeState(`node ${number}`, this.machine, () => computer.history?.system),
             ),
         }),
@@ -322,6 +320,7 @@ export class NodeProcess extends Process implements MessageObserver {
       )
     this.id = id
     this.computer.id = id
+    this.#deployment.rollout.identified(this.number, id)
     this.world.observers.add(this.#awaitCluster)
   }
 
@@ -353,8 +352,7 @@ export class NodeProcess extends Process implements MessageObserver {
     super.failed(error)
     if (error instanceof JoinError) this.computer.joinError = error
     if (isCorruption(error) && this.name === undefined) this.computer.disk.restoreFiles()
-    // A named node rejoins at its next start.
-    if (error instanceof WipedNodeError && this.name === undefined) this.computer.isOff = true
+    if (error instanceof WipedNodeError) this.computer.isOff = true
     if (isRaftError(error) && error.code === 'ERR_WAL_FAILED' && this.node !== null && !this.isStopping)
       this.#checkFailStop()
   }
@@ -366,11 +364,7 @@ export class NodeProcess extends Process implements MessageObserver {
       return isJoinExcused(error, hasOperatorMistake || wire.revoked.has(this.name ?? ''))
     if (error instanceof StateMachineError) return error.cause === injectedFailure
     return error instanceof WipedNodeError
-      ? this.computer.wasWiped ||
-          // Different `members` options can give two nodes the same id. The later one is told to join.
-          (hasOperatorMistake && this.name !== undefined) ||
-          histories.length > 1 ||
-          histories.some(({ removedAt }) => removedAt.has(this.id))
+      ? this.name === undefined && (this.computer.wasWiped || histories.length > 1)
       : super.isExpected(error)
   }
 
@@ -408,7 +402,6 @@ export class NodeProcess extends Process implements MessageObserver {
   }
 
   #listen(node: SimulatedNode): void {
-    const { id } = this
     const world = this.world
     node.on('messageReceived', ({ message }) => {
       const invariant = this.#forbidden.get(message)
@@ -423,7 +416,7 @@ export class NodeProcess extends Process implements MessageObserver {
     followNode(world, node, `node ${this.number}`, () => this.computer.history as History)
     node.on('removed', () => {
       world.cover('node learned of its removal')
-      if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(id)))
+      if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(this.id)))
         world.after(0, () => this.#checkRemoval())
     })
     node.on('clusterMismatch', ({ peer, message }) => {

@@ -1,0 +1,13 @@
+/** The ids of named nodes that are not initial members (docs/internals/adr/0017-named-members.md). */
+
+import type { Random } from '../../core/random.ts'
+import type { NodeId } from '../../core/types.ts'
+
+/** The ids that follow from the `members` option are lower. */
+export const minRandomId = 1e6
+// The range is small enough for ids to be readable. The leader refuses a duplicate.
+const maxRandomId = 1e9
+
+export function randomNodeId(random: Random): NodeId {
+  return minRandomId + Math.floor(random() * (maxRandomId - minRandomId))
+}
