@@ -1703,6 +1703,13 @@ export const hostMutants: readonly Mutant[] = [
     replace: '',
   },
   {
+    id: 'H26',
+    description: 'a new host is ready while the dead replica that it replaces is still a voter',
+    file: 'src/host/host-health.ts',
+    find: "(own === replicas.at(-1) && lost.some(({ state }) => state === 'leaving'))",
+    replace: 'false',
+  },
+  {
     id: 'H60',
     description: 'a new replica becomes a voter before it has restored the state',
     file: 'src/node/operations/admin.ts',

@@ -481,14 +481,13 @@ export function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): s
     return `the entries from ${last.index + 1} to ${before.last.index}`
   const [identityBefore, identityAfter] = [readMetadata(acknowledged, {}), readMetadata(recovered, {})]
   if (identityBefore === null) return null
-  // A named node without a log takes a new id and identity for each attempt to join.
-  if (before.last.index === 0 && identityAfter !== null && identityAfter.node !== identityBefore.node)
-    return null
-  // A restore replaces the identity of an empty log that belongs to no cluster, or to an interrupted restore. Like any
-  // write in flight, the new identity may be durable before it is acknowledged.
-  const isRestorable =
+  // Like any write in flight, a new identity may be durable before it is acknowledged. A named node writes one for each attempt
+  // to join, and so does a restore. Both may replace only that of an empty log without a cluster, or of an interrupted restore.
+  const isReplaceable =
     before.last.index === 0 && (identityBefore.cluster === null || identityBefore.isFromBackup === true)
-  if (isRestorable && last.index === 0 && identityAfter?.isFromBackup === true) return null
+  const isRestore = last.index === 0 && identityAfter?.isFromBackup === true
+  if (isReplaceable && (isRestore || (identityAfter ?? identityBefore).node !== identityBefore.node))
+    return null
   const isKept =
     identityAfter?.storageId === identityBefore.storageId &&
     (identityBefore.cluster === null || identityAfter.cluster !== null)

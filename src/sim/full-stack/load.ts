@@ -139,16 +139,17 @@ export class Load {
     const position = leader.machine.committedPosition
     const hasCaughtUp = (): boolean =>
       cluster.running.some((one) => one.number === number && one.machine.committedPosition >= position)
-    // The loss of a message from the downtime may be reported late. The leader cannot tell which one it was, and resends.
-    const resends = (): number => Math.min(link.lossReports, 1)
+    // The loss of a message from the downtime may be reported late. `TransportHandler.unreachable` does not say which one it
+    // was, so the leader must repeat what is unacknowledged, as in etcd/raft. Nothing that it sends later may be repeated.
+    const resentBytes = (): number => Math.min(link.suspectBytes, backlog)
     const [isInTime] = await Promise.all([
       world
         .waitFor(hasCaughtUp, 1.5 * transferMs + this.#timeoutMs)
-        .then((isDone) => isDone || world.waitFor(hasCaughtUp, resends() * transferMs)),
+        .then((isDone) => isDone || world.waitFor(hasCaughtUp, resentBytes() / link.bytesPerMs)),
       this.#offer(50, () => this.#read(leader)),
     ])
     this.#require(
-      link.bulkBytes < (1.5 + resends()) * backlog,
+      link.bulkBytes < 1.5 * backlog + resentBytes(),
       `${link.bulkBytes} bytes were sent for a backlog of ${backlog}`,
     )
     this.#require(isInTime, `node ${number} does not receive a backlog that takes ${transferMs} ms`)

@@ -315,8 +315,10 @@ export class ObservedMachine {
     const snapshot = await read()
     const { position, index, data } = parseHeader(snapshot)
     const { database } = this.#owner
-    // The replicas of a new group restore the initial state of their first leader, which has index 1.
+    // `index` is that at which the state was serialized. A recovery stores that state at a later position in the log, and
+    // deletes the entries. Until its next commit the database is then behind the log, although it has the same state.
     const isBehind = database.mayBeIncomplete || this.#committedIndex < database.recoveredAt
+    // The replicas of a new group restore the initial state of their first leader, which has index 1.
     if (index > 1 && index <= this.#committedIndex && !isBehind)
       this.#world.violated(
         'DurableState',

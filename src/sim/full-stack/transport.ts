@@ -30,8 +30,8 @@ interface Throttle {
   /** The time at which each connection has sent its queue. As with TCP, a large packet delays only its own connection. */
   readonly idleAt: Map<string, number>
   bulkBytes: number
-  /** The number of times that a sender was told that it has lost a message to this computer. */
-  lossReports: number
+  /** The value of `bulkBytes` when a sender was last told that it has lost a message to this computer. */
+  suspectBytes: number
 }
 
 export const firstPort = 7000
@@ -67,7 +67,7 @@ export class Wire {
   }
 
   throttle(computer: number, bytesPerMs: number): Throttle {
-    const throttle = { bytesPerMs, idleAt: new Map(), bulkBytes: 0, lossReports: 0 }
+    const throttle = { bytesPerMs, idleAt: new Map(), bulkBytes: 0, suspectBytes: 0 }
     this.throttles.set(computer, throttle)
     return throttle
   }
@@ -277,7 +277,7 @@ export class SimulatedTransport implements Transport {
 
   #reportUnreachable(to: NodeId, address: string): void {
     const throttle = this.#wire.throttles.get(computerOf(address))
-    if (throttle !== undefined) throttle.lossReports++
+    if (throttle !== undefined) throttle.suspectBytes = throttle.bulkBytes
     this.handler?.unreachable(to)
   }
 

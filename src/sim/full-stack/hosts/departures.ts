@@ -184,8 +184,8 @@ export class Departures {
     if (missing.length > 0 && [...this.#operator.names.values()].includes('unknown')) return
     for (const { replicas } of history.groups.values()) {
       if (replicas.filter(({ host }) => host.id === id || lostIds.has(host.id)).length > 1) return
-      // The catalog drops a lost replica before its replacement has the data. Until then, the group may have only two
-      // voters, and the loss of either would destroy its quorum.
+      // Deleting a directory is safe only while the other members form a quorum (docs/guide/guarantees.md#assumptions). The
+      // catalog drops a lost replica before its replacement has the data, so a second loss would leave one copy of three.
       const members = replicas.filter(({ state }) => state !== 'joining')
       if (members.length < 3 && members.some(({ host }) => host.id === id)) return
     }

@@ -75,6 +75,7 @@ export class Healing {
     await this.#deleteGroups()
     await this.#leave()
     await this.#removeHost()
+    await this.#replaceHosts()
     if (world.config.faults.missingVolume > 0) await missVolume(this.#deployment)
     else await damageRecord(this.#deployment)
     for (const computer of all) computer.isOff = true
@@ -536,6 +537,47 @@ export class Healing {
     await this.#serveAll()
   }
 
+  /** Kills one host after another, each as soon as the replacement of the previous one is ready. No group may lose its quorum. */
+  async #replaceHosts(): Promise<void> {
+    const world = this.#world
+    const rng = world.rng.fork('rolling replacement')
+    const { running } = this.#deployment
+    if (world.config.host.autopilot === false || running.length < 3 || rng.below(2) === 0) return
+    const first = rng.below(running.length)
+    const victims = [...running, ...running].slice(first, first + 3)
+    const process = rng.pick(running)
+    // A smaller group has no quorum without one of its hosts.
+    for (const { name, hosts } of process.host.groups().filter((group) => group.hosts.length < 3)) {
+      const target = [...new Set([...hosts, ...victims.map((victim) => victim.name)])].slice(0, 3)
+      await this.#succeed(process, 'setReplicas()', () =>
+        process.host.setReplicas(name, target, { timeoutMs }),
+      )
+    }
+    await this.#settle()
+    for (const { name, computer } of victims) {
+      computer.isOff = true
+      computer.kill('powerLoss')
+      const added = this.#deployment.add()
+      world.note(`${name} dies, and ${added.name} starts in its place`)
+      added.start()
+      // Polling less often would give the groups time to complete what `ready` should have waited for.
+      if (!(await world.waitFor(() => added.running?.host.health() === 'ready', limitMs)))
+        this.#fail(`${added.name} does not become ready`)
+    }
+    const last = this.#deployment.running.at(-1) as RunningHost
+    // This is refused until the autopilot has moved all replicas away.
+    for (const { name } of victims)
+      await this.#await(async () => {
+        await this.#operator.attempt(
+          last.call('removeHost()', timeoutMs, () => last.host.removeHost(name, { timeoutMs })),
+        )
+        return last.host.hosts().some((other) => other.name === name) ? `${name} keeps its replicas` : null
+      })
+    await this.#settle()
+    await this.#serveAll()
+    world.cover('hosts replaced one after another')
+  }
+
   /** The computers whose hosts have not been removed. */
   get #members(): readonly HostComputer[] {
     return this.#deployment.all.filter(({ isOff }) => !isOff)
@@ -554,11 +596,12 @@ export class Healing {
   async #await(check: () => Problem | Promise<Problem>): Promise<void> {
     const deadline = this.#world.time.now + limitMs
     for (let problem; (problem = await check()) !== null; await this.#world.sleep(100))
-      if (this.#world.time.now >= deadline)
-        this.#world.violated(
-          'Liveness',
-          [`${problem} within ${limitMs / 1000} s without faults`, ...this.#describeHosts()].join('\n  '),
-        )
+      if (this.#world.time.now >= deadline) this.#fail(problem)
+  }
+
+  #fail(problem: string): never {
+    const lines = [`${problem} within ${limitMs / 1000} s without faults`, ...this.#describeHosts()]
+    this.#world.violated('Liveness', lines.join('\n  '))
   }
 
   #describeHosts(): readonly string[] {

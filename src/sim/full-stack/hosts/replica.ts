@@ -154,8 +154,8 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     const status = this.node?.status()
     if (!status?.isQuiesced || status.leader === null) return void (this.#unsupportedMs = 0)
     const { leader, term, confState } = status
-    // A replica that is not a voter never campaigns, so its core keeps the id of a leader that is gone. Once it reports that
-    // it has no active leader, it relies on no keepalives: it only waits for the next leader to contact it.
+    // `status.leader` does not show what a non-voter relies on: it never campaigns, so its core keeps the id of a leader that
+    // is gone. `hasLeader` is true for as long as keepalives cover the leader, so a stale cover is still detected.
     if (!confState.voters.includes(this.id) && this.node?.metrics().hasLeader === false)
       return void (this.#unsupportedMs = 0)
     const working = (this.group?.running ?? []).flatMap(({ id, number, node }) =>

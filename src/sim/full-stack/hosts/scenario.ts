@@ -40,6 +40,7 @@ export const requiredCoverage: readonly string[] = [
   'host left',
   'host removed',
   'host removed during faults',
+  'hosts replaced one after another',
   'leaders balanced',
   'lease read on a replaced quiesced leader',
   'log deleted',
