@@ -65,6 +65,11 @@ export class IdempotencyKeys {
     for (const { name, data } of this.#blocks) yield [name, data.view()]
   }
 
+  /** The number of keys that a lookup would find. The simulator compares it between replicas. */
+  get size(): number {
+    return this.#blockOfKey.size
+  }
+
   /** Returns the stored size of each key that is not evicted, oldest first. The simulator compares them with its model. */
   sizes(): number[] {
     return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)

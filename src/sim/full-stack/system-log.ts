@@ -39,6 +39,8 @@ export class SystemLog {
   readonly #commands: CommandLog
   readonly #states = new Map<LogIndex, Observation>()
   readonly #steps: (Step & EntryId)[] = []
+  /** The number of idempotency keys after each command that has one, by revision. */
+  readonly #keyCounts = new Map<number, number>()
   #nextComparedIndex: LogIndex = 0
 
   constructor(world: World, commands: CommandLog) {
@@ -90,6 +92,10 @@ export class SystemLog {
   /** Checks the deduplication of an operation on the first replica that has applied it. */
   executed(envelope: Envelope, state: SystemState): void {
     const { index, term, revision } = state
+    // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the same keys.
+    const keyCount = this.#keyCounts.get(revision) ?? state.keys.size
+    if (keyCount !== state.keys.size)
+      this.#world.violated('SystemState', `a replica has ${state.keys.size} keys at index ${index}, and another ${keyCount}`)
     if (revision <= (this.#steps.at(-1)?.revision ?? 0)) return
     const { operation } = envelope
     const isCommand = operation.type === 'command'
@@ -97,6 +103,7 @@ export class SystemLog {
       return this.#world.cover('command refused before its version')
     const hasKey = isCommand && operation.idempotencyKey !== null
     if (isCommand ? !hasKey && operation.requestId === null : !operation.type.endsWith('Session')) return
+    if (hasKey) this.#keyCounts.set(revision, keyCount)
     const records = new Map(hasKey ? [] : state.sessions.records())
     const keySizes = hasKey ? state.keys.sizes() : []
     const idsOf = (type: string): string[] =>

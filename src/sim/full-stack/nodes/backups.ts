@@ -86,7 +86,7 @@ export async function checkBackup(
       logger: false,
     })
     // The observed machine has compared the restored state with the state of the cluster at the same position.
-    await node.barrier()
+    world.identifiers.applied(await node.barrier(), node.status().applied)
     world.identifiers.committed((disk.image as LogImage).last)
     await node.stop()
   } catch (error) {
