@@ -63,6 +63,12 @@ export class SystemLog {
     if (this.#states.has(index) || index >= this.#nextComparedIndex) this.#compare(label, state)
   }
 
+  /** If all replicas skip the same operations of an entry, their states are equal, and the clients only see timeouts. */
+  checkComplete(label: string, entry: Entry, executed: number): void {
+    if (executed > 0 && executed !== operationCount(entry))
+      this.#world.violated('SystemState', `${label} has executed part of an entry up to index ${entry.index}`)
+  }
+
   /** Checks the state that a node has read from a snapshot or a database. */
   loaded(label: string, state: SystemState): void {
     this.#world.clocks.configured(state.membership.confState)
@@ -95,7 +101,10 @@ export class SystemLog {
     // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the same keys.
     const keyCount = this.#keyCounts.get(revision) ?? state.keys.size
     if (keyCount !== state.keys.size)
-      this.#world.violated('SystemState', `a replica has ${state.keys.size} keys at index ${index}, and another ${keyCount}`)
+      this.#world.violated(
+        'SystemState',
+        `a replica has ${state.keys.size} keys at index ${index}, and another ${keyCount}`,
+      )
     if (revision <= (this.#steps.at(-1)?.revision ?? 0)) return
     const { operation } = envelope
     const isCommand = operation.type === 'command'
@@ -141,9 +150,17 @@ export function observeState(
   machine: ObservedMachine,
   log: () => SystemLog | undefined,
 ): StateObserver<SystemState, Envelope> {
+  let executed = 0
   return {
-    executed: (envelope, state) => log()?.executed(envelope, state),
-    applied: (entry, state) => log()?.applied(label, entry, state),
+    executed(envelope, state) {
+      executed++
+      log()?.executed(envelope, state)
+    },
+    applied(entry, state) {
+      log()?.checkComplete(label, entry, executed)
+      executed = 0
+      log()?.applied(label, entry, state)
+    },
     loaded: (state) => {
       machine.systemState = state
       log()?.loaded(label, state)
