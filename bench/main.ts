@@ -72,7 +72,7 @@ program
     positiveInteger,
     500,
   )
-  .option('--baseline <git ref>', 'in scale and single, also compare quorate with its build at this commit')
+  .option('--baseline <git ref>', 'in scale, also compare quorate with its build at this commit')
   .option('--dragonboat-shards <count>', 'log store and execution shards (default: 16)', positiveInteger)
   .option('--profile <directory>', 'write CPU profiles of the quorate processes')
   .option('--quick', 'use fewer and shorter turns')

@@ -52,5 +52,5 @@ const minSlots = 2
 const maxIdleSlots = 4096
 
 function emptySlots(length: number): undefined[] {
-  return Array.from({ length }, () => undefined)
+  return new Array<undefined>(length).fill(undefined)
 }
