@@ -30,6 +30,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     snapshotFailures: gauge('snapshot.failures', '{snapshot}', 'Failed snapshots since the last success'),
     leaderChanges: counter('leader.changes', '{change}', 'Leaders that this node has learned of'),
     snapshotsInstalled: counter('snapshots.installed', '{snapshot}', 'Snapshots received from a leader'),
+    overloadedProposals: counter('overloaded.proposals', '{proposal}', 'Proposals refused for overload'),
     stateMismatches: counter('state.mismatches', '{mismatch}', 'Checksums of other replicas that differed'),
   }
   const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')

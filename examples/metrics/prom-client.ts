@@ -48,6 +48,7 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
     })
   counter('leader_changes_total', 'Leaders that this node has learned of', (m) => m.leaderChanges)
   counter('snapshots_installed_total', 'Snapshots received from a leader', (m) => m.snapshotsInstalled)
+  counter('overloaded_proposals_total', 'Proposals refused for overload', (m) => m.overloadedProposals)
   counter('state_mismatches_total', 'Checksums of other replicas that differed', (m) => m.stateMismatches)
 
   const perFollower = (name: string, help: string, value: (f: FollowerMetrics) => number | boolean): Gauge =>

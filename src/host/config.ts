@@ -10,6 +10,7 @@ import { createSnapshotSlots } from '../node/runtime/slots.ts'
 import { Budget } from './budget.ts'
 import type { HostLimits } from './limits.ts'
 import { Pacer } from './pacer.ts'
+import { SharedWindow } from './shared-window.ts'
 import { WakeQueue } from './wake-queue.ts'
 
 /** The configuration that all replicas of a host share. */
@@ -47,6 +48,8 @@ export function hostConfig(
   const config = standalone(options)
   const pacer = new Pacer(config.scheduler, options.limits)
   const pendingBytes = new Budget(() => limits.maxPendingBytes)
+  const wakeQueue = new WakeQueue(config, pacer, options.limits.maxWakingReplicas)
+  const window = new SharedWindow({ clock: options.clock, limits: options.limits, wakeQueue })
   return {
     ...config,
     kind: 'RaftHost',
@@ -58,7 +61,7 @@ export function hostConfig(
       ...options.limits,
       maxResumesPerTick: options.limits.maxProbesPerTick,
     }),
-    wakeQueue: new WakeQueue(config, pacer, options.limits.maxWakingReplicas),
+    wakeQueue,
     pendingBytes,
     seeds: [],
     expectedSize: null,
@@ -78,6 +81,7 @@ export function hostConfig(
       },
       release: (held, size) => pendingBytes.release(held, size),
     },
+    joinWindow: (wake) => window.join(wake),
     // The host reports a lost host once for all groups, and learns of a removal from the catalog.
     watchesPeers: false,
     // A replica is reached through its host, whose name it has.

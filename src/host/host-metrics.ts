@@ -30,6 +30,8 @@ export interface HostMetrics {
   readonly failed: number
   /** {@link Metrics.stateMismatches} over the running replicas. */
   readonly stateMismatches: number
+  /** {@link Metrics.overloadedProposals} over the running replicas. */
+  readonly overloadedProposals: number
   /** {@link Metrics.snapshotFailures} over the running replicas and the catalog. */
   readonly snapshotFailures: number
   /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
@@ -56,7 +58,15 @@ export function metricsOf({
   multiplexer,
   health,
 }: HostParts): HostMetrics {
-  const counts = { leaders: 0, quiesced: 0, dormant: 0, leaderless: 0, failed: 0, stateMismatches: 0 }
+  const counts = {
+    leaders: 0,
+    quiesced: 0,
+    dormant: 0,
+    leaderless: 0,
+    failed: 0,
+    stateMismatches: 0,
+    overloadedProposals: 0,
+  }
   let snapshotFailures = member.snapshots.failures
   for (const { id, state, running } of replicas.all.values()) {
     if (state === 'failed') counts.failed++
@@ -67,6 +77,7 @@ export function metricsOf({
     else if (activeLeader === null) counts.leaderless++
     if (running.ticker.isQuiesced) counts.quiesced++
     counts.stateMismatches += running.checksums.mismatches
+    counts.overloadedProposals += running.proposals.overloaded
     snapshotFailures += running.snapshots.failures
   }
   const { snapshotSlots, pendingBytes, latencies } = config

@@ -116,19 +116,20 @@ export class ReplicaTicker extends HostTicker {
     if (this.#isDormant) this.#options.pacer.add(this.#resume)
   }
 
-  override refusal(context: RequestContext): Promise<never> | null {
-    return this.#mustWait() ? this.#options.wakeQueue.refusal(context) : null
+  override refusal(context: RequestContext, kind: RequestKind): Promise<never> | null {
+    return this.#mustWait() ? this.#options.wakeQueue.refusal(context, kind !== 'proposal') : null
   }
 
   /** Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election. */
   override recordRequest(kind: RequestKind): void {
     const { pacer, wakeQueue } = this.#options
     if (kind !== 'proposal') this.#recordRead(kind === 'lease')
+    if (wakeQueue.has(this.#admit)) return wakeQueue.enter(this.#admit, kind !== 'proposal')
     if (this.#isWaiting) return
     if (!this.#mustWait()) return this.recordActivity()
     this.#isWaiting = true
     if (this.#parts.peers.activeLeader === null) pacer.addUrgent(this.#resume)
-    else wakeQueue.enter(this.#admit)
+    else wakeQueue.enter(this.#admit, kind !== 'proposal')
   }
 
   /** Postpones quiescence, or ends it. */
@@ -163,7 +164,8 @@ export class ReplicaTicker extends HostTicker {
     const work = this.pending()
     const status = core.status()
     const hasRequests = work.needsLeader && !this.#isWaiting
-    const hasWork = hasRequests || (core.leader === id && status.commit < status.lastIndex)
+    const hasWork =
+      (hasRequests && !work.isWaitingForTurn) || (core.leader === id && status.commit < status.lastIndex)
     if (work.isSilent) this.#withdraw()
     // The peers' hosts are alive, but the peers may not be working. Only their own messages count from here on.
     const isInDoubt = this.#isStuck(now, hasWork, status.commit) || work.isSilent

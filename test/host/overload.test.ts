@@ -158,6 +158,55 @@ describe('a host under load', () => {
     expect(a.metrics().leaders).toBe(30)
   })
 
+  hostTest('groups that share a database take turns, and the excess is refused', async (cluster) => {
+    const database =
+      (queue: Promise<unknown> = Promise.resolve()) =>
+      () =>
+        Object.assign(new ListMachine(), { apply: () => (queue = queue.then(() => cluster.sleep(20))) })
+    const [a] = await Promise.all(
+      ['a', 'b', 'c'].map((name) => cluster.start(name, { stateMachine: database() })),
+    )
+    await Promise.all(groupNames(40).map(async (group) => a?.createGroup(group)))
+    await cluster.quiesced()
+    const nodes = nodesOf(a as TestHost)
+    const outcomes: Promise<string>[] = []
+    // This is ten times the capacity of 50 per second.
+    for (let round = 0; round < 100; round++) {
+      for (const node of nodes)
+        outcomes.push(
+          node.propose('x', { timeoutMs: 5000 }).then(
+            () => 'ok',
+            (error: unknown) => (error as RefusedError).reason,
+          ),
+        )
+      if (round === 60)
+        outcomes.push(Promise.all(nodes.map((node) => node.read(null, { timeoutMs: 4000 }))).then(() => 'ok'))
+      await cluster.sleep(80)
+    }
+    const ends = await Promise.all(outcomes)
+    const count = (end: string): number => ends.filter((other) => other === end).length
+    expect(count('ok')).toBeGreaterThan(0.8 * 50 * 8)
+    expect(count('ok') + count('overloaded')).toBeGreaterThan(0.97 * ends.length)
+    expect(a?.metrics().overloadedProposals).toBe(count('overloaded'))
+  })
+
+  hostTest('groups whose snapshots hang leave a slot for a requested one', async (cluster) => {
+    const hanging = new Set<string>()
+    cluster.options = {
+      snapshots: { everyEntries: 1, minRatio: 0 },
+      stateMachine: (group) =>
+        Object.assign(new ListMachine(), {
+          snapshot: () => (hanging.has(group) ? new Promise(() => {}) : new Uint8Array([91, 93])),
+        }),
+    }
+    const [a] = await bootstrap(cluster, 9)
+    const [healthy, ...others] = nodesOf(a) as [TestNode, ...TestNode[]]
+    for (const group of groupNames(9).slice(1)) hanging.add(group)
+    await Promise.all(others.map((node) => node.propose('x')))
+    await healthy.propose('x')
+    await healthy.snapshot({ timeoutMs: 1000 })
+  })
+
   hostTest('keepalives do not keep a leader whose disk hangs', async (cluster) => {
     cluster.options = { diskStallTimeoutMs: 1000 }
     const [a, b, c] = await bootstrap(cluster, 1)

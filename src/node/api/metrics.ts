@@ -37,6 +37,8 @@ export interface Metrics {
   readonly appliedIndex: LogIndex
   /** Counter: the leaders that the node has learned of, one per term. */
   readonly leaderChanges: number
+  /** Counter: the proposals that the node has refused with `overloaded`. */
+  readonly overloadedProposals: number
   /** Counter: the snapshots that the node has received from a leader and restored. */
   readonly snapshotsInstalled: number
   /** Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs attention. */

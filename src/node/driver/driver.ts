@@ -332,11 +332,12 @@ export class Driver {
     const { loop, tasks, writes, proposals, reads, leaderTasks, snapshots, formation } = this.#parts
     return {
       needsLeader: proposals.size > 0 || reads.needsLeader,
+      isWaitingForTurn: proposals.isWaitingForTurn && !reads.needsLeader,
       needsFollowers: tasks.hasConditions || snapshots.isSending,
       isForming: formation.isForming,
       isWriting: writes.inFlight > 0,
       isSilent: this.#parts.succession.mustBeSilent,
-      needsEveryTick: tasks.needsEveryTick || proposals.queued > 0,
+      needsEveryTick: tasks.needsEveryTick || (proposals.queued > 0 && !proposals.isWaitingForTurn),
       hasDeadlines:
         loop.isPassScheduled || tasks.hasDeadlines || snapshots.hasDeadlines || leaderTasks.isRestartPending,
     }

@@ -60,6 +60,7 @@ export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Met
     fsync: latencies.fsync.summary(),
     commit: latencies.commit.summary(),
     apply: latencies.apply.summary(),
+    overloadedProposals: proposals.overloaded,
     pendingProposals: proposals.size,
     pendingReads: reads.size,
     pendingWrites: writes.inFlight,

@@ -23,7 +23,7 @@ import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { ProposeRequest, RpcClient, RpcResponses } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
-import type { Config } from '../runtime/config.ts'
+import type { Config, WindowShare } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
@@ -73,6 +73,7 @@ interface Submission {
   snapshotIndex: LogIndex
   /** Its place among the submissions in the window. */
   link: Link<Submission> | null
+  readonly leaveSharedWindow: ((isApplied: boolean) => void) | undefined
 }
 
 interface Proposal extends Waiter, Queued {
@@ -101,6 +102,7 @@ type Options = Config<
   | 'maxPendingBytes'
   | 'maxMessageBytes'
   | 'proposalQuota'
+  | 'joinWindow'
   | 'limits'
 >
 
@@ -139,6 +141,7 @@ export class Proposals {
   /** The submissions that occupy the window until they are applied, even if their callers have stopped waiting. */
   readonly #submitted = new LinkedList<Submission>()
   readonly #window: Window
+  readonly #share: WindowShare | null
   readonly #admission: Admission
   #submittedCommands = 0
   #submittedPriorityWork = 0
@@ -148,6 +151,10 @@ export class Proposals {
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
   #appliedTerm: Term = 0
+  #overloaded = 0
+  #isWaitingForTurn = false
+  /** The time at which a proposal of this node was last applied. */
+  #progressAt = -Infinity
   /** Delays the next submission after a refusal. */
   #submitAt = -Infinity
 
@@ -161,6 +168,11 @@ export class Proposals {
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
     this.#window = new Window(options, options.limits.maxBacklogMs)
     this.#admission = new Admission(options, parts.tasks)
+    this.#share = options.joinWindow(() => parts.tasks.wake())
+    parts.lifecycle.onStopped(() => {
+      for (const submission of this.#submitted) this.#leaveWindow(submission)
+      this.#share?.endTurn(false)
+    })
   }
 
   /** The number of proposals that are not settled. */
@@ -173,17 +185,25 @@ export class Proposals {
     return this.#queue.size
   }
 
+  /** Counter: the proposals that were refused with `overloaded`. */
+  get overloaded(): number {
+    return this.#overloaded
+  }
+
+  /** Whether the queue waits only for other nodes in this process. The node is woken when it is its turn. */
+  get isWaitingForTurn(): boolean {
+    return this.#isWaitingForTurn && this.#submitted.size === 0
+  }
+
   /**
    * Returns the rejection for a request that cannot complete in time, or else `null`. Callers check this before they encode
    * a command, so that a refusal is cheap.
    * @param waiting - the number of commands that the caller has yet to propose before this one
    */
   refusal(context: RequestContext, waiting = 0): Promise<never> | null {
-    const lane = this.#laneOf(context, 1)
-    if (lane === 'high') return this.#parts.ticker.refusal(context)
-    if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
-    const ahead = this.#unappliedWork + this.#queue.workAhead(lane, waiting)
-    return this.#parts.ticker.refusal(context) ?? this.#admission.check(context, ahead)
+    const refusal = this.#findRefusal(context, waiting)
+    if (refusal !== null) this.#overloaded++
+    return refusal
   }
 
   /** Refuses a request with `overloaded`, after the same delay as other refusals. */
@@ -208,6 +228,7 @@ export class Proposals {
       if (isOrdinary(lane)) this.#reserve(data.length)
     } catch (error) {
       if (this.#pendingBytes > 0) this.#memoryError = error as RefusedError
+      this.#overloaded++
       return this.#admission.refuse(error as RefusedError)
     }
     return new Promise((resolve, reject) => {
@@ -237,35 +258,9 @@ export class Proposals {
 
   /** Submits one batch of the queued proposals, if a leader can take it now. Part of each pass. */
   submit(raw: CoreRequests): void {
-    const { id, clock, tickMs, forward } = this.#options
-    const { lifecycle, tasks, core, writes, applier, peers, timekeeper } = this.#parts
-    if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
-    const { leader, term } = core.status()
-    if (leader === null) return
-    if (leader === id) {
-      // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
-      const isWriting = (writes.age ?? Infinity) < tickMs
-      if (isWriting || applier.term < term || !applier.isInitialized || !timekeeper.isReady()) return
-    } else if (!forward) {
-      const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
-      for (const proposal of this.#pending.values())
-        if (proposal.submission === null) this.#refuse(proposal, error)
-      return
-    }
-    const proposals = this.#takeBatch(leader !== id)
-    if (proposals.length === 0) return
-    const entries = this.#toEntries(proposals)
-    const submission = this.#startSubmission(proposals, entries, leader, term)
-    if (leader !== id) void this.#forward(submission, entries)
-    else {
-      try {
-        this.#appended(submission, this.#append(raw, entries, term))
-      } catch (error) {
-        if (!(error instanceof RefusedError)) throw error
-        this.#submissionFailed(submission, error)
-      }
-    }
-    if (this.#queue.size > 0) tasks.wake()
+    this.#isWaitingForTurn = false
+    this.#submitBatch(raw)
+    this.#share?.endTurn(this.#queue.size > 0)
   }
 
   /**
@@ -347,6 +342,10 @@ export class Proposals {
     // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
     const work = (completions.length * this.#window.used) / Math.max(1, this.#submittedCommands)
     this.#appliedWork += work
+    if (work > 0) {
+      this.#progressAt = this.#options.clock.now()
+      this.#share?.recordProgress()
+    }
     this.#advanceWindow()
     if (work > 0 && this.#admission.completed(work)) this.#refuseLate()
     if (term <= this.#appliedTerm) return
@@ -382,6 +381,49 @@ export class Proposals {
 
   get #unappliedWork(): number {
     return Math.max(0, this.#window.used - this.#appliedWork)
+  }
+
+  #submitBatch(raw: CoreRequests): void {
+    const { id, clock, tickMs, forward } = this.#options
+    const { lifecycle, tasks, core, writes, applier, peers, timekeeper } = this.#parts
+    if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
+    const { leader, term } = core.status()
+    if (leader === null) return
+    if (leader === id) {
+      // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
+      const isWriting = (writes.age ?? Infinity) < tickMs
+      if (isWriting || applier.term < term || !applier.isInitialized || !timekeeper.isReady()) return
+    } else if (!forward) {
+      const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
+      for (const proposal of this.#pending.values())
+        if (proposal.submission === null) this.#refuse(proposal, error)
+      return
+    }
+    const proposals = this.#takeBatch(leader !== id)
+    if (proposals.length === 0) return
+    const entries = this.#toEntries(proposals)
+    const submission = this.#startSubmission(proposals, entries, leader, term)
+    if (leader !== id) void this.#forward(submission, entries)
+    else {
+      try {
+        this.#appended(submission, this.#append(raw, entries, term))
+      } catch (error) {
+        if (!(error instanceof RefusedError)) throw error
+        this.#submissionFailed(submission, error)
+      }
+    }
+    if (this.#queue.size > 0) tasks.wake()
+  }
+
+  #findRefusal(context: RequestContext, waiting: number): Promise<never> | null {
+    const { ticker } = this.#parts
+    const lane = this.#laneOf(context, 1)
+    if (lane === 'high') return ticker.refusal(context, 'proposal')
+    if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
+    const queued = this.#queue.workAhead(lane, waiting)
+    const error = this.#share?.errorIfLate(context.deadline, queued + 1) ?? null
+    if (error !== null) return (this.#share as WindowShare).refuse(error)
+    return ticker.refusal(context, 'proposal') ?? this.#admission.check(context, this.#unappliedWork + queued)
   }
 
   #laneOf({ timeoutMs, isHighPriority }: RequestContext, work: number): Lane {
@@ -421,6 +463,7 @@ export class Proposals {
     const maxCommands = affordable - this.#submittedCommands
     // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
     const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
+    const sharedRoom = this.#share?.room() ?? Infinity
     const proposals: Proposal[] = []
     let bytes = 0
     let work = 0
@@ -431,11 +474,16 @@ export class Proposals {
         return false
       if (proposal.lane === 'high' && work >= priorityRoom) return false
       if (isOrdinary(proposal.lane)) {
-        if (work >= room || proposals.length >= maxCommands) {
+        const isFull = work >= room || proposals.length >= maxCommands
+        if (isFull || work >= sharedRoom) {
+          this.#isWaitingForTurn = !isFull
+          if (!isFull) this.#share?.wait()
           this.#admission.saturated()
           return false
         }
-        const error = this.#admission.errorAtStart(proposal.context, this.#unappliedWork + work)
+        const error =
+          this.#share?.errorIfLate(proposal.context.deadline, 0) ??
+          this.#admission.errorAtStart(proposal.context, this.#unappliedWork + work)
         if (error !== null) {
           this.#refuse(proposal, error)
           return true
@@ -499,6 +547,7 @@ export class Proposals {
       index: null,
       snapshotIndex: 0,
       link: null,
+      leaveSharedWindow: this.#share?.submitted(work),
     }
     for (const proposal of proposals) proposal.submission = submission
     submission.link = this.#submitted.add(submission)
@@ -515,13 +564,14 @@ export class Proposals {
       if (index === null && term >= applier.term) continue
       if (index !== null && index + entrySizes.length - 1 > applier.index && term >= applier.term) return
       this.#window.record(windowUsed, this.#options.clock.now() - submittedAt)
-      this.#leaveWindow(submission)
+      this.#leaveWindow(submission, true)
       if (this.#queue.size > 0) tasks.wake()
     }
   }
 
-  #leaveWindow(submission: Submission): void {
+  #leaveWindow(submission: Submission, isApplied = false): void {
     if (!this.#submitted.delete(submission.link)) return
+    submission.leaveSharedWindow?.(isApplied)
     this.#window.used -= submission.work
     this.#appliedWork = 0
     this.#submittedCommands -= submission.proposals.length
@@ -669,17 +719,24 @@ export class Proposals {
 
   #cancel(proposal: Proposal, cancellation: Cancellation): void {
     const { submission, isInDoubt } = proposal
-    if (submission === null && !isInDoubt)
-      return this.#settle(proposal, refusalError(this.#whyQueued(), cancellation))
+    if (submission === null && !isInDoubt) return this.#settle(proposal, this.#expiredInQueue(cancellation))
     const recipient =
       submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
   }
 
-  #whyQueued(): string {
-    return this.#window.used > 0
-      ? 'The request was waiting for earlier ones to be applied'
-      : 'No leader has accepted the request'
+  /** A timeout behind requests that are completing is a refusal for overload, and not a sign of a lost quorum. */
+  #expiredInQueue(cancellation: Cancellation): Error {
+    const { clock, limits } = this.#options
+    const isBusy = this.#window.used > 0
+    const what =
+      isBusy || this.#isWaitingForTurn
+        ? 'The request was waiting for earlier ones to be applied'
+        : 'No leader has accepted the request'
+    const isProgressing = isBusy && clock.now() - this.#progressAt < 2 * limits.maxBacklogMs
+    return cancellation.reason === 'timeout' && (isProgressing || this.#isWaitingForTurn)
+      ? overloadedError(`${what}: ${cancellation.message}`, limits.maxBacklogMs)
+      : refusalError(what, cancellation)
   }
 
   #settle(proposal: Proposal, outcome: Completion['outcome']): void {
@@ -692,8 +749,9 @@ export class Proposals {
     }
     this.#queue.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
-    if (outcome instanceof Error) proposal.reject(outcome)
-    else proposal.resolve(outcome)
+    if (!(outcome instanceof Error)) return proposal.resolve(outcome)
+    if (outcome instanceof RefusedError && outcome.reason === 'overloaded') this.#overloaded++
+    proposal.reject(outcome)
   }
 }
 

@@ -70,6 +70,8 @@ export class Reads {
   readonly #counts = { barrier: 0, query: 0 }
   #limitError: RefusedError | null = null
   #nextRound = 1
+  /** The period for which running queries last kept entries from being applied. */
+  #blocked: { readonly since: number; until: number } | null = null
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -184,7 +186,7 @@ export class Reads {
         read.resolve(index)
       }
     }
-    if (this.#runnable.size === 0 || (applier.hasRunningQueries && isWriterWaiting)) return true
+    if (this.#yieldsToWriter(isWriterWaiting) || this.#runnable.size === 0) return true
     const windowSize = Math.max(minRunningQueries, this.#window.size())
     const deadline = clock.now() + timeSliceMs
     count = 0
@@ -198,6 +200,24 @@ export class Reads {
       this.#runQuery(read)
     }
     return true
+  }
+
+  /**
+   * Lets the running queries end, and then leaves the state machine to the writer for as long as they have delayed it. With a
+   * single batch per turn, a flood of slow queries would leave the writes a tenth of the time.
+   */
+  #yieldsToWriter(isWriterWaiting: boolean): boolean {
+    const { clock, limits } = this.#options
+    if (isWriterWaiting && this.#parts.applier.hasRunningQueries) {
+      this.#blocked ??= { since: clock.now(), until: 0 }
+      this.#blocked.until = clock.now()
+      return true
+    }
+    if (this.#blocked === null) return false
+    const { since, until } = this.#blocked
+    if (isWriterWaiting && clock.now() - until < Math.min(until - since, limits.maxBacklogMs / 2)) return true
+    this.#blocked = null
+    return false
   }
 
   /** Only local reads, which wait for index 0, may see the state from before the entries that start a cluster. */
@@ -243,7 +263,7 @@ export class Reads {
     if (this.#counts[kind] >= this.#options.limits.maxPendingReads)
       return this.#admission.refuse((this.#limitError ??= overloadedError('Too many reads are pending')))
     if (typeof target === 'string') {
-      const refusal = ticker.refusal(context)
+      const refusal = ticker.refusal(context, target)
       if (refusal !== null) return refusal
       ticker.recordRequest(target)
     }

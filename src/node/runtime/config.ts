@@ -1,5 +1,6 @@
 /** The configuration of a running node: the application's options, and what the code that embeds the node provides. */
 
+import type { RefusedError } from '../api/errors.ts'
 import type { Health } from '../api/health.ts'
 import type { Logger } from '../api/logger.ts'
 import type { Member } from '../api/members.ts'
@@ -23,6 +24,8 @@ interface Environment {
     reserve(held: number, size: number): void
     release(held: number, size: number): void
   }
+  /** Returns this node's share of a window for all nodes in its process, or `null`. `wake` announces its turn. */
+  readonly joinWindow: (wake: () => void) => WindowShare | null
   /**
    * Whether the node itself reports lost peers, and asks its peers why a leader is silent. Otherwise the environment
    * detects failures, and stops a node that has been removed.
@@ -57,6 +60,24 @@ interface Environment {
   readonly phrases: Phrases
   /** The agreed time of another node in this process, or `null` if the node compares clocks with its own peers. */
   readonly agreedTime: AgreedTime | null
+}
+
+/** One node's view of a limit on the work that several nodes have submitted and not yet applied. */
+export interface WindowShare {
+  /** Returns the work that the node may submit in this pass. */
+  room(): number
+  /** Asks for a turn, because there is not enough room. */
+  wait(): void
+  /** Records a submission, and returns the function that ends it. */
+  submitted(work: number): (isApplied: boolean) => void
+  /** Records that some of the node's proposals have been applied. */
+  recordProgress(): void
+  /** Called in each pass, after the node has submitted what it can. */
+  endTurn(hasQueue: boolean): void
+  /** Returns an error if a request behind `workAhead` in the node's queue would miss its deadline, or else `null`. */
+  errorIfLate(deadline: number, workAhead: number): RefusedError | null
+  /** Like `Admission.refuse`, but without keeping the node's timer running. */
+  refuse(error: RefusedError): Promise<never>
 }
 
 /** The wall time on which a majority of the voters' clocks agree, in milliseconds since the epoch. */
@@ -98,6 +119,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     buffered: { unwrittenBytes: 0, unappliedBytes: 0 },
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
+    joinWindow: () => null,
     watchesPeers: true,
     agreedVersion: () => 1,
     replicatesInitialState: false,

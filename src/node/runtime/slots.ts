@@ -54,6 +54,11 @@ export class Slots {
     return this.#used < this.#options.limit
   }
 
+  /** Whether one slot of several is left. */
+  get isLastSlot(): boolean {
+    return this.#used > 0 && this.#used === this.#options.limit - 1
+  }
+
   /** Requests a slot, which is granted at once if one is available. The caller must release it. */
   request(key = ''): Slot {
     const { clock, limit, stallMs } = this.#options

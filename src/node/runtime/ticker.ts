@@ -23,6 +23,8 @@ export type RequestKind = 'proposal' | 'linearizable' | 'lease'
 export interface PendingWork {
   /** A proposal or a read cannot complete without a leader. */
   readonly needsLeader: boolean
+  /** Those requests have not been submitted, because other nodes in the process are ahead of them. */
+  readonly isWaitingForTurn: boolean
   /** An operation such as a membership change may be waiting for a follower that is not active. */
   readonly needsFollowers: boolean
   /** The node is bootstrapping or joining a cluster. */
@@ -86,7 +88,7 @@ export class Ticker {
   }
 
   /** Returns the rejection for a request that would time out while the node waits to be resumed, or else `null`. */
-  refusal(_context: RequestContext): Promise<never> | null {
+  refusal(_context: RequestContext, _kind: RequestKind): Promise<never> | null {
     return null
   }
 

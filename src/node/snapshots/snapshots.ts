@@ -152,7 +152,9 @@ export class Snapshots {
 
   /** Starts a snapshot if the policy calls for one. Part of each pass. */
   takeIfDue(): void {
-    if (this.#canTake() && this.#snapshotter.isDue) void this.#take()
+    if (!this.#canTake() || !this.#snapshotter.isDue) return
+    // The policy leaves the last slot to callers and moves, which would otherwise wait for many groups whose snapshots hang.
+    if (this.#snapshotter.isRequested || !this.#options.snapshotSlots.taking.isLastSlot) void this.#take()
   }
 
   /** Resolves with a snapshot that includes everything applied before the call, or `null` if nothing is applied. */

@@ -90,6 +90,11 @@ export class Snapshotter {
     return snapshot === 'temporarily-unavailable' || snapshot.index === 0 ? null : snapshot
   }
 
+  /** Whether something besides the policy is waiting for the next snapshot. */
+  get isRequested(): boolean {
+    return this.#isRequested
+  }
+
   /** Whether a snapshot should be taken now. */
   get isDue(): boolean {
     const { everyEntries, everyBytes, minRatio } = this.#options.snapshots
