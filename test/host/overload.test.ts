@@ -162,7 +162,8 @@ describe('a host under load', () => {
     const database =
       (queue: Promise<unknown> = Promise.resolve()) =>
       () =>
-        Object.assign(new ListMachine(), { apply: () => (queue = queue.then(() => cluster.sleep(20))) })
+        Object.assign(new ListMachine(), { apply: () => (queue = queue.then(() => cluster.sleep(200))) })
+    cluster.options = limits({ minWindow: 8 })
     const [a] = await Promise.all(
       ['a', 'b', 'c'].map((name) => cluster.start(name, { stateMachine: database() })),
     )
@@ -170,8 +171,8 @@ describe('a host under load', () => {
     await cluster.quiesced()
     const nodes = nodesOf(a as TestHost)
     const outcomes: Promise<string>[] = []
-    // This is ten times the capacity of 50 per second.
-    for (let round = 0; round < 100; round++) {
+    // This is ten times the capacity of 5 per second.
+    for (let round = 0; round < 25; round++) {
       for (const node of nodes)
         outcomes.push(
           node.propose('x', { timeoutMs: 5000 }).then(
@@ -179,13 +180,13 @@ describe('a host under load', () => {
             (error: unknown) => (error as RefusedError).reason,
           ),
         )
-      if (round === 60)
+      if (round === 15)
         outcomes.push(Promise.all(nodes.map((node) => node.read(null, { timeoutMs: 4000 }))).then(() => 'ok'))
-      await cluster.sleep(80)
+      await cluster.sleep(800)
     }
     const ends = await Promise.all(outcomes)
     const count = (end: string): number => ends.filter((other) => other === end).length
-    expect(count('ok')).toBeGreaterThan(0.8 * 50 * 8)
+    expect(count('ok')).toBeGreaterThan(0.8 * 5 * 20)
     expect(count('ok') + count('overloaded')).toBeGreaterThan(0.97 * ends.length)
     expect(a?.metrics().overloadedProposals).toBe(count('overloaded'))
   })

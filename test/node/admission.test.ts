@@ -193,3 +193,12 @@ hostTest('the overloaded groups of a host share its time for applying', async (c
   await cluster.sleep(3000)
   await Promise.all([writes, ...groups.map((group) => group.barrier({ timeoutMs: 1500 }))])
 })
+
+clusterTest('a flood of slow queries leaves about half of the time to writes', async (cluster) => {
+  await cluster.bootstrap(3, { raft: { invariants: undefined } })
+  slow(cluster, [1], 'query', true)
+  slow(cluster, [1], 'apply', true)
+  const node = cluster.node(1)
+  for (const _ of range(450)) node.read(null).catch(() => {})
+  await Promise.all(range(50).map(() => node.propose(0, { timeoutMs: 4000 })))
+})
