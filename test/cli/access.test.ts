@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import type { TlsFiles } from 'quorate/node'
 import { TcpTransport } from 'quorate/tcp'
+import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parseAddress } from '../../src/transport/tcp/address.ts'
 import { maxAdminConnections } from '../../src/transport/tcp/admin-stream.ts'
@@ -69,6 +70,14 @@ test("an operator's certificate administers until it is revoked, and never speak
     code: 2,
     error: expect.stringContaining('alice has been revoked') as string,
   })
+})
+
+test('beside another transport, the port serves only the command', async () => {
+  const member = await Member.create('a')
+  await member.open({ transport: new MemTransport(new MemNetwork(), { address: 'a' }) })
+  expect(await quorate('member', 'list', '--endpoints', member.address)).toMatchObject({ code: 0 })
+  const joiner = await Member.create('b', { join: [member.address] })
+  await expect(joiner.open()).rejects.toThrow('serves only the quorate command')
 })
 
 test('a service can make the command read-only, or turn it off', async () => {

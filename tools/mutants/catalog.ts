@@ -1453,6 +1453,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: tcpSuites,
   },
   {
+    id: 'T48',
+    description: 'the port for the `quorate` command also accepts peers',
+    file: `${tcp}server.ts`,
+    find: 'if (context.isAdminOnly)',
+    replace: 'if (false)',
+    suites: ['test/cli/access.test.ts'],
+  },
+  {
     id: 'T47b',
     description: 'the dialer does not verify the identity of the listener',
     file: `${tcp}dial.ts`,
