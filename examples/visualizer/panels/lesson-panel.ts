@@ -26,6 +26,8 @@ interface OpenLesson {
 export class LessonPanel {
   readonly #app: App
   #open: OpenLesson | null = null
+  /** The state that was last rendered. */
+  #state: State = 'at-step'
   readonly #element = byId('lesson')
   readonly #caption = h('p', { 'aria-live': 'polite' })
   readonly #switch = h('div', {})
@@ -70,7 +72,7 @@ export class LessonPanel {
     this.#open = null
     this.#app.scope = fullScope
     this.#app.player.slowdown = defaultSlowdown
-    this.#element.removeAttribute('data-state')
+    document.body.removeAttribute('data-step')
     setAttr(document.body, 'data-mode', 'play')
   }
 
@@ -89,7 +91,7 @@ export class LessonPanel {
       const { player } = this.#app
       player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next.at - next.from))
       player.isPlaying = true
-      this.update()
+      this.#render(open, 'playing')
     }
   }
 
@@ -100,30 +102,38 @@ export class LessonPanel {
       this.#showStep(open, Math.max(0, open.index - (this.#stateOf(open) === 'at-step' ? 1 : 0)))
   }
 
-  /** Pauses playback when it reaches the next step, and renders the current one. Called every frame. */
+  /** Pauses playback when it reaches the next step, and notices when the user leaves it. Called every frame. */
   update(): void {
     const open = this.#open
     const { view, player } = this.#app
     safetyBadge(view, open?.lesson.property)
     if (open === null) return
-    const { lesson, pauses, index } = open
     const state = this.#stateOf(open)
-    const next = pauses[index + 1]
-    if (state === 'playing' && player.t >= (next as Pause).at) return this.#showStep(open, index + 1)
+    if (state === 'playing' && player.t >= (open.pauses[open.index + 1] as Pause).at)
+      this.#showStep(open, open.index + 1)
+    else if (state !== this.#state) this.#render(open, state)
+  }
+
+  #render(open: OpenLesson, state: State): void {
+    const { lesson, pauses, index } = open
     const { step } = pauses[index] as Pause
+    this.#state = state
     render(this.#caption, [step], () => renderCaption(step))
     const hadFocus = this.#switch.contains(document.activeElement)
-    if (!render(this.#switch, [step, state], () => [this.#renderSwitch(open, state)])) return
+    this.#switch.replaceChildren(this.#renderSwitch(open, state) ?? '')
     if (hadFocus) (this.#switch.querySelector('input') ?? this.#continue).focus()
     // The parts that the next step reveals appear at once, so that the learner sees what happens in them.
     const scope = scopeAt(pauses, state === 'playing' ? index + 1 : index)
     this.#app.scope = state === 'at-step' ? scope : { ...scope, subjects: new Set() }
-    setAttr(this.#element, 'data-state', state)
+    setAttr(document.body, 'data-step', state)
     setAttr(this.#element, 'style', `--progress: ${(index + 1) / pauses.length}`)
     setText(this.#count, `${index + 1} of ${pauses.length}`)
     this.#back.hidden = index === 0 && state === 'at-step'
     const end = lesson === lessons.at(-1) ? 'Free play' : 'Next lesson'
-    setText(this.#continue, next === undefined ? end : state === 'playing' ? 'Skip ahead' : 'Continue')
+    setText(
+      this.#continue,
+      index === pauses.length - 1 ? end : state === 'playing' ? 'Skip ahead' : 'Continue',
+    )
   }
 
   /** Returns the switch of the rule that the next step disables, or that an earlier one has disabled. */
@@ -136,8 +146,11 @@ export class LessonPanel {
   }
 
   #stateOf({ pauses, index }: OpenLesson): State {
-    const { isPlaying, t } = this.#app.player
-    if (isPlaying && this.#isReplaying(pauses[index + 1])) return 'playing'
+    const { source, player } = this.#app
+    const { isPlaying, t } = player
+    // A violation ends the run and stops playback, exactly at the step that shows it.
+    if ((isPlaying || (source.isFinished && t === source.endTime)) && this.#isReplaying(pauses[index + 1]))
+      return 'playing'
     return this.#isReplaying(pauses[index]) && t === pauses[index]?.at ? 'at-step' : 'away'
   }
 
@@ -166,9 +179,7 @@ export class LessonPanel {
     this.#app.player.slowdown = defaultSlowdown
     this.#seek(pause, pause.at)
     history.replaceState(null, '', lessonLink(open.lesson.name, index + 1))
-    // Reopening a step must also restore its scope.
-    render(this.#switch, [], () => [...this.#switch.children])
-    this.update()
+    this.#render(open, 'at-step')
   }
 
   /** The link enters the history, so that the browser's Back button returns to the step. */

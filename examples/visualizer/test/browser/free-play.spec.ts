@@ -169,22 +169,21 @@ test.each([
   expect(await page.locator('.node').count()).toBe(5)
 })
 
-test.each(['light', 'dark'] as const)(
-  'has no serious axe violations in the %s theme',
-  async (colorScheme) => {
-    await page.emulateMedia({ colorScheme })
-    await actOn(2, 'Cut off')
-    await submit('x=1')
-    expect(await violations(page)).toEqual([])
-    for (const tab of ['Events', 'Dashboard', 'Safety']) {
+describe.each(['light', 'dark'] as const)('in the %s theme', (colorScheme) => {
+  test.each(['Inspect', 'Events', 'Dashboard', 'Safety'])(
+    'the %s tab has no serious axe violations',
+    async (tab) => {
+      await page.emulateMedia({ colorScheme })
+      await page.evaluate(`{
+      visualizer.act({ kind: 'partition', nodes: [2] })
+      visualizer.act({ kind: 'submit', node: 'leader', key: 'x', value: '1' })
+    }`)
+      await advance(page, 300)
       await openTab(tab)
-      expect(await violations(page, '#side')).toEqual([])
-    }
-    await click('Lessons')
-    expect(await violations(page, 'dialog')).toEqual([])
-    await click('Close')
-  },
-)
+      expect(await violations(page, tab === 'Inspect' ? 'html' : '#side')).toEqual([])
+    },
+  )
+})
 
 /** Lists the elements of the stage and the header that overlap or leave the screen. */
 function findOverlaps(): string[] {

@@ -1,6 +1,6 @@
 /** The lessons: navigation, the rule switches and the layout of every step. */
 
-import { beforeAll, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import type { Page } from 'playwright-core'
 import { lessons } from '../../lessons/index.ts'
 import { navigate, violations } from './site.ts'
@@ -16,8 +16,7 @@ beforeAll(async () => {
 /** Waits until the page is paused at the step with this link. */
 async function expectStep(hash: string): Promise<void> {
   await page.waitForFunction(
-    (expected) =>
-      location.hash === expected && document.querySelector('#lesson[data-state="at-step"]') !== null,
+    (expected) => location.hash === expected && document.querySelector('[data-step="at-step"]') !== null,
     hash,
   )
 }
@@ -54,7 +53,7 @@ test('plays to the next step, keeps the URL current, and returns from free play'
 test('returns to the step after the learner has submitted a command', async () => {
   await navigate(page, '#lesson=introduction&step=13')
   await page.getByRole('button', { name: 'Submit' }).click()
-  await page.locator('#lesson[data-state="away"]').waitFor()
+  await page.locator('[data-step="away"]').waitFor()
   await page.locator('.entry', { hasText: 'x=1' }).first().waitFor()
   await page.locator('#back').click()
   await expectStep('#lesson=introduction&step=13')
@@ -108,19 +107,23 @@ function findHiddenParts(steps: number): string[] {
     if (step === steps) break
     // The second click jumps to the step instead of playing to it.
     do document.getElementById('continue')!.click()
-    while (document.querySelector('#lesson[data-state="playing"]') !== null)
+    while (document.querySelector('[data-step="playing"]') !== null)
   }
   return problems
 }
 
-test.each([
+describe.each([
   [390, 664],
   [1440, 900],
-])('shows the subject, the caption and Continue of every step at %i by %i', async (width, height) => {
-  await page.setViewportSize({ width, height })
-  for (const { name, steps } of lessons) {
-    await navigate(page, `#lesson=${name}`)
-    expect.soft(await page.evaluate(findHiddenParts, steps.length)).toEqual([])
-    await expectStep(`#lesson=${name}&step=${steps.length}`)
-  }
+])('on a screen of %i by %i', (width, height) => {
+  beforeAll(() => page.setViewportSize({ width, height }))
+
+  test.each(lessons)(
+    'every step of $name shows its subject, its caption and Continue',
+    async ({ name, steps }) => {
+      await navigate(page, `#lesson=${name}`)
+      expect(await page.evaluate(findHiddenParts, steps.length)).toEqual([])
+      expect(await page.evaluate(() => location.hash)).toBe(`#lesson=${name}&step=${steps.length}`)
+    },
+  )
 })
