@@ -63,7 +63,7 @@ export const electionRestriction: Lesson = {
           refusals(3, 2, 2, 'stale-log'),
         ],
         [
-          'because its own log is more *up to date*: it ends in a later term, or in the same term and is longer.',
+          'because its log is more *up to date*. Logs are compared by their last term, and then by their length.',
           logEnds(2, 3, 1),
         ],
       ],

@@ -1,5 +1,6 @@
 import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import {
+  allOf,
   ballot,
   check,
   count,
@@ -73,7 +74,7 @@ export const election: Lesson = {
         'A node has one vote per term.',
         [
           'The followers have not used theirs, so they all vote for n4.',
-          ballot(others, 'voted for n4'),
+          allOf([ballot(others, 'voted for n4'), ...[3, 5].map((id) => inFlight('MsgVoteResp', id, 4))]),
           role(4, 'candidate', 1),
         ],
       ],

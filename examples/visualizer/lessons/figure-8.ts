@@ -64,7 +64,7 @@ export const figure8: Lesson = {
       reveals: ['values', 'roles', 'terms', 'votes', 'logs', 'indexes', 'safety'],
       caption: [
         [
-          '(a) n1 leads term 2. Its entry x=1 reaches only n2, so it is not committed.',
+          'Part (a) of the paper’s figure 8: n1 leads term 2. Its entry x=1 reaches only n2, so it is not committed.',
           holds([1, 2], 3, 2, 'x=1'),
           role(1, 'leader', 2),
           commitIndex(all, 2),

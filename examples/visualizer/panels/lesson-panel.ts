@@ -193,6 +193,11 @@ export class LessonPanel {
 
 /** Returns the caption's text, with each word that it defines in a `dfn` element. */
 function renderCaption({ caption }: Step): (HTMLElement | string)[] {
-  const parts = caption.map(textOf).join(' ').split('*')
+  // Keep a number on the line of its noun.
+  const parts = caption
+    .map(textOf)
+    .join(' ')
+    .replaceAll(/ (?=\d)/g, '\u00A0')
+    .split('*')
   return parts.map((part, index) => (index % 2 === 0 ? part : h('dfn', {}, part)))
 }

@@ -6,12 +6,13 @@ export const charWidth = 6.4
 /** A text on a rounded background. It is hidden while it has no text. */
 export class Pill {
   readonly element: SVGElement
-  readonly #back = s('rect', {})
+  /** The first is the highlight. */
+  readonly #rects = [s('rect', { class: 'glow' }), s('rect', {})]
   readonly #text = s('text', {})
 
   /** @param subject - The name by which a lesson highlights it. */
   constructor(className: string, subject: string | null = null) {
-    this.element = s('g', { class: `pill ${className}`, 'data-subject': subject }, this.#back, this.#text)
+    this.element = s('g', { class: `pill ${className}`, 'data-subject': subject }, ...this.#rects, this.#text)
   }
 
   draw(text: string | null, y = 0, scale = 1): void {
@@ -19,7 +20,7 @@ export class Pill {
     setText(this.#text, text ?? '')
     const width = (text ?? '').length * charWidth + 12
     for (const [name, value] of Object.entries({ x: -width / 2, y: -9, width, height: 18 }))
-      setAttr(this.#back, name, value)
+      for (const rect of this.#rects) setAttr(rect, name, value)
     setAttr(this.element, 'transform', `translate(0 ${y}) scale(${scale})`)
   }
 }
