@@ -26,7 +26,7 @@ export class Caption implements Panel {
 
 function describeLatest({ source: { trace }, view, t }: Frame): string {
   const count = trace.countAt(t)
-  for (const record of trace.records.slice(Math.max(0, count - maxScanned), count).reverse()) {
+  for (const record of trace.records.slice(Math.max(0, count - maxScanned), count).toReversed()) {
     const description = describeRecord(record)
     if (description?.isNotable === true) return description.text
   }

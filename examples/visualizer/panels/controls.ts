@@ -106,7 +106,7 @@ export class Controls implements Panel {
     const delayMs = Math.max(view.delay / 1000, ...faults.map((item) => item.delayMs))
     this.#delay.draw(delayMs, `+${delayMs} ms delay`)
     setText(this.#pauseCluster, faults.every(({ paused }) => paused) ? 'Resume cluster' : 'Pause cluster')
-    this.#speed.element.hidden = this.#read.hidden = isLive
+    for (const control of [this.#speed.element, this.#read]) control.hidden = isLive
     this.#delay.element.hidden = isLive && faults.length === 0
     this.#pauseCluster.hidden = faults.length === 0
     this.#hint.hidden = !isLive || source.faults?.length !== 0

@@ -50,7 +50,7 @@ export class EventList {
   #renderRows({ source: { trace }, t }: Frame): HTMLElement[] {
     const [topic, node, count] = [this.#topic.value, this.#node.value, trace.countAt(t)]
     const rows: HTMLElement[] = []
-    for (const record of trace.records.slice(Math.max(0, count - maxScanned), count).reverse()) {
+    for (const record of trace.records.slice(Math.max(0, count - maxScanned), count).toReversed()) {
       const description = describeRecord(record)
       if (description === null || (node !== '' && description.node !== Number(node))) continue
       if (topic === '' ? description.topic === 'message' : description.topic !== topic) continue

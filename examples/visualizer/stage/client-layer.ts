@@ -28,22 +28,18 @@ export class ClientLayer {
     reducedMotion: boolean,
   ): void {
     // The client learns an outcome when the response arrives, not when it leaves.
-    const known = requests
-      .slice(-listedRequests)
-      .map((request) => (positionOf(request, t) === null ? request : { ...request, response: null }))
-    render(
-      this.#list,
-      known.flatMap((request) => [formatRequest(request), formatOutcome(request)]),
-      () =>
-        known.map((request) =>
-          h(
-            'li',
-            { 'data-status': request.response?.status ?? 'waiting' },
-            h('span', {}, formatRequest(request)),
-            ' ',
-            h('em', {}, formatOutcome(request)),
-          ),
-        ),
+    const rows = requests.slice(-listedRequests).map((request) => {
+      const status = positionOf(request, t) === null ? request.response?.status : undefined
+      return [
+        formatRequest(request),
+        status === undefined ? 'waiting' : formatOutcome(request),
+        status ?? 'waiting',
+      ] as const
+    })
+    render(this.#list, rows.flat(), () =>
+      rows.map(([text, outcome, status]) =>
+        h('li', { 'data-status': status }, h('span', {}, text), ' ', h('em', {}, outcome)),
+      ),
     )
     this.paths.replaceChildren()
     this.labels.replaceChildren()

@@ -13,9 +13,9 @@ export interface MessageStyle {
   readonly isResponse: boolean
 }
 
-const styles: Readonly<
-  Record<PeerMessage['type'], readonly [MessageStyle['kind'], name: string, label: string | null]>
-> = {
+type Style = readonly [kind: MessageStyle['kind'], name: string, label: string | null]
+
+const styles: Readonly<Record<PeerMessage['type'], Style>> = {
   MsgVote: ['vote', 'vote request', 'vote for me?'],
   MsgVoteResp: ['vote', 'vote response', 'yes'],
   MsgPreVote: ['vote', 'pre-vote request', 'would you vote?'],
@@ -33,7 +33,11 @@ const styles: Readonly<
 }
 
 export function styleOf(message: Message): MessageStyle {
-  const [kind, name, label] = styles[message.type as PeerMessage['type']] ?? ['other', 'message', null]
+  const [kind, name, label] = (styles as Partial<Record<string, Style>>)[message.type] ?? [
+    'other',
+    'message',
+    null,
+  ]
   const style = { kind, name, label, isResponse: message.type.endsWith('Resp') }
   if ('reject' in message && message.reject) return { ...style, label: kind === 'vote' ? 'no' : 'rejected' }
   if (message.type === 'MsgApp') {

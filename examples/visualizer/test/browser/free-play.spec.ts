@@ -187,6 +187,7 @@ describe.each(['light', 'dark'] as const)('in the %s theme', (colorScheme) => {
 
 /** Lists the elements of the stage and the header that overlap or leave the screen. */
 function findOverlaps(): string[] {
+  document.getElementById('main')!.scrollTo(0, 0)
   const parts = [
     ...document.querySelectorAll('.node .body, .role, .value, #client, .wall, #tools, #bar nav > *'),
   ]

@@ -15,6 +15,16 @@ const site = await useSite({ allowErrors: true })
 
 const pollOptions = { timeout: 15_000 }
 
+/** A live page never pauses, so it must not outlive its test. Without motion, it leaves more CPU time to the cluster. */
+async function openLive(hosts: string): Promise<Page> {
+  const page = await site.open(`#live=${hosts}`, {
+    reducedMotion: 'reduce',
+    viewport: { width: 1000, height: 640 },
+  })
+  onTestFinished(() => page.context().close())
+  return page
+}
+
 /** Returns the element of the node with this name. */
 const nodeNamed = (page: Page, name: string) => page.locator(`.node[aria-label^="${name},"]`)
 
@@ -35,7 +45,7 @@ async function submit(page: Page, command: string, count: number): Promise<void>
 
 test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
   const cluster = await TestCluster.start(3)
-  const page = await site.open(`#live=${cluster.endpoints}`)
+  const page = await openLive(cluster.endpoints)
   const first = await waitForLeader(page)
   expect(first).toBe(`n${await cluster.leader(1)}`)
   await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
@@ -76,12 +86,11 @@ test('follows a live cluster through a write and a leader hang, crash and restar
     .not.toBe('down')
   await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
   expect((await readHeader(page)).term).toBeGreaterThan(1)
-  await page.context().close()
 })
 
 test('submits commands and shows member names, but offers no faults without --faults', async () => {
   const cluster = await TestCluster.start(3)
-  const page = await site.open(`#live=${cluster.endpoints}`)
+  const page = await openLive(cluster.endpoints)
   await waitForLeader(page)
   await expect.poll(() => page.locator('.faults-hint').isVisible(), pollOptions).toBe(true)
   for (const control of [
@@ -103,14 +112,13 @@ test('submits commands and shows member names, but offers no faults without --fa
   await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), pollOptions).toBe(String(id))
   await expect.poll(() => page.locator('.node').count(), pollOptions).toBe(3)
   expect(await page.locator('body').innerText()).not.toContain(String(id))
-  await page.context().close()
 })
 
 test('fails, delays and pauses a cluster that runs with --faults', async () => {
   const cluster = await TestCluster.create(3)
   cluster.transport = 'http'
   await cluster.startAll('--faults', '--election-ms=1000')
-  const page = await site.open(`#live=${cluster.endpoints}`)
+  const page = await openLive(cluster.endpoints)
   const first = await waitForLeader(page)
   const stateOf = (name: string) => nodeNamed(page, name).getAttribute('data-state')
 
@@ -142,14 +150,12 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(0)
   await submit(page, 'x=3', 3)
   expect(await readHeader(page)).toMatchObject({ term, leader: second })
-  await page.context().close()
 })
 
 test('marks an unreachable feed as stale', async () => {
-  const page = await site.open('#live=127.0.0.1:1')
+  const page = await openLive('127.0.0.1:1')
   await expect.poll(() => page.locator('.source').innerText()).toMatch(/stale for \d+ s/)
   await expect.poll(() => page.locator('#caption').innerText()).toMatch(/No node has responded yet/)
-  await page.context().close()
 })
 
 /** Opens live mode on a fake node whose feed sends `lines`. Its HTTP routes all return `null`. */
@@ -161,11 +167,8 @@ async function openFeed(lines: readonly string[]): Promise<Page> {
     for (const line of lines) socket.send(line)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  const page = await site.open(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
-  onTestFinished(async () => {
-    await page.context().close()
-    server.close()
-  })
+  const page = await openLive(`127.0.0.1:${(server.address() as AddressInfo).port}`)
+  onTestFinished(() => void server.close())
   return page
 }
 

@@ -77,7 +77,7 @@ export async function readHeader(page: Page): Promise<{ term: number; leader: st
 }
 
 /** Waits until every panel shows the current state. */
-export async function nextFrame(page: Page): Promise<void> {
+async function nextFrame(page: Page): Promise<void> {
   await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
 }
 
