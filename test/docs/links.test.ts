@@ -6,7 +6,8 @@ import { temporaryDirectory } from '../support/temporary.ts'
 import { repository, repositoryFiles } from './repository.ts'
 
 test('the links and anchors in all Markdown files are valid', () => {
-  const pages = repositoryFiles('*.md')
+  // The landing page has the paths of the site, whose build checks them.
+  const pages = repositoryFiles('*.md', ':!tools/docs/home.md')
   expect(pages).toContain('docs/guide/getting-started.md')
   expect(findBrokenLinks(repository, pages)).toEqual([])
 })

@@ -21,13 +21,13 @@ const project = useProject((code) =>
     .replaceAll(/:710(\d)/g, (_, n: string) => `:${raftPorts[Number(n)]}`),
 )
 
-/** Starts and kills the nodes of a program, whose argument is the number of the node. */
-function cluster(file: string, cwd: string) {
+/** Starts and kills the nodes of a program, whose argument is the number of the node, or its entry in `names`. */
+function cluster(file: string, cwd: string, names: readonly string[] = []) {
   const processes = new Map<number, ChildProcess>()
   const output = new Map<number, string>()
   const start = (...nodes: number[]): void => {
     for (const n of nodes) {
-      const child = spawn(process.execPath, [...nodeArguments(file), String(n)], { cwd })
+      const child = spawn(process.execPath, [...nodeArguments(file), names[n] ?? String(n)], { cwd })
       child.stdout.on('data', (text: Buffer) => output.set(n, `${output.get(n) ?? ''}${text.toString()}`))
       child.stderr.on('data', (text: Buffer) => (errors += text.toString()))
       processes.set(n, child)
@@ -59,8 +59,20 @@ async function waitFor(nodes: readonly number[], path: string, body: string): Pr
     await vi.waitFor(async () => expect(await (await request(n, path)).text()).toBe(`${body}\n`), 30_000)
 }
 
-test("the README's counter survives the loss of each node and of all nodes, and accepts a fourth", async () => {
-  const { start, kill } = cluster('counter.mjs', project)
+test.each([
+  ['cron.mjs', '.', /^[bc] runs \d+000$/m],
+  ['app.ts', 'docs/guide', /type: 'set', key: 'dark-mode'/],
+])('%s keeps running its job after the loss of a node', async (file, folder, expected) => {
+  const { start, kill, output } = cluster(file, join(project, folder), ['a', 'b', 'c'])
+  start(0, 1, 2)
+  await vi.waitFor(() => expect(output.size).toBeGreaterThan(0), 30_000)
+  await kill(0)
+  output.clear()
+  await vi.waitFor(() => expect([...output.values()].join('')).toMatch(expected), 60_000)
+})
+
+test('the counter survives the loss of each node and of all nodes, and accepts a fourth', async () => {
+  const { start, kill } = cluster('counter.mjs', join(project, 'docs/guide'))
   start(0, 1, 2)
   await waitFor([0, 1, 2], '/', '0')
   for (const n of [0, 1, 2]) {

@@ -27,7 +27,8 @@ function runNode(args: readonly string[], cwd: string) {
 }
 
 test('every TypeScript snippet compiles with strict options', () => {
-  const files = snippets.map(({ file }) => file).filter((file) => file.endsWith('.ts'))
+  // The recipes need their frameworks, so tools/check-package compiles them.
+  const files = snippets.map(({ file }) => file).filter((file) => /^(?!docs\/recipes).*\.ts$/.test(file))
   expect(files).toEqual(expect.arrayContaining(['docs/guide/seats.ts', expect.stringMatching(/^src\//)]))
   const compilerOptions = {
     // A snippet in an example's README imports the files beside it.
@@ -71,8 +72,8 @@ test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
 )
 
 test('every entry point has an example', () => {
-  const { entryPoints } = JSON.parse(readSource('typedoc.json')) as { entryPoints: string[] }
-  expect(entryPoints.filter((file) => !readSource(file).includes('@example'))).toEqual([])
+  const { entryPoints } = JSON.parse(readSource('tools/docs/typedoc.json')) as { entryPoints: string[] }
+  expect(entryPoints.filter((file) => !readSource(join('tools/docs', file)).includes('@example'))).toEqual([])
 })
 
 test('every example tag has a TypeScript block', () => {

@@ -24,7 +24,8 @@ export const snippets: readonly Snippet[] = repositoryFiles(
   const text = page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
   return [...text.matchAll(block)].map(({ index, 2: language, 3: code = '', 4: output }) => {
     const line = text.slice(0, index).split('\n').length
-    const name = /^\/\/ ([\w.-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
+    const name =
+      /^\/\/ ([\w./-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
     return { location: `${page}:${line}`, file: posix.join(posix.dirname(page), name), code, output }
   })
 })

@@ -1,4 +1,4 @@
-/** Follows the operations guide with the packed `quorate` executable, against processes of the README's example. */
+/** Follows the operations guide with the packed `quorate` executable, against processes of the counter in the guide to machines. */
 
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
@@ -14,7 +14,7 @@ export async function checkCommand(project: string): Promise<void> {
   mkdirSync(cwd)
   writeFileSync(
     join(cwd, 'counter.mjs'),
-    /^\/\/ counter\.mjs\n[^]*?(?=^```)/m.exec(installed('README.md'))?.[0] ?? '',
+    /^\/\/ counter\.mjs\n[^]*?(?=^```)/m.exec(installed('docs/guide/machines.md'))?.[0] ?? '',
   )
 
   const members = new Map<number, ChildProcess>()

@@ -2,7 +2,7 @@
  * Checks the tarball as users receive it, and prints one line per step:
  *
  *   npm run check:package                  the steps that need no other runtime than this Node.js and Chromium
- *   npm run check:package -- --all         also the other versions of Node.js, Bun and Deno
+ *   npm run check:package -- --all         also the other versions of Node.js, Bun, Deno, pm2, Next.js and NestJS
  *   npm run check:package -- jest bun      these steps
  *   npm run check:package -- api --update  rewrites the API reports
  *
@@ -15,9 +15,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { chromiumPath, launch } from '../../test/support/browser/chromium.ts'
+import { findBrokenLinks } from '../docs/links.ts'
 import { checkApiReports } from './api-report.ts'
 import { checkCommand } from './command.ts'
 import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
+import { checkAutoscaling, checkNestjs, checkNextjs, checkNodeCluster, checkPm2 } from './recipes.ts'
 
 const args = process.argv.slice(2)
 const selected = args.filter((argument) => argument !== '--update' && argument !== '--all')
@@ -46,11 +48,15 @@ function bundleForBrowser(contents: string): string {
 
 const defaultSteps: Record<string, () => unknown> = {
   async contents() {
-    const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|d\.c?ts)$/.test(path))
+    const expectedPath = /^(dist\/[\w-]+\.(c?js|d\.c?ts)|docs\/.+\.(md|svg)|examples\/.+)$/
+    const others = project.files.filter((path) => !expectedPath.test(path))
     assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
+    // `files` in package.json must list whatever these pages link to.
+    const guides = project.files.filter((path) => /^(README|docs\/(guide|recipes)\/)/.test(path))
+    assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), guides), [])
     assert.ok(
-      project.unpackedSize < 3e6,
-      `the package is ${project.unpackedSize} bytes unpacked; the limit is 3 MB`,
+      project.unpackedSize < 3.3e6,
+      `the package is ${project.unpackedSize} bytes unpacked; the limit is 3.3 MB`,
     )
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
     assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3'])
@@ -59,6 +65,8 @@ const defaultSteps: Record<string, () => unknown> = {
   },
   api: () => checkApiReports(project, args.includes('--update')),
   command: () => checkCommand(project.folder),
+  autoscaling: () => checkAutoscaling(project.folder),
+  'node-cluster': () => checkNodeCluster(project.folder),
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>
       node(`node_modules/${compiler}/bin/tsc`, '--strict', '--noEmit', ...options.split(' '))
@@ -92,7 +100,7 @@ const defaultSteps: Record<string, () => unknown> = {
   },
 }
 
-/** The steps that download a runtime. */
+/** The steps that download a runtime or a framework. */
 const runtimeSteps: Record<string, () => unknown> = {
   'node-20': async () => checkNode(await installRuntime('node', '20.19')),
   'node-22': async () => checkNode(await installRuntime('node', '22')),
@@ -101,6 +109,9 @@ const runtimeSteps: Record<string, () => unknown> = {
   bun: async () => checkProgram(await installRuntime('bun', '1.5.0'), ['esm/main.js']),
   deno: async () =>
     checkProgram(await installRuntime('deno', '2.9.6'), ['run', '--allow-all', 'esm/main.js']),
+  pm2: () => checkPm2(project.folder),
+  nextjs: () => checkNextjs(project.folder),
+  nestjs: () => checkNestjs(project.folder),
 }
 
 const steps = { ...defaultSteps, ...runtimeSteps }

@@ -1,60 +1,58 @@
-/** The pages in the sidebar of the site, in order. A file that a page links to becomes a page too. */
-export const contents: Readonly<Record<string, readonly string[]>> = {
-  Guides: [
-    'docs/guide/getting-started.md',
-    'docs/guide/locks.md',
-    'docs/guide/schedules.md',
-    'docs/guide/map.md',
-    'docs/guide/machines.md',
-    'docs/guide/tutorial.md',
-    'docs/guide/state-machine.md',
-    'docs/guide/on-disk-state.md',
-    'docs/guide/reads.md',
-    'docs/guide/retries.md',
-    'docs/guide/membership.md',
-    'docs/guide/sharding.md',
-    'docs/guide/testing.md',
-    'docs/guide/operations.md',
-    'docs/guide/raw-node.md',
-    'docs/guide/storage-and-transport.md',
-    'docs/guide/guarantees.md',
-    'docs/guide/coming-from-go.md',
-  ],
-  Reference: [
-    'docs/reference/errors.md',
-    'docs/reference/events.md',
-    'docs/reference/cluster.md',
-    'docs/reference/simulate.md',
-    'docs/reference/transport.md',
-    'docs/reference/storage-format.md',
-    'docs/reference/wire-format.md',
-    'docs/reference/compatibility.md',
-    'docs/performance.md',
-    'docs/glossary.md',
-    'CHANGELOG.md',
-    'docs/SECURITY.md',
-  ],
-  Examples: [
-    'examples/README.md',
-    'examples/sqlite/README.md',
-    'examples/locks/README.md',
-    'examples/kv/README.md',
-    'examples/kv/deploy/README.md',
-    'examples/sharded-kv/README.md',
-    'examples/metrics/README.md',
-    'examples/custom-storage/README.md',
-    'examples/custom-transport/README.md',
-    'examples/scenarios/README.md',
-    'examples/console/README.md',
-    'examples/visualizer/README.md',
-  ],
-  Internals: [
-    'docs/internals/architecture.md',
-    'docs/internals/protocol.md',
-    'docs/internals/simulator.md',
-    'docs/internals/testing.md',
-    'tools/linearizability/README.md',
-    'docs/internals/adr/README.md',
-    'docs/CONTRIBUTING.md',
-  ],
+/** The sidebars of the site. The order of the pages is also that of the links to the previous and the next one. */
+
+type Sidebar = Readonly<Record<string, readonly string[]>>
+
+const under = (folder: string, names: string): string[] =>
+  names.split(' ').map((name) => `${folder}/${name}.md`)
+
+/** Each of these has a link in the header. A file that a page links to becomes a page too, without an entry here. */
+export const sidebars: Readonly<Record<string, Sidebar>> = {
+  Guide: {
+    Introduction: ['README.md', 'docs/guide/getting-started.md'],
+    'Common jobs': under('docs/guide', 'locks schedules map machines testing'),
+    Operations: under('docs/guide', 'membership operations'),
+    Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
+    'In depth': under(
+      'docs/guide',
+      'concepts guarantees retries reads tutorial state-machine on-disk-state sharding',
+    ),
+    'The core': under('docs/guide', 'raw-node storage-and-transport coming-from-go'),
+  },
+  Reference: {
+    Reference: under(
+      'docs/reference',
+      'errors events cluster simulate transport storage-format wire-format compatibility',
+    ),
+    Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
+    Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
+  },
+  Examples: {
+    Services: under(
+      'examples',
+      'README sqlite/README locks/README kv/README kv/deploy/README sharded-kv/README',
+    ),
+    Integrations: under('examples', 'metrics/README custom-storage/README custom-transport/README'),
+    Applications: under('examples', 'scenarios/README console/README visualizer/README'),
+  },
+}
+
+/** The sidebar of the API has the functions, the classes other than errors, and these types. A module's page lists all. */
+export const mainTypes: readonly string[] =
+  'StateMachine DurableStateMachine Storage AsyncStorage Transport Ready'.split(' ')
+
+/** The groups of the options of nodes and hosts. The required ones precede them, and all others follow as "Advanced". */
+export const optionGroups: Readonly<Record<string, string>> = {
+  Cluster: 'listen members join expectedSize advertise cluster role autopilot joinTimeoutMs',
+  Security: 'secret tls insecure admin',
+  Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs diskStallTimeoutMs',
+  State: 'holdVersion codecs snapshots checksumIntervalMs leases',
+  Capacity: 'maxCommandBytes maxPendingBytes maxSnapshotRate',
+  Monitoring: 'logger onStopped',
+}
+
+/** Queries, with the result that the search must show first. */
+export const searches: Readonly<Record<string, string>> = {
+  'remove a member': 'guide/membership.html#removing-a-member',
+  'leader election': 'guide/locks.html#leader-election',
+  openNode: 'api/quorate/node/functions/openNode.html#opennode',
 }

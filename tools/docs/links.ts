@@ -1,15 +1,15 @@
 /** Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. External links are not checked. */
 
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, extname, join } from 'node:path'
+import { dirname, extname, join, relative } from 'node:path'
 
 interface Parsed {
   readonly links: readonly string[]
   readonly anchors: ReadonlySet<string>
 }
 
-/** Returns a line for each broken link in `files`, which are relative to `root`. */
-export function findBrokenLinks(root: string, files: readonly string[]): string[] {
+/** Returns a line for each broken link in `files`, which are relative to `root`. A site serves `root` at the path `base`. */
+export function findBrokenLinks(root: string, files: readonly string[], base?: string): string[] {
   const parsed = new Map(
     files.map((file) => {
       const text = readFileSync(join(root, file), 'utf8')
@@ -20,13 +20,28 @@ export function findBrokenLinks(root: string, files: readonly string[]): string[
     [...new Set(links)].flatMap((link) => {
       if (/^[a-z]+:/.test(link)) return []
       const [path = '', anchor = ''] = decodeURI(link).split('#')
-      const target = path === '' ? file : join(dirname(file), path.replace(/\?.*/, ''))
-      if (path.startsWith('/') || target.startsWith('..') || !existsSync(join(root, target)))
+      const target = resolve(file, path, base)
+      if (target.startsWith('..') || !existsSync(join(root, target)))
         return [`${file}: ${link}: no such file`]
-      const hasAnchor = anchor === '' || (parsed.get(target)?.anchors.has(anchor) ?? true)
+      // The visualizer has routes in its fragment, such as `#lesson=election`.
+      const hasAnchor = /^$|=/.test(anchor) || (parsed.get(target)?.anchors.has(anchor) ?? true)
       return hasAnchor ? [] : [`${file}: ${link}: no such anchor`]
     }),
   )
+}
+
+/** Returns the anchor that GitHub gives a heading. */
+export function slugify(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
+    .replaceAll(' ', '-')
+}
+
+function resolve(file: string, path: string, base: string | undefined): string {
+  if (path === '') return file
+  if (!path.startsWith('/')) return join(dirname(file), path)
+  return base === undefined ? '..' : relative(base, path.replace(/\/$/, '/index.html'))
 }
 
 function parseHtml(text: string): Parsed {
@@ -41,10 +56,7 @@ function parseMarkdown(text: string): Parsed {
   const prose = text.replaceAll(/^ *```.*?^ *```$/gms, '')
   const anchors = new Set<string>()
   for (const heading of captures(prose, /^#+ (.+)/gm)) {
-    const slug = heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
-      .replaceAll(' ', '-')
+    const slug = slugify(heading)
     let anchor = slug
     for (let repeats = 1; anchors.has(anchor); repeats++) anchor = `${slug}-${repeats}`
     anchors.add(anchor)

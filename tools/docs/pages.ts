@@ -1,76 +1,77 @@
-/** Adds the files of the repository to a TypeDoc project as pages, so that a link works on the site as it does in a clone. */
+/** Converts the files of the repository to pages, so that a link works on the site as it does in a clone. */
 
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { extname, posix, relative, resolve } from 'node:path'
-import {
-  type Application,
-  DocumentReflection,
-  MinimalSourceFile,
-  normalizePath,
-  type ProjectReflection,
-} from 'typedoc'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { extname, posix } from 'node:path'
+import { pageAddress } from '../../examples/visualizer/url.ts'
 
-const images = new Set(['.png', '.svg'])
-const languages: Readonly<Record<string, string>> = { '.ts': 'ts', '.yaml': 'yaml', '.yml': 'yaml' }
+/** The Markdown of pages by their paths on the site, such as `/guide/locks.md`. */
+export type Pages = Map<string, string>
 
-export class Page extends DocumentReflection {
-  /** The file or directory, relative to the repository. */
-  readonly path: string
+/** Matches code first, so that a replacement can leave it unchanged. */
+const linkOutsideCode = /^ *```[^]*?^ *```$|`[^`\n]*`|!\[[^\]]*\]\(([^)]+\.svg)\)|\]\(([^)\s]+)\)/gm
 
-  constructor(path: string, project: ProjectReflection, app: Application) {
-    const text = toMarkdown(path)
-    const title = /^# (.+)/m.exec(text)?.[1]?.replaceAll('`', '') ?? path
-    const file = isDirectory(path) ? resolve(path, 'README.md') : resolve(path)
-    const source = new MinimalSourceFile(text, normalizePath(file))
-    super(title, project, app.converter.parseRawComment(source, project.files).content, {})
-    this.path = path
-  }
-
-  /** Whether the page shows a source file or a directory, rather than prose. */
-  get isSource(): boolean {
-    return extname(this.path) !== '.md'
-  }
+/** Returns the path on the site of a file or a directory of the repository. */
+export function pathOf(file: string): string {
+  if (file === 'README.md') return '/guide/overview.md'
+  if (extname(file) === '.md')
+    return `/${file
+      .replace(/^docs\//, '')
+      .replace('README', 'index')
+      .toLowerCase()}`
+  if (extname(file) === '.png') return `/${file}`
+  // A page for each source file would double the build time, so only the code that readers copy gets one.
+  const isPage = /^examples\/(?!.*\/test\/)/.test(file) || statSync(file).isDirectory()
+  return `/source/${file}.${isPage ? 'md' : 'txt'}`
 }
 
-/** Adds a page for each of `paths`, and for every file or directory that a page links to, except images. */
-export function addPages(app: Application, project: ProjectReflection, paths: readonly string[]): Page[] {
-  const pages: Page[] = []
-  // TypeDoc reports the links to missing files.
-  const linked = (): string[] =>
-    [...project.files.getMediaPaths()]
-      .filter((file) => existsSync(file) && !images.has(extname(file)))
-      .map((file) => normalizePath(relative('.', file)))
-
-  for (let batch = paths; batch.length > 0; batch = linked()) {
-    for (const target of batch) {
-      const readme = posix.join(target, 'README.md')
-      const path = isDirectory(target) && existsSync(readme) ? readme : target
-      let page = pages.find((other) => other.path === path)
-      if (page === undefined) {
-        page = new Page(path, project, app)
-        project.addChild(page)
-        project.registerReflection(page, undefined, normalizePath(resolve(path)))
-        pages.push(page)
-      }
-      project.files.registerReflectionPath(normalizePath(resolve(target)), page)
-    }
+/** Returns a page or an asset for each of `files`, and for everything that a page links to. */
+export function collectPages(files: readonly string[]): {
+  pages: Pages
+  assets: Map<string, Buffer | string>
+} {
+  const pages: Pages = new Map()
+  const assets = new Map<string, Buffer | string>()
+  // Iterating over a set includes the values that are added meanwhile.
+  const queue = new Set(files)
+  for (const file of queue) {
+    const path = pathOf(file)
+    if (path.endsWith('.md')) pages.set(path, convert(file, queue))
+    // The byte order mark tells a browser the encoding.
+    else assets.set(path, path.endsWith('.txt') ? `\uFEFF${readFileSync(file, 'utf8')}` : readFileSync(file))
   }
-  return pages
+  return { pages, assets }
 }
 
-function toMarkdown(path: string): string {
-  if (isDirectory(path)) {
-    const files = readdirSync(path, { withFileTypes: true }).filter((entry) => entry.isFile())
-    return `# ${path}\n\n${files.map(({ name }) => `- [${name}](./${name})\n`).join('')}`
-  }
-  const text = readFileSync(path, 'utf8')
-  if (extname(path) === '.md') return text
-  // Highlighting takes most of the build time, so it is limited to the code that readers copy.
-  const language = path.startsWith('examples/') ? languages[extname(path)] : undefined
+function convert(file: string, linked: Set<string>): string {
+  const isDirectory = statSync(file).isDirectory()
+  if (!isDirectory && extname(file) !== '.md') return sourcePage(file)
+  const resolve = (path: string): string => posix.join(isDirectory ? file : posix.dirname(file), path)
+  const text = isDirectory ? directoryPage(file) : readFileSync(file, 'utf8')
+  return text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
+    if (diagram !== undefined) return inlineDiagram(resolve(diagram))
+    // In a clone, the links to lessons lead to `npm run visualizer`. The target bypasses the router of the site.
+    if (link?.startsWith(pageAddress) === true)
+      return `](/visualizer/index.html${new URL(link).hash}){target=_self}`
+    if (link === undefined || /^(#|[a-z]+:)/.test(link)) return match
+    const [path = '', anchor = ''] = link.split(/(?=#)/)
+    linked.add(resolve(path))
+    return `](${pathOf(resolve(path))}${anchor})`
+  })
+}
+
+/** An inline diagram has the font and the colors of the site. Vue would reject its style element in a template. */
+function inlineDiagram(file: string): string {
+  return `<figure v-html="decodeURI(\`${encodeURI(readFileSync(file, 'utf8'))}\`)"></figure>`
+}
+
+function directoryPage(directory: string): string {
+  const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile())
+  return `# ${directory}\n\n${files.map(({ name }) => `- [${name}](${name})\n`).join('')}`
+}
+
+function sourcePage(file: string): string {
+  const language = /\.(ts|yaml)$/.exec(file)?.[1] ?? 'text'
   const fence = '`'.repeat(8)
-  return `# ${path}\n\n${fence}${language ?? 'text'}\n${text.trimEnd()}\n${fence}\n`
-}
-
-function isDirectory(path: string): boolean {
-  return statSync(path).isDirectory()
+  const code = `${fence}${language}\n${readFileSync(file, 'utf8').trimEnd()}\n${fence}`
+  return `---\nsearch: false\nsidebar: false\naside: false\nprev: false\nnext: false\n---\n# ${file}\n\n${code}\n`
 }

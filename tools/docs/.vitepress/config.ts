@@ -1,0 +1,42 @@
+import { readFileSync } from 'node:fs'
+import { type DefaultTheme, defineConfig } from 'vitepress'
+import { slugify } from '../links.ts'
+import { options, searchOptions } from '../search.ts'
+
+const navigation = JSON.parse(readFileSync('tools/docs/pages/navigation.json', 'utf8')) as DefaultTheme.Config
+const icon = /data:image\/svg[^"]+/.exec(readFileSync('examples/visualizer/index.html', 'utf8'))?.[0] ?? ''
+
+/** The visualizer saves the theme under this key, and its colors depend on `data-theme`. */
+const storageKey = 'quorate-theme'
+const mirrorTheme = `{
+  const html = document.documentElement
+  const mirror = () => (html.dataset.theme = html.classList.contains('dark') ? 'dark' : 'light')
+  new MutationObserver(mirror).observe(html, { attributeFilter: ['class'] })
+  mirror()
+}`
+
+export default defineConfig({
+  title: 'quorate',
+  description: 'Locks, scheduled jobs and replicated state for Node.js, on the Raft consensus algorithm.',
+  srcDir: 'pages',
+  outDir: '../../docs/api',
+  // site.ts checks the links, with their anchors.
+  ignoreDeadLinks: true,
+  metaChunk: true,
+  head: [
+    ['link', { rel: 'icon', href: icon }],
+    ['script', {}, mirrorTheme],
+  ],
+  appearance: { storageKey },
+  transformHtml: (html) => html.replace('vitepress-theme-appearance', storageKey),
+  markdown: { anchor: { slugify }, theme: { light: 'github-light-default', dark: 'github-dark-default' } },
+  vite: { build: { chunkSizeWarningLimit: 2000 } },
+  themeConfig: {
+    ...navigation,
+    outline: [2, 3],
+    search: {
+      provider: 'local',
+      options: { detailedView: true, miniSearch: { options, searchOptions } },
+    },
+  },
+})

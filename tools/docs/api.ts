@@ -1,0 +1,122 @@
+/** Generates the API reference with TypeDoc, and links it with the other pages. */
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { Application, type DeclarationReflection, ReflectionGroup } from 'typedoc'
+import type { DefaultTheme } from 'vitepress'
+import { mainTypes, optionGroups } from './contents.ts'
+import { type Pages, pathOf } from './pages.ts'
+
+/** Adds the reference to `pages`, and returns its sidebar. Throws after a warning, such as a missing doc comment. */
+export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> {
+  const app = await Application.bootstrapWithPlugins({ options: join(import.meta.dirname, 'typedoc.json') })
+  const project = await app.convert()
+  if (project === undefined) throw new Error('TypeDoc cannot read the sources')
+  app.validate(project)
+  const modules = project.children ?? []
+  modules.forEach(arrange)
+  await app.generateOutputs(project)
+  if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('TypeDoc has reported problems')
+
+  const out = app.options.getValue('out')
+  const files = readdirSync(out, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.md'))
+  const paths = new Map(files.map((file) => [basename(file, '.md'), `/api/${file}`]))
+  for (const [path, text] of pages) pages.set(path, linkExports(text, paths))
+  for (const file of files) pages.set(`/api/${file}`, condense(readFileSync(join(out, file), 'utf8'), paths))
+  for (const name of ['Node', 'Host']) {
+    const path = `/api/quorate/node/functions/open${name}.md`
+    const optionsPath = `/api/quorate/node/interfaces/Open${name}Options.md`
+    const options = pages.get(optionsPath) ?? ''
+    pages.set(path, withOptions(pages.get(path) ?? '', options))
+    pages.set(optionsPath, options.replace('---\n', '$&search: false\n'))
+  }
+
+  return modules.map(({ name, groups = [] }) => ({
+    text: name,
+    link: `/api/${name}/`,
+    items: groups.flatMap(({ title, children }) =>
+      children
+        .filter((child) => title === 'Functions' || title === 'Classes' || mainTypes.includes(child.name))
+        .map((child) => ({ text: child.name, link: paths.get(child.name) ?? '' })),
+    ),
+  }))
+}
+
+function arrange(module: DeclarationReflection): void {
+  const errors = new ReflectionGroup('Errors', module)
+  for (const group of module.groups ?? []) {
+    group.children.sort((a, b) => a.name.localeCompare(b.name, 'en'))
+    errors.children.push(...group.children.filter(({ name }) => name.endsWith('Error')))
+    group.children = group.children.filter(({ name }) => !name.endsWith('Error'))
+  }
+  module.groups = [...(module.groups ?? []), errors].filter(({ children }) => children.length > 0)
+
+  for (const member of module.children ?? []) {
+    // Each error has a static `name`, which only protects its name from minifiers.
+    for (const child of member.children?.filter(({ name, flags }) => name === 'name' && flags.isStatic) ?? [])
+      module.project.removeReflection(child)
+    // An inherited member is documented in full, and its origin is often just `Omit`.
+    for (const child of member.children ?? []) delete child.inheritedFrom
+    if (/^(Open|Raft)(Node|Host)Options$/.test(member.name)) groupOptions(member)
+  }
+}
+
+function groupOptions(options: DeclarationReflection): void {
+  const all = options.children ?? []
+  const rest = new Set(all)
+  const group = (title: string, members: DeclarationReflection[]): ReflectionGroup =>
+    Object.assign(new ReflectionGroup(title, options), {
+      children: members.filter((one) => rest.delete(one)),
+    })
+  const required = all.filter(({ flags }) => !flags.isOptional)
+  options.groups = [
+    group('Required', [...required.filter(({ name }) => name !== 'stateMachine'), ...required]),
+    ...Object.entries(optionGroups).map(([title, names]) =>
+      group(
+        title,
+        names.split(' ').flatMap((name) => all.filter((option) => option.name === name)),
+      ),
+    ),
+    group('Advanced', all),
+  ].filter(({ children }) => children.length > 0)
+}
+
+/** Removes what only repeats a signature, and links what doc comments mention as plain text. */
+function condense(page: string, paths: ReadonlyMap<string, string>): string {
+  const link = (name: string): string => (paths.has(name) ? `[\`${name}\`](${paths.get(name)})` : name)
+  return `---\npageClass: api\n---\n${page}\n`
+    .replace(/^# [\w ]+: (\w+).*/m, '# $1')
+    .replaceAll(/^(\*\*\*|#+ (Call|Get) Signature)\n\n/gm, '')
+    .replaceAll(/^#+ (Type )?Parameters\n\n(?!.*Description)(\|.*\n)+\n/gm, '')
+    .replaceAll(/^#+ (Returns|Overrides|Implementation of)\n\n.*\n\n(?=[#>]|- |$(?![^]))/gm, '')
+    .replaceAll(/^#+ Returns\n\n[[`].*\n\n(?=\w)/gm, '**Returns** ')
+    .replaceAll(/^> (`(readonly|optional)` )+/gm, '> ')
+    .replaceAll(/^#+ Default Value\n\n/gm, '**Default:** ')
+    .replaceAll(/^#+ Throws\n\n(\w*)/gm, (_, error: string) => `- **Throws** ${link(error)}`)
+    .replaceAll(/^#{3,} (Example|Returns|Parameters|Type Parameters)$/gm, '**$1**')
+    .replaceAll(/(?<= )docs\/[\w/-]+\.md/g, (file) => `[${file}](${pathOf(file)})`)
+}
+
+/** Shows the options on the page of their function. `machines` belongs to the second overload. */
+function withOptions(page: string, options: string): string {
+  const machines = `### machines
+
+> **machines**: [\`Machines\`](/api/quorate/type-aliases/Machines.md)
+
+Instead of \`stateMachine\`: built-in machines or [your own](/guide/machines.md) by name, such as \`{ locks: locks() }\`.
+
+`
+  const groups = options.slice(options.indexOf('## Required')).replace('### stateMachine', `${machines}$&`)
+  return `${page}${groups.replaceAll(/^## .*/gm, '$& options')}`
+}
+
+/** Links the first mention of each export on a page. A plain name, such as `Entry` or `map`, may mean something else. */
+function linkExports(page: string, paths: ReadonlyMap<string, string>): string {
+  const linked = new Set<string>()
+  const skippedOrName = /^ *(`{3,})[^]*?^ *\1$|^[#<].*|\[[^\]]*\]|`([^`\n]*)`/gm
+  return page.replaceAll(skippedOrName, (match, _fence, name: string | undefined) => {
+    if (name === undefined || !/[a-z][A-Z]/.test(name) || !paths.has(name) || linked.has(name)) return match
+    linked.add(name)
+    return `[${match}](${paths.get(name)})`
+  })
+}

@@ -1,0 +1,42 @@
+/** The cluster on the landing page: the stage of the visualizer, with a client that keeps writing and one button. */
+
+import { App } from '../../examples/visualizer/app.ts'
+import { byId, h } from '../../examples/visualizer/panels/dom.ts'
+import { restoreTheme } from '../../examples/visualizer/panels/theme.ts'
+import { defaultRecording, firstElectionTime } from '../../examples/visualizer/session/default-run.ts'
+import { leaderOf } from '../../examples/visualizer/trace/view.ts'
+
+const style = `
+  body > :not(#main), #side { display: none }
+  body #main { grid-template: minmax(0, 1fr) auto / minmax(0, 1fr); overflow: hidden }`
+document.head.append(h('style', {}, style))
+restoreTheme()
+addEventListener('storage', restoreTheme)
+
+const run = defaultRecording(7)
+const recording = { ...run, config: { ...run.config, voters: 3 } }
+const app = new App(recording)
+app.seek(firstElectionTime(recording))
+app.player.slowdown = 8
+
+const button = h('button', { class: 'main', onclick: toggleCrash }, 'Crash the leader')
+byId('tools').append(button)
+function toggleCrash(): void {
+  const down = app.view.nodes.find(({ isUp }) => !isUp)
+  if (down === undefined && leaderOf(app.view) === null) return
+  app.act(down === undefined ? { kind: 'crash', node: 'leader' } : { kind: 'restart', node: down.id })
+  button.textContent = down === undefined ? 'Restart it' : 'Crash the leader'
+}
+
+let writes = 0
+let writtenAt = 0
+function onAnimationFrame(now: number): void {
+  requestAnimationFrame(onAnimationFrame)
+  app.tick(now)
+  if (app.player.t > writtenAt + 400_000 && leaderOf(app.view) !== null) {
+    writtenAt = app.player.t
+    app.act({ kind: 'submit', node: 'leader', key: 'x', value: String(++writes) })
+  }
+  app.draw(now)
+}
+requestAnimationFrame(onAnimationFrame)

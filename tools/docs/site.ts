@@ -1,0 +1,92 @@
+/** Writes the pages to the folder `pages`, builds them with VitePress, adds the visualizer and checks the result. */
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { type DefaultTheme, serve } from 'vitepress'
+import { addApi } from './api.ts'
+import { sidebars } from './contents.ts'
+import { findBrokenLinks } from './links.ts'
+import { collectPages, type Pages, pathOf } from './pages.ts'
+import { checkSearch } from './search.ts'
+import { buildVisualizer, checkLessonLinks } from './visualizer.ts'
+
+const root = import.meta.dirname
+const srcDir = join(root, 'pages')
+const outDir = resolve('docs/api')
+
+/** Returns the problems that it finds. */
+export async function buildSite(base: string): Promise<string[]> {
+  for (const folder of [srcDir, outDir]) rmSync(folder, { recursive: true, force: true })
+  const listed = Object.values(sidebars).flatMap((sidebar) => Object.values(sidebar).flat())
+  const { pages, assets } = collectPages(listed)
+  const navigation = navigationOf(pages, await addApi(pages))
+  for (const [path, text] of pages) write(path, text)
+  for (const [path, content] of assets) write(`public${path}`, content)
+  write('index.md', readFileSync(join(root, 'home.md')))
+  write('navigation.json', JSON.stringify(navigation))
+
+  const warnings = runVitePress(base)
+  if (warnings.length > 0) return warnings
+
+  const orphans = list('docs', '.md').filter((file) => !pages.has(pathOf(`docs/${file}`)))
+  return [
+    ...(await buildVisualizer(outDir)),
+    ...orphans.map(
+      (file) => `docs/${file} is not on the site. Link to it, or add it to tools/docs/contents.ts`,
+    ),
+    ...findBrokenLinks(outDir, list(outDir, '.html'), base),
+    ...checkLessonLinks(pages),
+    ...(await checkSearch(outDir)),
+  ]
+}
+
+export async function serveSite(base: string): Promise<void> {
+  await serve({ root, base })
+}
+
+/** Returns the warnings and errors. The process is separate because tsx would slow down the import of each page. */
+function runVitePress(base: string): string[] {
+  const args = [join(root, 'node_modules/vitepress/bin/vitepress.js'), 'build', root, `--base=${base}`]
+  const env = { ...process.env, NO_COLOR: '1' }
+  const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
+  const lines = stderr.split('\n').filter((line) => !/^$|^\S+ (building|rendering) .*\.\.\.$/.test(line))
+  return status === 0 ? lines : [...lines, 'VitePress has failed']
+}
+
+/** Returns the links in the header, and the sidebars by the paths of their pages. */
+function navigationOf(pages: Pages, api: DefaultTheme.SidebarItem[]): DefaultTheme.Config {
+  const sidebar: DefaultTheme.SidebarMulti = { '/api/': api }
+  const nav: DefaultTheme.NavItem[] = Object.entries(sidebars).map(([name, sections]) => {
+    const items = Object.entries(sections).map(([text, files]) => ({
+      text,
+      items: files.map(pathOf).map((link) => ({ text: titleOf(pages.get(link) ?? ''), link })),
+    }))
+    const links = items.flatMap((section) => section.items.map(({ link }) => link))
+    const prefixes = [...new Set(links.map((link) => /^\/[^/.]+/.exec(link)?.[0] ?? link))]
+    for (const prefix of prefixes) sidebar[prefix] = items
+    return { text: name, link: links[0] ?? '/', activeMatch: `^(${prefixes.join('|')})` }
+  })
+  nav.splice(1, 0, { text: 'API', link: '/api/', activeMatch: '^/api/' })
+  nav.push({ text: 'Learn Raft', link: '/visualizer/index.html', target: '_self' })
+  return { nav, sidebar }
+}
+
+function titleOf(page: string): string {
+  return (
+    /^# (.+)/m
+      .exec(page)?.[1]
+      ?.replaceAll('`', '')
+      .replace(/^quorate$/, 'Overview') ?? ''
+  )
+}
+
+function write(path: string, content: string | Buffer): void {
+  mkdirSync(dirname(join(srcDir, path)), { recursive: true })
+  writeFileSync(join(srcDir, path), content)
+}
+
+function list(directory: string, extension: string): string[] {
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  return files.filter((name) => name.endsWith(extension))
+}

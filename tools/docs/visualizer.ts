@@ -1,0 +1,35 @@
+/** Makes the visualizer a part of the site. */
+
+import { join } from 'node:path'
+// Not the older Vite that VitePress has installed in this folder.
+import { build, createLogger } from '../../node_modules/vite/dist/node/index.js'
+import { lessons } from '../../examples/visualizer/lessons/index.ts'
+import type { Pages } from './pages.ts'
+
+/** Builds the visualizer, with a link to the site in its header, and the cluster of the landing page. Returns any problem. */
+export async function buildVisualizer(outDir: string): Promise<string[]> {
+  const customLogger = createLogger('warn')
+  const variants: Record<string, (html: string) => string> = {
+    visualizer: (html) => html.replace('</head>', '<link rel="help" href="../index.html" /></head>'),
+    cluster: (html) => html.replace('./main.ts', '../../tools/docs/embed.ts'),
+  }
+  for (const [folder, handler] of Object.entries(variants))
+    await build({
+      configFile: 'examples/visualizer/vite.config.ts',
+      logLevel: 'warn',
+      customLogger,
+      plugins: [{ name: 'site', transformIndexHtml: { order: 'pre', handler } }],
+      // The timings would cause a warning on a busy machine.
+      build: { outDir: join(outDir, folder), rolldownOptions: { checks: { bundlerTimings: false } } },
+    })
+  return customLogger.hasWarned ? ['Vite has printed a warning for the visualizer'] : []
+}
+
+/** Returns a line for each link to a lesson that does not exist. */
+export function checkLessonLinks(pages: Pages): string[] {
+  return [...pages].flatMap(([path, text]) =>
+    [...text.matchAll(/\/visualizer\/index\.html#lesson=([\w-]*)/g)]
+      .filter(([, name]) => !lessons.some((lesson) => lesson.name === name))
+      .map(([, name]) => `${path}: there is no lesson "${name}"`),
+  )
+}
