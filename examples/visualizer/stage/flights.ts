@@ -49,7 +49,8 @@ export class FlightLayer {
       this.#drawn.delete(flight)
     }
     this.#layout = layout
-    setAttr(this.labels, 'class', flights.size > maxLabeled ? 'crowded' : '')
+    for (const layer of [this.arrows, this.labels])
+      layer.classList.toggle('crowded', flights.size > maxLabeled)
     for (const flight of flights) {
       const curve = curveOf(flight, layout)
       if (curve === null) continue
@@ -99,7 +100,10 @@ function renderLoss(loss: LossView, t: number, layout: Layout): SVGElement[] {
   if (curve === null || age > 1) return []
   const fraction = fractionBeforeWall(curve, wallsOf(layout)) ?? 1
   const [{ from }, end] = [curve, pointOn(curve, fraction)]
-  const props = { class: `message ${styleOf(loss.message).kind} arrow lost`, opacity: 0.5 * (1 - age) }
+  const props = {
+    class: `message ${styleOf(loss.message).kind} arrow lost`,
+    style: `stroke-opacity: ${0.5 * (1 - age)}`,
+  }
   const cross = `M${end.x - 4} ${end.y - 4}l8 8m0 -8l-8 8`
   return [s('g', props, s('path', { d: `M${from.x} ${from.y}L${end.x} ${end.y}${cross}` }))]
 }

@@ -15,13 +15,15 @@ const site = await useSite({ allowErrors: true })
 
 const pollOptions = { timeout: 15_000 }
 
-/** A live page never pauses, so it must not outlive its test. Without motion, it leaves more CPU time to the cluster. */
+/** A live page never pauses, so it must not outlive its test. */
 async function openLive(hosts: string): Promise<Page> {
   const page = await site.open(`#live=${hosts}`, {
     reducedMotion: 'reduce',
     viewport: { width: 1000, height: 640 },
   })
   onTestFinished(() => page.context().close())
+  // Headless Chromium paints in software. At the full frame rate, it takes the CPU time that the cluster needs.
+  await page.evaluate('requestAnimationFrame = (draw) => setTimeout(() => draw(performance.now()), 200)')
   return page
 }
 

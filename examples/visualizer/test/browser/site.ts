@@ -102,14 +102,10 @@ export async function advance(page: Page, ms: number): Promise<void> {
 
 /** Waits for a leader other than `previous` and returns its name. */
 export async function waitForLeader(page: Page, previous = '–'): Promise<string> {
-  await page.waitForFunction(
-    (other) => {
-      const text = document.querySelectorAll('#bar dd')[1]?.textContent ?? '–'
-      return text !== '–' && text !== other
-    },
-    previous,
-    { timeout: 20_000 },
-  )
+  await page.waitForFunction((other) => {
+    const text = document.querySelectorAll('#bar dd')[1]?.textContent ?? '–'
+    return text !== '–' && text !== other
+  }, previous)
   return (await readHeader(page)).leader
 }
 
