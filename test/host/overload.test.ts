@@ -159,10 +159,11 @@ describe('a host under load', () => {
   })
 
   hostTest('groups that share a database take turns, and the excess is refused', async (cluster) => {
-    const database =
-      (queue: Promise<unknown> = Promise.resolve()) =>
-      () =>
+    const database = (): (() => ListMachine) => {
+      let queue = Promise.resolve()
+      return () =>
         Object.assign(new ListMachine(), { apply: () => (queue = queue.then(() => cluster.sleep(200))) })
+    }
     cluster.options = limits({ minWindow: 8 })
     const [a] = await Promise.all(
       ['a', 'b', 'c'].map((name) => cluster.start(name, { stateMachine: database() })),

@@ -52,5 +52,7 @@ const minSlots = 2
 const maxIdleSlots = 4096
 
 function emptySlots(length: number): undefined[] {
-  return new Array<undefined>(length).fill(undefined)
+  const slots: undefined[] = []
+  while (slots.length < length) slots.push(undefined)
+  return slots
 }

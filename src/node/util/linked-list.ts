@@ -38,7 +38,8 @@ export class LinkedList<Item> {
     else previous.next = next
     if (next === null) this.#last = previous
     else next.previous = previous
-    link.previous = link.next = null
+    link.previous = null
+    link.next = null
     this.#size--
     return true
   }

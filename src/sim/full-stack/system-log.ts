@@ -99,8 +99,9 @@ export class SystemLog {
   executed(envelope: Envelope, state: SystemState): void {
     const { index, term, revision } = state
     // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the same keys.
+    // It evicts them again with its next lookup, so only the state after a command is comparable.
     const keyCount = this.#keyCounts.get(revision) ?? state.keys.size
-    if (keyCount !== state.keys.size)
+    if (envelope.operation.type === 'command' && keyCount !== state.keys.size)
       this.#world.violated(
         'SystemState',
         `a replica has ${state.keys.size} keys at index ${index}, and another ${keyCount}`,
