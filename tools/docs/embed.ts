@@ -18,6 +18,7 @@ const recording = { ...run, config: { ...run.config, voters: 3 } }
 const app = new App(recording)
 app.seek(firstElectionTime(recording))
 app.player.slowdown = 8
+app.scope = { ...app.scope, parts: new Set([...app.scope.parts].filter((part) => part !== 'heartbeats')) }
 
 const button = h('button', { class: 'main', onclick: toggleCrash }, 'Crash the leader')
 byId('tools').append(button)

@@ -47,11 +47,12 @@ function convert(file: string, linked: Set<string>): string {
   if (!isDirectory && extname(file) !== '.md') return sourcePage(file)
   const resolve = (path: string): string => posix.join(isDirectory ? file : posix.dirname(file), path)
   const text = isDirectory ? directoryPage(file) : readFileSync(file, 'utf8')
+  const visualizer = posix.relative(posix.dirname(pathOf(file)), '/visualizer/index.html')
   return text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
     if (diagram !== undefined) return inlineDiagram(resolve(diagram))
-    // In a clone, the links to lessons lead to `npm run visualizer`. The target bypasses the router of the site.
-    if (link?.startsWith(pageAddress) === true)
-      return `](/visualizer/index.html${new URL(link).hash}){target=_self}`
+    // In a clone, the links to lessons lead to `npm run visualizer`. The target bypasses the router of the site,
+    // which then does not add the base path either.
+    if (link?.startsWith(pageAddress) === true) return `](${visualizer}${new URL(link).hash}){target=_self}`
     if (link === undefined || /^(#|[a-z]+:)/.test(link)) return match
     const [path = '', anchor = ''] = link.split(/(?=#)/)
     linked.add(resolve(path))

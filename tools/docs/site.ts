@@ -47,7 +47,9 @@ export async function serveSite(base: string): Promise<void> {
 
 /** Returns the warnings and errors. The process is separate because tsx would slow down the import of each page. */
 function runVitePress(base: string): string[] {
-  const args = [join(root, 'node_modules/vitepress/bin/vitepress.js'), 'build', root, `--base=${base}`]
+  const program = join(root, 'node_modules/vitepress/bin/vitepress.js')
+  // A larger young generation saves much of the time spent in garbage collection.
+  const args = ['--max-semi-space-size=128', program, 'build', root, `--base=${base}`]
   const env = { ...process.env, NO_COLOR: '1' }
   const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
   const lines = stderr.split('\n').filter((line) => !/^$|^\S+ (building|rendering) .*\.\.\.$/.test(line))

@@ -28,7 +28,7 @@ export async function buildVisualizer(outDir: string): Promise<string[]> {
 /** Returns a line for each link to a lesson that does not exist. */
 export function checkLessonLinks(pages: Pages): string[] {
   return [...pages].flatMap(([path, text]) =>
-    [...text.matchAll(/\/visualizer\/index\.html#lesson=([\w-]*)/g)]
+    [...text.matchAll(/visualizer\/index\.html#lesson=([\w-]*)/g)]
       .filter(([, name]) => !lessons.some((lesson) => lesson.name === name))
       .map(([, name]) => `${path}: there is no lesson "${name}"`),
   )
