@@ -117,8 +117,8 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     for (const chunk of serialize(stored)) {
       chunks.push(chunk)
       while (this.#slice.isOver()) await this.#slice.next()
-      // `stop()` waits for this method.
-      if (lifecycle.hasStopped()) lifecycle.assertServing()
+      // `stop()` waits for this method, but a stopped node does not read the chunks to their end.
+      if (lifecycle.hasStopped()) return serialize(stored)
     }
     return { serialize: () => chunks }
   }
