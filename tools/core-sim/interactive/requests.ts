@@ -53,12 +53,13 @@ export class Requests {
     })
   }
 
-  /** The text follows the command, where the state machine takes it for padding. */
+  /** The text follows the command as UTF-16, where the state machine takes it for padding. */
   #encode(client: number, key: number, request: Extract<Request, { kind: 'submit' }>): Uint8Array {
     const value = this.#numberOf(request.value)
     const command = encodeCommand({ kind: 'put', client, serial: 1, key, value, expected: 0 }, 0)
-    const text = new TextEncoder().encode(JSON.stringify([request.key, request.value]))
-    return Uint8Array.from([...command, ...text])
+    const text = JSON.stringify([request.key, request.value])
+    const units = Uint16Array.from({ length: text.length }, (_, index) => text.charCodeAt(index))
+    return Uint8Array.from([...command, ...new Uint8Array(units.buffer)])
   }
 
   #numberOf(text: string): number {
@@ -73,6 +74,8 @@ export function readWrite(data: Uint8Array): { readonly key: string; readonly va
   if (command === null) return null
   if (command.client < firstNumber)
     return { key: `k${command.key}`, value: `${command.kind === 'append' ? '…' : ''}${command.value}` }
-  const [key, value] = JSON.parse(new TextDecoder().decode(data.subarray(commandLength))) as [string, string]
+  const units = new Uint16Array(data.slice(commandLength).buffer)
+  const text = Array.from(units, (unit) => String.fromCharCode(unit)).join('')
+  const [key, value] = JSON.parse(text) as [string, string]
   return { key, value }
 }
