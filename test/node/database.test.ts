@@ -87,6 +87,25 @@ clusterTest('a new member receives a snapshot made on demand, which is then dele
   expect(await cluster.converged()).toHaveLength(21)
 })
 
+for (const delayMs of [0, 3000])
+  clusterTest(
+    `a copy is deleted if its follower is removed ${delayMs} ms after a failure`,
+    async (cluster) => {
+      const { leader, machine } = await bootstrapOnDisk(cluster, 1)
+      const host = cluster.host(1)
+      await cluster.start(2)
+      await leader.changeMembership({ add: 2, as: 'learner' })
+      await cluster.until(() => machine(1).calls.includes('snapshot'))
+      cluster.crash(2)
+      await cluster.until(() => host.logs.some(({ message }) => message.startsWith('could not send')))
+      await cluster.sleep(delayMs)
+      expect(host.snapshotFiles).toHaveLength(1)
+      await leader.changeMembership({ remove: 2 })
+      await cluster.sleep(3000)
+      expect(host.snapshotFiles).toEqual([])
+    },
+  )
+
 for (const crashAt of ['before', 'after'])
   clusterTest(
     `a recovery skips ahead despite a crash ${crashAt} its snapshot is written`,

@@ -319,8 +319,28 @@ export class Snapshots {
     if (isNeeded())
       core.request((raw) => raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure'))
     if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
-    // After a failure, the copy is kept for the next attempt.
-    if (this.#outgoing.size === 0 && !('error' in result)) await this.#snapshotter.setCopy(null)
+    if (this.#outgoing.size > 0) return
+    if ('error' in result && this.#mayNeedSnapshot(to)) this.#keepCopyFor(to)
+    else await this.#snapshotter.setCopy(null)
+  }
+
+  #mayNeedSnapshot(follower: NodeId): boolean {
+    const { progress } = this.#parts.core.status()
+    return progress.some(({ id, state }) => id === follower && state !== 'StateReplicate')
+  }
+
+  /**
+   * Keeps the copy after a failed transfer, for the next attempt. No attempt follows if the follower is removed or catches
+   * up, or if this node steps down. The copy is then deleted, because an idle node would otherwise keep it forever.
+   */
+  #keepCopyFor(follower: NodeId): void {
+    const { lifecycle, tasks } = this.#parts
+    tasks.watch(() => {
+      if (this.#outgoing.size > 0 || lifecycle.hasStopped()) return true
+      if (this.#mayNeedSnapshot(follower)) return false
+      void tasks.spawn(this.#snapshotter.setCopy(null))
+      return true
+    })
   }
 
   /** Waits for a slot, and sends the data. */
