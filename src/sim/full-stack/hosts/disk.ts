@@ -104,6 +104,11 @@ export class HostDisk extends Disk<SharedWal> {
     this.#deletions.set(name, true)
   }
 
+  /** Returns whether the current WAL has an intact log of that name, or the host has deleted it from there. */
+  hasOrHasDeleted(name: string): boolean {
+    return this.logs.has(name) || this.#deletions.has(name)
+  }
+
   override wipe(): void {
     super.wipe()
     this.logReplaced()

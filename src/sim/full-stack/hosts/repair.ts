@@ -1,9 +1,11 @@
 /** Corrupt data and a missing volume on hosts. A host must replace each replica whose group has a quorum without it. */
 
+import type { NodeId } from '../../../core/types.ts'
 import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import { concatChunks } from '../../../node/util/chunks.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
+import { logName } from './disk.ts'
 
 const limitMs = 30_000
 
@@ -21,8 +23,8 @@ export function corruptHost({ world }: HostDeployment, computer: HostComputer, r
   if (rng.below(3) > 0) computer.kill('crash')
 }
 
-/** Flips a bit in a record of an idle host. All its replicas but one must continue under their ids. */
-export async function damageRecord({ world, running }: HostDeployment): Promise<void> {
+/** Flips a bit in a record of an idle host. All its replicas but one must continue under their ids, or have moved. */
+export async function damageRecord({ world, running, catalogs }: HostDeployment): Promise<void> {
   if (running.length < 3) return
   const rng = world.rng.fork('record')
   const { computer, host } = rng.pick(running)
@@ -33,7 +35,14 @@ export async function damageRecord({ world, running }: HostDeployment): Promise<
   computer.kill('crash')
   if (!(await world.waitFor(() => computer.running?.host.health() === 'ready', limitMs)))
     world.violated('Liveness', `host ${computer.number} does not become ready after damage to a record`)
-  const lost = before.filter(({ id }) => computer.running?.replicas.has(id) !== true)
+  // The restart may outlast the autopilot's timeouts, above all if the host must rejoin the catalog. The autopilot then
+  // moves intact replicas to other hosts, as after any outage. A replica whose log the restart has lost still counts.
+  const hasMoved = (group: string, id: NodeId): boolean =>
+    catalogs.at(-1)?.groups.get(group)?.target.includes(computer.name) === false &&
+    computer.disk.hasOrHasDeleted(logName(group, id))
+  const lost = before.filter(
+    ({ group, id }) => computer.running?.replicas.has(id) !== true && !hasMoved(group, id),
+  )
   if (lost.length > 1)
     world.violated(
       'StorageDurability',
