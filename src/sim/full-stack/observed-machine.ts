@@ -94,6 +94,8 @@ export class ObservedMachine {
   readonly #busy = { step: 0, ms: 0 }
   /** The number of commands that the state includes. Snapshots and databases store it. */
   #position = 0
+  /** The number of `slowSnapshot` delays in progress. */
+  #delays = 0
   /** The number of snapshot views that have not been released. */
   openViews = 0
   /** The node's live state, which has the index of the entry being applied. */
@@ -141,6 +143,11 @@ export class ObservedMachine {
   /** The number of applied commands, without those of an open transaction. */
   get committedPosition(): number {
     return this.#begunAt ?? this.#position
+  }
+
+  /** Whether an injected fault is delaying a snapshot, a restore or `apply`. */
+  get isDelayed(): boolean {
+    return this.#delays > 0 || this.#isStalled
   }
 
   /** Makes one of the methods whose failure stops the node throw. */
@@ -546,7 +553,10 @@ export class ObservedMachine {
 
   async #delay(): Promise<void> {
     const meanMs = this.#world.faults.rate('slowSnapshot') * (this.#isSlow ? 10 : 1)
-    if (meanMs > 0) await this.#sleep(meanMs)
+    if (meanMs === 0) return
+    this.#delays++
+    await this.#sleep(meanMs)
+    this.#delays--
   }
 
   #sleep(meanMs: number): Promise<void> {

@@ -14,6 +14,7 @@ import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'
 import type { Disk, DiskUser } from './disk.ts'
+import type { ObservedMachine } from './observed-machine.ts'
 import { type MessageObserver, SimulatedTransport, type Wire } from './transport.ts'
 import type { World } from './world.ts'
 
@@ -73,8 +74,8 @@ export abstract class Process implements DiskUser {
     | (Pick<RaftNode<unknown, unknown>, 'health' | 'revoke'> & { stop(options: StopOptions): Promise<void> })
     | null
 
-  /** The number of snapshot views that the state machines have returned, and that have not been released. */
-  protected abstract get openViews(): number
+  /** The state machines that this process has created, including those of replicas that have stopped. */
+  protected abstract get machines(): readonly ObservedMachine[]
 
   abstract start(): Promise<void>
 
@@ -115,7 +116,9 @@ export abstract class Process implements DiskUser {
     const { disk } = this.#computer
     if (service === null || this.isStopping) return
     this.isStopping = true
-    const mayStall = this.world.faults.isActive
+    // An injected delay can outlast the fault phase by several seconds. The service cannot interrupt a call to the state
+    // machine, so it is right to report a timeout if it is stopped during such a delay.
+    const mayStall = this.world.faults.isActive || this.machines.some(({ isDelayed }) => isDelayed)
     try {
       await this.call('stop()', this.stopLimitMs, () =>
         service.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),
@@ -124,7 +127,7 @@ export abstract class Process implements DiskUser {
       const { openFiles } = disk.files
       if (openFiles > 0)
         this.world.violated('BoundedResources', `node ${this.number} left ${openFiles} files open`)
-      if (this.openViews > 0)
+      if (this.machines.some(({ openViews }) => openViews > 0))
         this.world.violated('BoundedResources', `node ${this.number} did not release a snapshot view`)
       this.exit()
     } catch (error) {

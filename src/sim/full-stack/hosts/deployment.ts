@@ -121,7 +121,7 @@ export class HostProcess extends Process {
   protected override readonly stopLimitMs = 6_000
   readonly #deployment: HostDeployment
   readonly #explainedErrors = new WeakSet<Error>()
-  readonly #machines: ObservedMachine[] = []
+  protected readonly machines: ObservedMachine[] = []
   #replicaStarts = 0
   #catalog: ObservedCatalog | null = null
   /** The transport carries only the catalog's messages one by one. */
@@ -147,10 +147,6 @@ export class HostProcess extends Process {
 
   get service(): SimulatedHost | null {
     return this.host
-  }
-
-  protected get openViews(): number {
-    return this.#machines.reduce((sum, machine) => sum + machine.openViews, 0)
   }
 
   async start(): Promise<void> {
@@ -291,7 +287,7 @@ export class HostProcess extends Process {
     if (!wal.logs().includes(logName(group, id)))
       this.world.violated('GroupLifecycle', `${replica.label} has a database, but no log`)
     this.replicas.set(id, replica)
-    this.#machines.push(replica.machine)
+    this.machines.push(replica.machine)
     return replica
   }
 

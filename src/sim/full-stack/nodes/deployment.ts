@@ -250,8 +250,8 @@ export class NodeProcess extends Process implements MessageObserver {
     return this.node
   }
 
-  protected get openViews(): number {
-    return this.machine.openViews
+  protected get machines(): readonly ObservedMachine[] {
+    return [this.machine]
   }
 
   async start(): Promise<void> {
