@@ -141,6 +141,21 @@ describe('locks', () => {
       ])
     },
   )
+
+  clusterTest('the lease of a dead holder ends although the leader keeps changing', async (cluster) => {
+    const on = await start(cluster, { locks: locks() })
+    await on(1).locks.acquire('dead', { ttlMs: 5000 })
+    cluster.crash(1)
+    let isGranted = false
+    void on(3)
+      .locks.acquire('dead')
+      .then(() => (isGranted = true))
+    for (let i = 0; i < 6; i++) {
+      await cluster.sleep(2000)
+      await cluster.node(2).transferLeadership(2 + (i % 2))
+    }
+    expect(isGranted).toBe(true)
+  })
 })
 
 describe('scheduler', () => {

@@ -65,10 +65,11 @@ test('admits a node and the quorate command with the secret, but not with the to
   await cluster.ready(2)
   for (const args of [
     ['member', 'promote', 'n2'],
-    ['status'],
     ['backup', `${cluster.dataDirectory(1)}.backup`],
   ])
     expect(await cluster.quorate(2, ...args)).toMatchObject({ code: 0 })
+  // The members learn of each other's health from periodic reports.
+  await expect.poll(() => cluster.quorate(2, 'status'), { timeout: 20_000 }).toMatchObject({ code: 0 })
   expect((await cluster.request(2, 'GET', '/status')).json['voters']).toEqual(['n1', 'n2'])
 })
 

@@ -8,8 +8,8 @@ import type { CommandContext } from '../definition.ts'
 
 interface Request {
   readonly ttlMs: number
-  /** The term in which the lease last started. */
-  term: number
+  /** The term of the last claim or renewal, or `null` once a later leader has restarted the lease. */
+  term: number | null
   /** `null` until the request has been granted. */
   token: number | null
 }
@@ -70,12 +70,16 @@ export const lockCommands: LockCommands = {
   },
 }
 
-/** Ends a lease, unless it began under an earlier leader. Nobody could renew during the election, so it then starts again. */
+/**
+ * Ends a lease, unless it began under an earlier leader. Nobody could renew during the election, so it then starts again.
+ * It does so only once: if leaders changed more often than once per lease, a dead member would keep its lock forever.
+ */
 export function expireLease(context: Context, key: string): void {
   const [name, id] = JSON.parse(key) as [string, string]
   const request = context.state.queues.get(name)?.get(id) as Request
-  if (request.term === context.term) lockCommands.release(context, name, id)
-  else startLease(context, name, id, request)
+  if (request.term === null || request.term === context.term) return lockCommands.release(context, name, id)
+  startLease(context, name, id, request)
+  request.term = null
 }
 
 function startLease({ term, setTimer }: Context, name: string, id: string, request: Request): void {
