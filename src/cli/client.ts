@@ -225,7 +225,7 @@ export class Client {
   }
 }
 
-/** A leader knows the most. A member that has been removed, or has no cluster yet, knows the least. */
+/** Sorts leaders first, then followers, then members without a leader, and last those that are removed or have no cluster. */
 function byReliability(a: Reached, b: Reached): number {
   const rank = ({ name, health, leader, members }: Reached): number => {
     if (health === 'removed' || members.length === 0) return 3

@@ -79,7 +79,7 @@ export class Checksums {
       this.#propose(this.#own)
     } catch (error) {
       log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
-      // A state without a checksum often cannot be serialized either. The next snapshot may be days away, so find out now.
+      // The same cause often makes snapshots fail. Taking one now reports that, whereas the next regular one may be days away.
       snapshots.request()
     }
     tasks.wake()
