@@ -99,6 +99,17 @@ clusterTest(
   },
 )
 
+clusterTest('a wiped leader does not send its request to join to its former id', async (cluster) => {
+  await bootstrapNamed(cluster)
+  cluster.wipe(1)
+  await start(cluster, 1)
+  await ready(cluster)
+  const retries = cluster.host(1).logs.filter(({ message }) => message.startsWith('cannot join'))
+  expect(new Set(retries.map(({ message }) => message))).toEqual(
+    new Set(['cannot join the cluster yet; retrying: the cluster has no leader']),
+  )
+})
+
 clusterTest('a wiped majority neither joins nor bootstraps another cluster', async (cluster) => {
   await bootstrapNamed(cluster)
   for (const host of [2, 3]) cluster.wipe(host)

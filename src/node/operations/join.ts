@@ -146,7 +146,11 @@ export async function joinCluster(
       )
     for (const { cluster } of responses) assertVersion(cluster.version ?? 1, options.version)
     let problem = response === undefined ? problems : 'the cluster has no leader'
-    if (response !== undefined && response.leader !== null) {
+    // If the leader was wiped and is now this node, its followers go on naming it until they have elected another.
+    const isFormerSelf = response?.members.some(
+      (member) => member.id === response.leader && member.name === name && member.address === address,
+    )
+    if (response !== undefined && response.leader !== null && isFormerSelf === false) {
       // The leader must be reachable even if it has this node's name, so that it can refuse the request.
       peers.introduce(
         response.members.filter((member) => member.name !== name || member.id === response.leader),
