@@ -213,11 +213,13 @@ export const clusterCommands: Commands = {
     example: 'activate',
     async run(invocation) {
       const { client, views } = await connect(invocation)
-      const [{ endpoint, version: current, members }] = views
+      const [{ endpoint, version: current, members, blockedBy }] = views
       const newest = Math.max(current, ...members.map((member) => member.version ?? 1))
+      const condition =
+        blockedBy.length === 0 ? '' : ` First, these members must run it: ${blockedBy.join(', ')}.`
       if (newest > current)
         await invocation.terminal.confirm(
-          `Version ${newest} will take effect, and code of version ${current} will no longer start.`,
+          `Version ${newest} will take effect, and code of version ${current} will no longer start.${condition}`,
           invocation.values.yes === true,
         )
       const version = newest > current ? await client.call(endpoint, { type: 'activateVersion' }) : current

@@ -54,9 +54,15 @@ export function formatStatus(
   }
   for (const { problem, nextStep } of findings)
     lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
-  for (const { endpoint, error } of failures)
-    if (!members.some(({ address, isAlive }) => address === endpoint && !isAlive))
-      lines.push('', ...wrap(error.message).map((line) => style('dim', line)))
+  for (const { endpoint, error } of failures) {
+    const member = members.find(({ address }) => address === endpoint)
+    if (member?.isAlive === false) continue
+    const advice =
+      member === undefined && members.length > 0
+        ? '. No member has this address. If its member was removed, delete it from --endpoints.'
+        : ''
+    lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))
+  }
   return lines
 }
 

@@ -52,7 +52,8 @@ export type ArgumentSchemas<Args> = {
 export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   /**
    * Returns a new initial state, the same on every member. It is an object that holds only what the default codec
-   * supports. When a later version changes its shape, leave this function as it is and add a migration.
+   * supports. When a later version changes its shape, return the same value, add a migration, and declare the return type
+   * as the union of both shapes.
    */
   readonly state: () => State
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
@@ -78,7 +79,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
    * Converts the state when a version of the application is activated, in place or by returning a new one. A new cluster
-   * runs every migration. An exception stops the node.
+   * runs every migration. An exception stops the node. Until the activation, commands and queries receive the earlier state.
    */
   readonly migrations?:
     | Uninferred<Readonly<Record<number, (context: CommandContext<State, Event>) => State | void>>>

@@ -123,11 +123,7 @@ const handlers: Handlers = {
 
 function hostOf(member: AdministeredMember): Host {
   if (member instanceof RaftHost) return member
-  throw argumentError(
-    `${member.name} is a single node, and this command is for hosts of groups`,
-    '',
-    undefined,
-  )
+  throw argumentError(`${member.name} has no groups. This command is for hosts (\`openHost\`)`, '', undefined)
 }
 
 async function nodeOf(

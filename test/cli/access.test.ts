@@ -116,7 +116,7 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     ['{"type":"revoke","name":{}}', 'not a name'],
     ['{"type":"removeMember"}', 'a membership change'],
     ['{"type":"transferLeadership","timeoutMs":"x"}', 'timeoutMs'],
-    ['{"type":"drain"}', 'is a single node'],
+    ['{"type":"drain"}', 'has no groups'],
     [' '.repeat(2 ** 20), ''],
   ] as const) {
     const socket = await open()

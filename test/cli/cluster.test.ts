@@ -92,6 +92,8 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
   expect(logged).toContain('admin request: removeMember {"name":"a"} from 127.0.0.1')
   expect(logged).not.toContain('status')
   await untilStatus(run, 'a has been removed, but is still running')
+  await nodes[0].stop()
+  await untilStatus(at(...members), 'No member has this address')
 })
 
 test('status reports replicas that have diverged', async () => {
@@ -126,6 +128,14 @@ test('activates a version that is held back', async () => {
   await untilStatus(at(member), 'quorate activate')
   expect(await at(member)('activate --yes')).toMatchObject({ code: 0, out: 'Version 2 is in effect.\n' })
   expect(node.status().version).toBe(2)
+})
+
+test('names the members that block an activation before it asks for confirmation', async () => {
+  const { members, nodes } = await bootstrapCluster()
+  await nodes[2].stop()
+  await members[2].open({ stateMachine: { ...counter(), version: 2 } })
+  const run = at(members[0])
+  await vi.waitFor(async () => expect(flat((await run('activate')).error)).toContain('run it: a, b.'), 30_000)
 })
 
 async function withLargeState(): Promise<{ member: Member; node: Node; folder: string }> {

@@ -37,4 +37,5 @@ test.each([
     check: (states) => states.counter.value % 2 === 0,
   })
   await expect(run).rejects.toMatchObject({ invariant })
+  await expect(run).rejects.not.toHaveProperty('replay.machine')
 })

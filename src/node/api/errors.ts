@@ -64,7 +64,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
   'undecodable-command': 'Check the command, and that all nodes use the same codec',
   'version-not-active':
-    'Retry once all members are upgraded and the version is activated; see clusterStatus()',
+    'Retry once all members are upgraded and the version is activated; see `quorate status`',
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after `retryAfterMs`, or send fewer requests',

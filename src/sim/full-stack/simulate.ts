@@ -150,7 +150,7 @@ export class SimulationError extends RaftError {
   readonly replay: RunOptions
 
   /** @internal */
-  constructor({ config, failure, timeline, excludedFaults }: RunResult) {
+  constructor({ config, failure, timeline, excludedFaults }: RunResult, isBuiltIn: boolean) {
     const { invariant, message, atMs, cause } = failure as Failure
     const { seed, faultPhaseMs: durationMs, voters, groups, clients, machine } = config
     const faults = faultKinds.filter((kind) => config.faults[kind] > 0)
@@ -162,7 +162,7 @@ export class SimulationError extends RaftError {
       voters,
       ...(groups > 0 && { groups }),
       clients,
-      machine,
+      ...(isBuiltIn && { machine }),
       faults,
       ...excluded,
     }
@@ -235,6 +235,7 @@ export async function simulate(input: unknown = {}): Promise<SimulationSummary> 
     hasMachines ? toStateMachineOptions(input as SimulateMachinesOptions<Machines>) : input
   ) as AnyOptions
   const resolved = resolveOptions(options)
+  const isBuiltIn = resolved.stateMachine === null
   const calls = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   const faults: Partial<Record<FaultKind, number>> = {}
   let hash = 0
@@ -244,7 +245,7 @@ export async function simulate(input: unknown = {}): Promise<SimulationSummary> 
     const app = applicationFor(config, resolved)
     const result = await run(config, app, new Set(resolved.excludedFaults), resolved.log)
     if (result.failure !== null)
-      throw new SimulationError(resolved.shrink ? await shrink(result, app) : result)
+      throw new SimulationError(resolved.shrink ? await shrink(result, app) : result, isBuiltIn)
     hash = mix(hash, result.hash)
     simulatedMs += result.simulatedMs
     for (const outcome of ['succeeded', 'rejected', 'refused', 'unknown'] as const)
