@@ -1,32 +1,63 @@
-import { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
-import { membersFlag } from './proxy.ts'
-import type { Service, ServiceOptions } from './service.ts'
+import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import type { NodeStatus } from '../../examples/kv/api.ts'
+import { httpAddress, spawnNode } from '../../examples/kv/cli/local-node.ts'
+import { fetchStatus } from '../../examples/kv/client.ts'
+import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
+import type { Service } from './service.ts'
 
-/** Runs `test` on a temporary cluster of examples/kv. */
-export function runKv(options: ServiceOptions, test: (service: Service) => Promise<boolean>): Promise<void> {
-  const extraArgs = (): string[] => [membersFlag(options.members), '--snapshot-entries=2000']
-  return LocalCluster.run({ ...options, extraArgs }, (cluster) =>
-    test({
-      cluster,
-      findLeader: () => findLeader(cluster),
-      waitForConvergence: () => waitForConvergence(cluster),
-    }),
-  )
-}
+/** A node counts as caught up if it is fewer than this many entries behind. */
+const maxLag = 2000
 
-async function findLeader(cluster: LocalCluster): Promise<number | undefined> {
-  const { ids } = cluster
-  const statuses = await Promise.all(ids.map((id) => cluster.status(id, { timeoutMs: 500 })))
-  const [leader] = statuses
-    .flatMap((status, i) => (status?.role === 'leader' ? { id: ids[i], term: status.term } : []))
-    .sort((a, b) => b.term - a.term)
-  return leader?.id
-}
+/** A cluster of examples/kv. */
+export class Kv extends ProcessCluster implements Service {
+  readonly #extraArgs: readonly string[]
 
-async function waitForConvergence(cluster: LocalCluster): Promise<void> {
-  await cluster.waitFor('all replicas to have the same state', async () => {
-    const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id, { digest: true })))
-    const states = new Set(statuses.map((status) => status && `${status.applied} ${status.digest}`))
-    return states.size === 1 && !states.has(null) ? true : null
-  })
+  /** @param extraArgs - additional arguments of `kv start` */
+  constructor(options: ClusterOptions, extraArgs: readonly string[] = []) {
+    super(options, 'examples/kv/main.ts')
+    this.#extraArgs = extraArgs
+  }
+
+  protected spawn(id: number): ChildProcessWithoutNullStreams {
+    return spawnNode([this.program], this.options, id, ['--verbose', ...this.#extraArgs])
+  }
+
+  /** Returns the status of each node, or `null` if it does not respond. */
+  statuses({ timeoutMs = 2000, digest = false } = {}): Promise<(NodeStatus | null)[]> {
+    return Promise.all(
+      this.ids.map(async (id) => {
+        const status = await fetchStatus(httpAddress(this.options.port, id), timeoutMs, { digest })
+        // The port may belong to another cluster, which must not receive the load.
+        return status?.pid === this.pid(id) ? status : null
+      }),
+    )
+  }
+
+  waitUntilReady(): Promise<void> {
+    return this.waitUntil('all nodes to follow one leader', async () => {
+      const statuses = await this.statuses()
+      const commit = Math.max(...statuses.map((status) => status?.commit ?? 0))
+      return statuses.every(
+        (status) =>
+          status?.health === 'ready' &&
+          status.leader === statuses[0]?.leader &&
+          commit - status.applied < maxLag,
+      )
+    })
+  }
+
+  async findLeader(): Promise<number | undefined> {
+    const [leader] = (await this.statuses({ timeoutMs: 500 }))
+      .flatMap((status, i) => (status?.role === 'leader' ? { id: this.ids[i], term: status.term } : []))
+      .sort((a, b) => b.term - a.term)
+    return leader?.id
+  }
+
+  waitForConvergence(): Promise<void> {
+    return this.waitUntil('all replicas to have the same state', async () => {
+      const statuses = await this.statuses({ digest: true })
+      const states = new Set(statuses.map((status) => status && `${status.applied} ${status.digest}`))
+      return states.size === 1 && !states.has(null)
+    })
+  }
 }

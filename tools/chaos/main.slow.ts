@@ -1,3 +1,4 @@
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
@@ -53,10 +54,6 @@ test('exits with 2 before the run if the history cannot be written', async () =>
   expectExit(await runFromSource(`chaos --minutes=60 --history=${history}`), 2, 'ENOENT')
 })
 
-test('exits with 2 on an invalid option', async () => {
-  expectExit(await runFromSource('chaos --minutes=few'), 2, 'Expected a positive number')
-})
-
 test('exits with 2 if a node cannot start', async () => {
   const port = randomBasePort()
   await stubServer({}, port)
@@ -65,4 +62,11 @@ test('exits with 2 if a node cannot start', async () => {
     2,
     'node n1 cannot start: listen EADDRINUSE',
   )
+})
+
+test('passes a short soak and removes its data', async () => {
+  const directory = temporaryDirectory()
+  const soak = `soak --minutes=0.03 --rate=50 --connections=3 --port=${randomBasePort()}`
+  expectExit(await runFromSource(soak, directory), 0, 'PASS: no put fails')
+  expect(readdirSync(directory).filter((name) => name.startsWith('quorate'))).toEqual([])
 })

@@ -13,10 +13,10 @@ import {
   type TimingOptions,
 } from '../../examples/kv/cli/options.ts'
 import { createProgram, runProgram } from '../../examples/kv/cli/program.ts'
-import { runKv } from './kv.ts'
-import type { SetLinks } from './proxy.ts'
+import { Kv } from './kv.ts'
+import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
-import { runShardedKv } from './sharded-kv.ts'
+import { ShardedKv } from './sharded-kv.ts'
 
 async function chaos(
   options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true; sharded?: true },
@@ -36,8 +36,11 @@ async function chaos(
       proxy.once('exit', (code) => reject(new Error(`The proxy exited with code ${code}`)))
     })
     const setLinks: SetLinks = (...args) => void proxy.send(args)
-    await (sharded ? runShardedKv : runKv)({ ...options, members }, async (service) => {
-      log(`${nodes} nodes in ${service.cluster.options.directory}, seed ${seed}`)
+    const service = sharded
+      ? new ShardedKv(options, members, seed)
+      : new Kv(options, [membersFlag(members), '--snapshot-entries=2000'])
+    await service.run(async () => {
+      log(`${nodes} nodes in ${service.options.directory}, seed ${seed}`)
       const report = await runChaos(service, setLinks, options, log)
       console.log(json ? JSON.stringify(report) : formatReport(report))
       return passed(report)

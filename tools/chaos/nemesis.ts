@@ -56,7 +56,7 @@ export class Nemesis {
    * cannot reach its cluster exits.
    */
   async #wipe(): Promise<void> {
-    const { cluster } = this.#service
+    const cluster = this.#service
     for (const fault of this.#active) this.#heal(fault)
     try {
       await cluster.waitUntilReady()
@@ -76,7 +76,7 @@ export class Nemesis {
   }
 
   #inject(target: number): Fault {
-    const { cluster } = this.#service
+    const cluster = this.#service
     const links = allLinks(cluster.ids)
     switch (this.#pick(['kill', 'pause', 'partition', 'one-way', 'delay'] as const)) {
       case 'kill':
@@ -117,7 +117,7 @@ export class Nemesis {
   /** Picks the leader half of the time, and a random node otherwise. */
   async #pickTarget(): Promise<number> {
     const leader = await this.#service.findLeader()
-    return leader !== undefined && this.#random() < 0.5 ? leader : this.#pick(this.#service.cluster.ids)
+    return leader !== undefined && this.#random() < 0.5 ? leader : this.#pick(this.#service.ids)
   }
 
   #pick<T>(items: readonly T[]): T {

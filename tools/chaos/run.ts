@@ -49,10 +49,10 @@ export async function runChaos(
   { minutes, clients, seed, history, staleReads }: ChaosOptions,
   log: (line: string) => void,
 ): Promise<ChaosReport> {
-  const { cluster, isIdle, keys: keyCount = 2 * clients } = service
+  const { isIdle, keys: keyCount = 2 * clients } = service
   const nemesis = new Nemesis(service, setLinks, seededRandom(seed))
   const workload = new Workload(
-    cluster.addresses,
+    service.addresses,
     { keys: keyCount, isIdle, staleReads },
     seededRandom(seed + 1),
   )
@@ -61,7 +61,7 @@ export async function runChaos(
   // A cluster that does not recover from a wipe ends the run early.
   let wipeError = null as string | null
   const isDone = (): boolean =>
-    elapsedSeconds() >= minutes * 60 || cluster.signal.aborted || wipeError !== null
+    elapsedSeconds() >= minutes * 60 || service.signal.aborted || wipeError !== null
 
   const progress = setInterval(() => {
     log(`${Math.round(elapsedSeconds())} s: ${nemesis.total} faults, ${formatCounts(workload.counts)}`)
@@ -90,10 +90,10 @@ export async function runChaos(
     violatedKeys: violations.map(({ key }) => key),
     coverage: service.coverage ?? {},
     recoveryError,
-    unexpectedExits: cluster.unexpectedExits,
+    unexpectedExits: service.unexpectedExits,
   }
   if (history === undefined && !passed(report))
-    writeFileSync(join(cluster.options.directory, 'history.ndjson'), formatHistory(operations))
+    writeFileSync(join(service.options.directory, 'history.ndjson'), formatHistory(operations))
   return report
 }
 
@@ -103,7 +103,7 @@ async function checkRecovery(service: Service, workload: Workload): Promise<stri
   } catch (error) {
     return (error as Error).message
   }
-  return (await workload.readAll(service.cluster.signal)) ? null : 'some keys cannot be read'
+  return (await workload.readAll(service.signal)) ? null : 'some keys cannot be read'
 }
 
 type Checked = Pick<

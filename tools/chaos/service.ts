@@ -1,15 +1,7 @@
-import type { LocalClusterOptions } from '../../examples/kv/cli/local-node.ts'
-import type { ProcessCluster } from '../../examples/kv/harness/process-cluster.ts'
-
-export interface ServiceOptions extends Omit<LocalClusterOptions, 'directory'> {
-  /** The proxy's addresses by node name. */
-  readonly members: Readonly<Record<string, string>>
-  readonly seed: number
-}
+import type { ProcessCluster } from './process-cluster.ts'
 
 /** A running service under test. Its nodes serve `GET` and `PUT` on `/kv/:key`. */
-export interface Service {
-  readonly cluster: ProcessCluster
+export interface Service extends ProcessCluster {
   /** Number of keys in use at a time. By default, twice the number of clients. */
   readonly keys?: number
   /** Returns whether clients should leave a key alone for now. */

@@ -1,14 +1,10 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { build } from 'esbuild'
 import { type GroupInfo, type Health, type HostMetrics, seededRandom } from 'quorate'
 import { formatAddress } from '../../examples/kv/address.ts'
 import { dataDirectory, httpAddress, nodeName, raftAddress } from '../../examples/kv/cli/local-node.ts'
-import { ProcessCluster } from '../../examples/kv/harness/process-cluster.ts'
 import { shardOf, shards } from '../../examples/sharded-kv/shard.ts'
-import type { Service, ServiceOptions } from './service.ts'
+import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
+import type { Service } from './service.ts'
 
 type HostStatus = HostMetrics & { readonly pid: number; readonly health: Health }
 
@@ -17,46 +13,20 @@ const idlePeriodMs = 1500
 const idleRatio = 0.7
 const movesPerStep = 2
 
-/** Runs `test` on a temporary cluster of examples/sharded-kv. */
-export async function runShardedKv(
-  options: ServiceOptions,
-  test: (service: Service) => Promise<boolean>,
-): Promise<void> {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-sharded-kv-'))
-  // A bundle restarts much faster than the TypeScript sources.
-  await build({
-    entryPoints: ['examples/sharded-kv/main.ts'],
-    outfile: join(directory, 'main.mjs'),
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    logLevel: 'error',
-    // Fastify needs `require`. The end of stdin means that the chaos tool has exited.
-    banner: {
-      js: `const require = (await import('node:module')).createRequire(import.meta.url)
-           process.stdin.on('end', () => process.exit(1)).resume().unref();`,
-    },
-  })
-  await new ShardedKv(options, directory).run(test)
-}
-
-class ShardedKv extends ProcessCluster implements Service {
-  readonly cluster = this
+/** A cluster of examples/sharded-kv. */
+export class ShardedKv extends ProcessCluster implements Service {
   readonly keys = 4 * shards.length
   readonly coverage = { 'completed replica moves': 0, 'observations of quiesced replicas': 0 }
-  readonly #members: ServiceOptions['members']
+  readonly #members: Readonly<Record<string, string>>
   readonly #random: () => number
   #idleShards = new Set<string>()
   #idleUntil = 0
 
-  constructor(options: ServiceOptions, directory: string) {
-    super({ ...options, directory })
-    this.#members = options.members
-    this.#random = seededRandom(options.seed + 2)
-  }
-
-  run(test: (service: Service) => Promise<boolean>): Promise<void> {
-    return this.runTest(() => test(this))
+  /** @param members - the proxy's addresses by node name */
+  constructor(options: ClusterOptions, members: Readonly<Record<string, string>>, seed: number) {
+    super(options, 'examples/sharded-kv/main.ts')
+    this.#members = members
+    this.#random = seededRandom(seed + 2)
   }
 
   protected spawn(id: number): ChildProcessWithoutNullStreams {
@@ -78,7 +48,7 @@ class ShardedKv extends ProcessCluster implements Service {
         snapshots: { everyEntries: 100, trailingEntries: 10 },
       }),
     }
-    return spawn(process.execPath, [join(directory, 'main.mjs')], { env, detached: true })
+    return spawn(process.execPath, [this.program], { env, detached: true })
   }
 
   readonly isIdle = (key: string): boolean => {
@@ -107,9 +77,7 @@ class ShardedKv extends ProcessCluster implements Service {
     const available = new Set<string>()
     let problem: string | null = null
     try {
-      await this.waitFor('all shards', async () =>
-        (problem = await this.#findProblem(available)) === null ? true : null,
-      )
+      await this.waitUntil('all shards', async () => (problem = await this.#findProblem(available)) === null)
     } catch (error) {
       throw this.signal.aborted ? error : new Error(`${(error as Error).message}: ${String(problem)}`)
     }
@@ -121,9 +89,7 @@ class ShardedKv extends ProcessCluster implements Service {
     for (const shard of shards) {
       const write = () =>
         this.#request(this.#pick(this.ids), `/kv/${probeKey(shard)}`, { method: 'PUT', body: 'probe' })
-      await this.waitFor(`${shard} to accept a write`, async () =>
-        (await write())?.status === 200 ? true : null,
-      )
+      await this.waitUntil(`${shard} to accept a write`, async () => (await write())?.status === 200)
     }
   }
 

@@ -1,25 +1,18 @@
 /** Entry point of `npm run kv -- replace`. */
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { mkdtempSync, renameSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { build } from 'esbuild'
 import { formatAddress } from '../../../examples/kv/address.ts'
-import {
-  dataDirectory,
-  httpAddress,
-  type LocalClusterOptions,
-  raftAddress,
-} from '../../../examples/kv/cli/local-node.ts'
+import { dataDirectory, httpAddress, raftAddress } from '../../../examples/kv/cli/local-node.ts'
 import { basePortOption, integerArg } from '../../../examples/kv/cli/options.ts'
 import { createProgram, runProgram } from '../../../examples/kv/cli/program.ts'
-import { ProcessCluster } from '../../../examples/kv/harness/process-cluster.ts'
 import { checkLinearizability } from '../../linearizability/index.ts'
+import { type ClusterOptions, ProcessCluster } from '../process-cluster.ts'
 import { Workload } from '../workload.ts'
 import type { MemberOptions, MemberState } from './member-process.ts'
 
-interface Options extends LocalClusterOptions {
+interface Options extends ClusterOptions {
   readonly groups: number
   readonly rounds: number
   readonly clients: number
@@ -34,7 +27,7 @@ class AutoscalingGroup extends ProcessCluster {
   #version = 1
 
   constructor(options: Options) {
-    super(options)
+    super(options, 'tools/chaos/replace/member-process.ts')
     this.#groups = options.groups
   }
 
@@ -58,13 +51,11 @@ class AutoscalingGroup extends ProcessCluster {
       version: this.#version,
       electionTimeoutMs: electionMs,
     }
-    return spawn(process.execPath, [join(directory, 'member.mjs'), JSON.stringify(member)], {
-      detached: true,
-    })
+    return spawn(process.execPath, [this.program, JSON.stringify(member)], { detached: true })
   }
 
   /** Waits until the cluster tolerates a failure again, and the current machines have all replicas. */
-  waitUntilReady(): Promise<unknown> {
+  waitUntilReady(): Promise<void> {
     const names = Array.from(this.#machines.values(), (machine) => `m${machine}`)
     return this.#waitForAll(
       `${names.join(', ')} to be the working voters`,
@@ -76,32 +67,29 @@ class AutoscalingGroup extends ProcessCluster {
     )
   }
 
-  run({ rounds, clients }: Options): Promise<void> {
-    return this.runTest(async () => {
-      const workload = new Workload(this.addresses, { keys: 2 * clients }, Math.random)
-      let isDone = false
-      const load = workload.run(clients, () => isDone)
-      try {
-        for (let round = 1; round <= rounds; round++)
-          await this.#replaceAll(round, round === Math.ceil(rounds / 2), workload)
-        await this.#waitForAll(
-          'version 2 to be in use, and the dead members to be removed',
-          ({ cluster, newCommands }) => newCommands > 0 && cluster.members.length === this.ids.length,
-        )
-      } finally {
-        isDone = true
-        await load
-      }
-      const isReadable = await workload.readAll(this.signal)
-      workload.close()
-      const { verdict, keys } = checkLinearizability(workload.recorder.operations())
-      const hasPassed = isReadable && verdict === 'linearizable'
-      const outcome = isReadable ? `the history of ${keys} keys is ${verdict}` : 'some keys cannot be read'
-      console.log(
-        `${hasPassed ? 'PASS' : 'FAIL'}: ${outcome}; operations: ${JSON.stringify(workload.counts)}`,
+  /** Replaces the machines under load, and returns whether the history is linearizable. */
+  async test({ rounds, clients }: Options): Promise<boolean> {
+    const workload = new Workload(this.addresses, { keys: 2 * clients }, Math.random)
+    let isDone = false
+    const load = workload.run(clients, () => isDone)
+    try {
+      for (let round = 1; round <= rounds; round++)
+        await this.#replaceAll(round, round === Math.ceil(rounds / 2), workload)
+      await this.#waitForAll(
+        'version 2 to be in use, and the dead members to be removed',
+        ({ cluster, newCommands }) => newCommands > 0 && cluster.members.length === this.ids.length,
       )
-      return hasPassed
-    })
+    } finally {
+      isDone = true
+      await load
+    }
+    const isReadable = await workload.readAll(this.signal)
+    workload.close()
+    const { verdict, keys } = checkLinearizability(workload.recorder.operations())
+    const hasPassed = isReadable && verdict === 'linearizable'
+    const outcome = isReadable ? `the history of ${keys} keys is ${verdict}` : 'some keys cannot be read'
+    console.log(`${hasPassed ? 'PASS' : 'FAIL'}: ${outcome}; operations: ${JSON.stringify(workload.counts)}`)
+    return hasPassed
   }
 
   async #replaceAll(round: number, isUpgrade: boolean, workload: Workload): Promise<void> {
@@ -111,7 +99,7 @@ class AutoscalingGroup extends ProcessCluster {
       await this.wipe(id)
       this.start(id)
       await this.waitUntilReady()
-      await this.waitFor('writes', () => (workload.writes > writes ? true : null))
+      await this.waitUntil('writes', () => workload.writes > writes)
       const seconds = ((performance.now() - start) / 1000).toFixed(1)
       const replacement = `m${this.#lastMachine} (version ${this.#version})`
       console.log(
@@ -120,16 +108,16 @@ class AutoscalingGroup extends ProcessCluster {
     }
   }
 
-  #waitForAll(description: string, isReached: (state: MemberState) => boolean): Promise<unknown> {
+  #waitForAll(description: string, isReached: (state: MemberState) => boolean): Promise<void> {
     const probe = async (address: string): Promise<boolean> => {
       const response = await fetch(`http://${address}/status`, { signal: AbortSignal.timeout(2000) })
       return isReached((await response.json()) as MemberState)
     }
-    return this.waitFor(description, async () => {
+    return this.waitUntil(description, async () => {
       const results = await Promise.all(
         this.addresses.map((one) => probe(formatAddress(one)).catch(() => false)),
       )
-      return results.every(Boolean) ? true : null
+      return results.every(Boolean)
     })
   }
 }
@@ -150,16 +138,8 @@ await runProgram(
     .option('--clients <count>', 'concurrent clients', integerArg(1, 256), 16)
     .option('--election-ms <ms>', 'election timeout', integerArg(100), 1000)
     .addOption(basePortOption(8400))
-    .action(async (given: Omit<Options, 'directory'>) => {
-      const options = { ...given, directory: mkdtempSync(join(tmpdir(), 'quorate-replace-')) }
-      await build({
-        entryPoints: ['tools/chaos/replace/member-process.ts'],
-        outfile: join(options.directory, 'member.mjs'),
-        bundle: true,
-        platform: 'node',
-        format: 'esm',
-        logLevel: 'error',
-      })
-      await new AutoscalingGroup(options).run(options)
+    .action((options: Options) => {
+      const group = new AutoscalingGroup(options)
+      return group.run(() => group.test(options))
     }),
 )

@@ -93,7 +93,6 @@ Object.assign(dns, {
   },
 })
 syncBuiltinESMExports()
-process.stdin.on('end', () => process.exit(1)).resume()
 
 const { name, directory, listen, size, groups, electionTimeoutMs } = options
 const common = {

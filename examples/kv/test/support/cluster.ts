@@ -1,13 +1,14 @@
 /** Runs the KV program as real processes. */
 
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { text as readText } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { build } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
 import { TestProcess } from '../../../../test/support/child.ts'
 import { type CommandResult, runCommand } from '../../../../test/support/command.ts'
@@ -15,16 +16,20 @@ import { freePorts } from '../../../../test/support/tcp-network.ts'
 import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
 import type { TransportName } from '../../cli/options.ts'
-import { buildBundle } from '../../harness/bundle.ts'
 
 /** Path of the bundled KV program. */
 export const bundle = resolve('node_modules/.cache/quorate-kv-test.cjs')
 
 // Replace the file atomically, because other test workers may be running it.
-mkdirSync('node_modules/.cache', { recursive: true })
-const staging = mkdtempSync(`${bundle}-`)
-renameSync(await buildBundle(staging), bundle)
-rmSync(staging, { recursive: true })
+const outfile = `${bundle}-${crypto.randomUUID()}`
+await build({
+  entryPoints: ['examples/kv/main.ts'],
+  outfile,
+  bundle: true,
+  platform: 'node',
+  logLevel: 'error',
+})
+renameSync(outfile, bundle)
 
 /** Timing that avoids spurious elections on a loaded machine. */
 const relaxedTiming = ['--heartbeat-ms=100', '--election-ms=500']

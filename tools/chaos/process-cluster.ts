@@ -1,16 +1,30 @@
-/** A disposable cluster of processes for the chaos and soak tests. The service does not import it. */
+/** A disposable cluster of processes in a temporary directory. */
 
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'
-import { createWriteStream, rmSync } from 'node:fs'
+import { createWriteStream, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Address } from '../address.ts'
-import { dataDirectory, httpAddress, type LocalClusterOptions, nodeIds, nodeName } from '../cli/local-node.ts'
-import { shutdownSignal } from '../cli/program.ts'
+import { build } from 'esbuild'
+import type { Address } from '../../examples/kv/address.ts'
+import {
+  dataDirectory,
+  httpAddress,
+  type LocalClusterOptions,
+  nodeIds,
+  nodeName,
+} from '../../examples/kv/cli/local-node.ts'
+import { shutdownSignal } from '../../examples/kv/cli/program.ts'
+
+export type ClusterOptions = Omit<LocalClusterOptions, 'directory'>
 
 const waitTimeoutMs = 60_000
+
+/** Fastify needs `require`. The end of stdin means that this process has exited. */
+const banner = `const require = (await import('node:module')).createRequire(import.meta.url)
+  process.stdin.on('end', () => process.exit(1)).resume().unref();`
 
 export abstract class ProcessCluster {
   readonly options: LocalClusterOptions
@@ -22,17 +36,23 @@ export abstract class ProcessCluster {
   readonly #failed = new AbortController()
   /** Aborts on Ctrl-C or when a node exits unexpectedly. */
   readonly signal = AbortSignal.any([shutdownSignal, this.#failed.signal])
+  /** The bundle that the nodes run. It restarts much faster than the TypeScript sources. */
+  protected readonly program: string
+  readonly #entryPoint: string
   readonly #running = new Map<number, ChildProcess>()
   readonly #logsClosed: Promise<void>[] = []
 
-  protected constructor(options: LocalClusterOptions) {
-    this.options = options
+  /** @param entryPoint - the program of a node, relative to the repository root, which must be the working directory */
+  protected constructor(options: ClusterOptions, entryPoint: string) {
+    this.options = { ...options, directory: mkdtempSync(join(tmpdir(), 'quorate-cluster-')) }
+    this.program = join(this.options.directory, 'main.mjs')
+    this.#entryPoint = entryPoint
     this.ids = nodeIds(options.nodes)
     this.addresses = this.ids.map((id) => httpAddress(options.port, id))
   }
 
   /** Waits until all nodes serve requests and have caught up. */
-  abstract waitUntilReady(): Promise<unknown>
+  abstract waitUntilReady(): Promise<void>
 
   protected abstract spawn(id: number): ChildProcessWithoutNullStreams
 
@@ -44,10 +64,19 @@ export abstract class ProcessCluster {
    * Starts the nodes, calls `test`, kills the nodes and deletes the directory. Unless `test` returns true, keeps the
    * directory for inspection and sets the exit code to 1.
    */
-  protected async runTest(test: () => Promise<boolean>): Promise<void> {
+  async run(test: () => Promise<boolean>): Promise<void> {
     const { directory } = this.options
     let passed = false
     try {
+      await build({
+        entryPoints: [this.#entryPoint],
+        outfile: this.program,
+        bundle: true,
+        platform: 'node',
+        format: 'esm',
+        logLevel: 'error',
+        banner: { js: banner },
+      })
       for (const id of this.ids) this.start(id)
       await this.waitUntilReady()
       passed = await test()
@@ -104,14 +133,13 @@ export abstract class ProcessCluster {
     this.#running.get(id)?.kill('SIGCONT')
   }
 
-  /** Polls until `probe` returns a non-null value. Throws on timeout or when `signal` aborts. */
-  async waitFor<T>(description: string, probe: () => Promise<T | null> | T | null): Promise<T> {
+  /** Polls `condition`. Throws on timeout or when `signal` aborts. */
+  async waitUntil(description: string, condition: () => Promise<boolean> | boolean): Promise<void> {
     const timeoutMs = Math.max(waitTimeoutMs, 20 * this.options.electionMs)
     const deadline = performance.now() + timeoutMs
     while (performance.now() < deadline) {
       this.signal.throwIfAborted()
-      const result = await probe()
-      if (result !== null) return result
+      if (await condition()) return
       await sleep(100)
     }
     throw new Error(`Timed out after ${timeoutMs} ms waiting for ${description}`)
