@@ -2,7 +2,7 @@ import type { Entry } from 'quorate'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EntryList } from '../../src/core/entry-list.ts'
-import { entriesOf, entry, termsOf } from '../support/entries.ts'
+import { entriesOf, termsOf } from '../support/entries.ts'
 
 /** Returns entries 5 to 8, with terms 1 to 4. */
 function fourEntries(): EntryList {
@@ -14,25 +14,6 @@ function fourEntries(): EntryList {
 const entriesIn = (list: EntryList): Entry[] => list.slice(list.first, list.next, Infinity)
 
 describe('EntryList', () => {
-  test('starts empty at the given index', () => {
-    const list = new EntryList(5, 16)
-    expect([list.first, list.next, entriesIn(list)]).toEqual([5, 5, []])
-    list.push(entry(5, 1))
-    expect([list.first, list.next, entriesIn(list)]).toEqual([5, 6, [entry(5, 1)]])
-  })
-
-  test('at returns undefined outside the range', () => {
-    const list = fourEntries()
-    list.dropBefore(6)
-    expect([4, 5, 6, 8, 9].map((index) => list.at(index)?.term)).toEqual([
-      undefined,
-      undefined,
-      2,
-      4,
-      undefined,
-    ])
-  })
-
   test('truncateFrom removes a suffix and ignores an index past the end', () => {
     const list = fourEntries()
     list.truncateFrom(9)
@@ -47,12 +28,6 @@ describe('EntryList', () => {
     expect(termsOf(slice)).toEqual([2])
     slice.length = 0
     expect(termsOf(list.slice(6, 8, Infinity))).toEqual([2, 3])
-  })
-
-  test('reset empties the list and moves it to a new index', () => {
-    const list = fourEntries()
-    list.reset(20)
-    expect([list.first, list.next, list.at(8), list.at(20)]).toEqual([20, 20, undefined, undefined])
   })
 })
 

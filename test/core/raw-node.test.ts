@@ -1,15 +1,7 @@
 import { runInNewContext } from 'node:vm'
-import {
-  type ConfChange,
-  type ConfChangeEntry,
-  ConfChangeError,
-  LogLostError,
-  MemStorage,
-  type Message,
-  RawNode,
-} from 'quorate'
+import { type ConfChange, type ConfChangeEntry, LogLostError, MemStorage, RawNode } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
+import { bytes, confState, entriesOf } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
 import { TestNode } from '../support/test-node.ts'
@@ -40,46 +32,11 @@ describe('propose', () => {
     ])
   })
 
-  test('a follower forwards a batch in one message', () => {
-    const testNode = follower()
-    expect(testNode.node.proposeBatch([bytes('a'), bytes('b')])).toEqual({ forwarded: 2 })
-    expect(testNode.stabilize().takeSent()).toMatchObject([
-      { type: 'MsgProp', to: 2, entries: [{ data: bytes('a') }, { data: bytes('b') }] },
-    ])
-    expect(testNode.node.status().lastIndex).toBe(1)
-  })
-
-  test('a leader appends a forwarded proposal', () => {
-    const testNode = new TestNode().elect()
-    expect(testNode.step(message('MsgProp'))).toBeNull()
-    expect(testNode.node.status().lastIndex).toBe(3)
-  })
-
-  test('a follower drops proposals if forwarding is disabled', () => {
-    const testNode = follower({ disableProposalForwarding: true })
-    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'forwarding-disabled' })
-    expect(testNode.step(message('MsgProp', { from: 3 }))).toEqual({ dropped: 'forwarding-disabled' })
-    expect(testNode.takeSent()).toEqual([])
-  })
-
   test('a leader drops proposals during a transfer (thesis §3.10)', () => {
     const testNode = new TestNode().elect()
     testNode.node.transferLeadership(2)
     expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'transferring' })
     expect(testNode.step(message('MsgProp'))).toEqual({ dropped: 'transferring' })
-  })
-
-  test('drops a proposal or a whole batch that exceeds maxUncommittedSize', () => {
-    const testNode = new TestNode({ maxUncommittedSize: 10 }).elect()
-    expect(testNode.node.propose(bytes('much more than that'))).toMatchObject({ index: 3 })
-    expect(testNode.node.propose(bytes('x'))).toEqual({ dropped: 'overloaded' })
-    expect(testNode.node.propose(bytes(''))).toMatchObject({ index: 4 })
-
-    testNode.stabilize().acknowledge()
-    expect(testNode.node.status().uncommittedSize).toBe(0)
-    expect(testNode.node.propose(bytes('12345'))).toMatchObject({ index: 5 })
-    expect(testNode.node.proposeBatch([bytes('12345'), bytes('6')])).toEqual({ dropped: 'overloaded' })
-    expect(testNode.node.status().lastIndex).toBe(5)
   })
 
   test('entries from an earlier leader do not affect the uncommitted size', () => {
@@ -91,15 +48,6 @@ describe('propose', () => {
     expect(testNode.node.status()).toMatchObject({ applied: 5, uncommittedSize: 0 })
     expect(testNode.node.propose(bytes('1234567890'))).toMatchObject({ index: 6 })
     expect(testNode.node.propose(bytes('1'))).toEqual({ dropped: 'overloaded' })
-  })
-
-  test('a removed leader drops proposals', () => {
-    const testNode = new TestNode({ stepDownOnRemoval: false }).elect()
-    testNode.acknowledge()
-    testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
-    testNode.stabilize().acknowledge()
-    expect(testNode.node.status().role).toBe('leader')
-    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'removed' })
   })
 
   test('drops local and forwarded proposals that would overflow the index', () => {
@@ -123,96 +71,6 @@ describe('propose', () => {
 })
 
 describe('configuration changes', () => {
-  test('a change takes effect when it is applied (thesis §4.1)', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge()
-    expect(testNode.node.proposeConfChange(addNode(4))).toEqual({ index: 3, term: 1 })
-    expect(testNode.confState).toEqual(confState())
-    testNode.stabilize().acknowledge()
-    expect(testNode.confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
-  })
-
-  test.each<[string, ConfChange, string]>([
-    [
-      'leaves a non-joint configuration',
-      { version: 2, transition: 'auto', changes: [], context: null },
-      'not-joint',
-    ],
-    [
-      'removes every voter',
-      {
-        version: 2,
-        transition: 'auto',
-        changes: [1, 2, 3].map((nodeId) => ({ type: 'RemoveNode', nodeId })),
-        context: null,
-      },
-      'invalid-conf-change',
-    ],
-  ])('appends an empty entry in place of a change that %s', (_, change, refused) => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge()
-    expect(testNode.node.proposeConfChange(change)).toEqual({ refused, index: 3, term: 1 })
-    testNode.stabilize().acknowledge()
-    expect(testNode.applied.at(-1)).toEqual({ type: 'EntryNormal', term: 1, index: 3, data: null })
-  })
-
-  test('rejects a change while another is pending', () => {
-    const testNode = new TestNode().elect().acknowledge()
-    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({ index: 3 })
-    expect(testNode.node.proposeConfChange(addNode(5))).toMatchObject({
-      refused: 'conf-change-in-progress',
-      index: 4,
-    })
-  })
-
-  test('a new leader rejects changes until it has applied the entries it inherited', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { entries: entriesOf([1, 1], 2) }))
-    testNode.elect()
-    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({
-      refused: 'conf-change-in-progress',
-      index: 5,
-    })
-    for (const from of [2, 3])
-      testNode.step(message('MsgAppResp', { from, term: 2, session: null, match: 5 }))
-    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({ index: 6 })
-  })
-
-  test('a joint configuration accepts only the change that leaves it', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge()
-    const joint: ConfChange = { version: 2, transition: 'explicit', changes: [], context: null }
-    testNode.node.proposeConfChange({ ...joint, changes: [{ type: 'AddNode', nodeId: 4 }] })
-    testNode.stabilize().acknowledge()
-    expect(testNode.node.proposeConfChange(addNode(5))).toMatchObject({ refused: 'still-joint' })
-    expect(testNode.node.proposeConfChange(joint)).toMatchObject({ refused: 'invalid-conf-change' })
-    expect(testNode.node.proposeConfChange({ ...joint, transition: 'auto' })).toEqual({ index: 6, term: 1 })
-  })
-
-  test('a follower forwards a change', () => {
-    const testNode = follower()
-    expect(testNode.node.proposeConfChange(addNode(4))).toEqual({ forwarded: 2 })
-    expect(testNode.stabilize().takeSentOf('MsgProp')).toMatchObject([
-      { entries: [{ type: 'EntryConfChange', change: addNode(4) }] },
-    ])
-  })
-
-  test('disableConfChangeValidation defers the error to apply time', () => {
-    const testNode = new TestNode({ disableConfChangeValidation: true }).elect()
-    testNode.acknowledge()
-    const leave: ConfChange = { version: 2, transition: 'auto', changes: [], context: null }
-    expect(testNode.node.proposeConfChange(leave)).toEqual({ index: 3, term: 1 })
-    testNode.node.step(message('MsgAppResp', { session: null, match: 3 }))
-    const ready = testNode.node.ready()
-    testNode.storage.append(ready)
-    testNode.node.advance(ready)
-    const { committedEntries } = testNode.node.ready()
-    const invalid = committedEntries[0] as ConfChangeEntry
-
-    expect(() => testNode.node.applyConfChange(invalid)).toThrow(ConfChangeError)
-    expect(testNode.node.skipConfChange(invalid)).toEqual(confState())
-  })
-
   test('applying a change again has no effect', () => {
     const testNode = new TestNode({ voters: [1] }).elect()
     const index = testNode.node.proposeConfChange(addNode(4)).index as number
@@ -238,45 +96,10 @@ describe('transferLeadership (thesis §3.10)', () => {
     expect(new TestNode({ learners: [4] }).elect().node.transferLeadership(target)).toEqual(result)
   })
 
-  test('rejects a repeated request, but switches to a new target', () => {
-    const { node } = new TestNode().elect()
-    node.transferLeadership(2)
-    expect(node.transferLeadership(2)).toEqual({ refused: 'in-progress' })
-    expect(node.transferLeadership(3)).toEqual({ started: 3 })
-    expect(node.status().transferee).toBe(3)
-  })
-
   test('a follower forwards the request', () => {
     const testNode = follower()
     expect(testNode.node.transferLeadership(3)).toEqual({ forwarded: 2 })
     expect(testNode.stabilize().takeSent()).toEqual([{ type: 'MsgTransferLeader', from: 3, to: 2, term: 1 }])
-  })
-
-  test('sends MsgTimeoutNow once the target has caught up', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge(2)
-    testNode.node.transferLeadership(2)
-    expect(testNode.stabilize().takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 2, term: 1 }])
-
-    testNode.node.transferLeadership(3)
-    expect(testNode.stabilize().takeSentOf('MsgTimeoutNow')).toEqual([])
-    testNode.step(message('MsgAppResp', { from: 3, session: null, match: 2 }))
-    expect(testNode.takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 3 }])
-  })
-
-  test('aborts after an election timeout or when the target is demoted', () => {
-    const testNode = new TestNode({ electionTick: 3 }).elect()
-    testNode.acknowledge()
-    testNode.node.transferLeadership(2)
-    for (let i = 0; i < 3; i++) testNode.node.tick()
-    expect(testNode.node.status().transferee).toBeNull()
-    expect(testNode.node.propose(bytes('x'))).toMatchObject({ index: 3 })
-
-    testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 2, context: null })
-    testNode.node.transferLeadership(2)
-    testNode.stabilize().acknowledge(3)
-    expect(testNode.confState.learners).toEqual([2])
-    expect(testNode.node.status().transferee).toBeNull()
   })
 })
 
@@ -295,14 +118,6 @@ describe('readIndex (thesis §6.4)', () => {
       [1, 2, true],
       [1, 2, undefined],
     ])
-  })
-
-  test('reports pending reads as dropped when leadership is lost', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge()
-    testNode.node.readIndex(bytes('r'))
-    testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    expect(testNode.node.ready().droppedReads).toEqual([bytes('r')])
   })
 })
 
@@ -333,35 +148,6 @@ describe('with asynchronous writes (thesis §10.2.1)', () => {
         },
       ],
     })
-  })
-
-  test('ignores a write acknowledgment from an earlier term (the append ABA race)', () => {
-    const testNode = new TestNode({ asyncStorageWrites: true })
-    testNode.node.step(message('MsgApp'))
-    const first = testNode.node.ready().storageAppend!
-    testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    testNode.storage.append({ ...first, mustSync: true })
-    testNode.node.step(first.responses.at(-1)!)
-    const second = testNode.node.ready().storageAppend!
-
-    expect(second.entries).toEqual([])
-    expect(second.responses.at(-1)).toMatchObject({ term: 2, lastEntry: { term: 1, index: 2 } })
-  })
-
-  test('a candidate requests votes after its write, unless requestVotesBeforePersist is set', () => {
-    const defaultNode = new TestNode({ asyncStorageWrites: true })
-    defaultNode.node.campaign()
-    const output = defaultNode.node.ready()
-    expect(output.messages).toEqual([])
-    expect(output.storageAppend?.responses.map(({ type }) => type)).toEqual([
-      'MsgVoteResp',
-      'MsgVote',
-      'MsgVote',
-    ])
-
-    const eagerNode = new TestNode({ asyncStorageWrites: true, requestVotesBeforePersist: true })
-    eagerNode.node.campaign()
-    expect(eagerNode.node.ready().messages.map(({ type }) => type)).toEqual(['MsgVote', 'MsgVote'])
   })
 
   test.each([true, false])(
@@ -564,95 +350,9 @@ describe('a heartbeat with a commit index beyond the log', () => {
     expect(catchError(() => call(testNode))).toBe(thrown)
     expect(testNode.node.status()).toEqual(before)
   })
-
-  test('throws before the node adopts a higher term', () => {
-    const testNode = new TestNode()
-    expect(() => testNode.node.step({ ...heartbeatBeyondLog, term: 7 })).toThrow(LogLostError)
-    expect(testNode.node.status()).toMatchObject({ term: 0, leader: null })
-  })
-
-  test('is ignored if its term is stale', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgHeartbeat', { term: 5, from: 3 }))
-    expect(() => testNode.step(heartbeatBeyondLog)).not.toThrow()
-  })
-})
-
-describe('unusual but valid MsgApps', () => {
-  test('caps the commit index at the last entry of the message (§5.3)', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { commit: 99 }))
-    expect(testNode.node.status()).toMatchObject({ commit: 2, lastIndex: 2 })
-  })
-
-  test('does not commit local entries beyond those of the message', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
-    testNode.step(message('MsgApp', { entries: [], commit: 99 }))
-    expect(testNode.node.status()).toMatchObject({ commit: 1, lastIndex: 4 })
-  })
-
-  test('acknowledges a duplicate or delayed MsgApp without truncating', () => {
-    const testNode = new TestNode()
-    const fullAppend = message('MsgApp', { entries: entriesOf([1, 1, 1], 2) })
-    testNode.step(fullAppend)
-    testNode.takeSent()
-    testNode.step(message('MsgApp', { entries: [entry(2, 1)] }))
-    testNode.step(fullAppend)
-
-    expect(testNode.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([2, 4])
-    expect(testNode.node.status().lastIndex).toBe(4)
-  })
-
-  test('responds with the commit index if prevLogIndex is below it', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 4 }))
-    testNode.takeSent()
-    testNode.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 4 }])
-  })
-
-  test('responds with a hint if prevLogIndex is beyond the log (§5.3)', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { prevLogIndex: 7, entries: [entry(8, 1)] }))
-    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([
-      { reject: true, rejected: 7, hint: { index: 1, term: 1 } },
-    ])
-  })
 })
 
 describe('redundant snapshots (§7)', () => {
-  test.each([
-    ['below the commit index', 2],
-    ['at the commit index', 3],
-    ['at index 0', 0],
-  ])('responds with the commit index to a snapshot %s', (_, index) => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { entries: entriesOf([1, 1], 2), commit: 3 }))
-    testNode.takeSent()
-    testNode.step(message('MsgSnap', { snapshot: snapshotAt(index, 1) }))
-
-    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
-    expect(testNode.node.status()).toMatchObject({ lastIndex: 3, firstIndex: 2 })
-  })
-
-  test('only advances the commit index if the log already has the entries', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
-    testNode.takeSent()
-    testNode.step(message('MsgSnap', { snapshot: snapshotAt(3, 1) }))
-
-    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
-    expect(testNode.node.status()).toMatchObject({ commit: 3, lastIndex: 4, firstIndex: 2 })
-  })
-
-  test('installs a duplicate snapshot once', () => {
-    const testNode = new TestNode()
-    for (let i = 0; i < 2; i++) testNode.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    expect(testNode.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([9, 9])
-    expect(testNode.node.status()).toMatchObject({ commit: 9, firstIndex: 10 })
-  })
-
   test('ignores reports about snapshots that were never sent', () => {
     for (const testNode of [new TestNode(), new TestNode().elect()]) {
       const before = testNode.node.status()
@@ -684,69 +384,4 @@ describe('without a leader', () => {
     expect(testNode.node.readIndex(bytes('x'))).toEqual({ dropped: 'no-leader' })
     expect(testNode.node.transferLeadership(2)).toEqual({ refused: 'no-leader' })
   })
-})
-
-describe('duplicate messages', () => {
-  const cases: readonly (readonly [string, Message])[] = [
-    ['vote response', message('MsgVoteResp')],
-    ['vote request', message('MsgVote', { term: 2 })],
-    ['heartbeat', message('MsgHeartbeat')],
-    ['append', message('MsgApp')],
-    ['snapshot', message('MsgSnap')],
-  ]
-
-  test.each(cases)('a duplicate %s changes nothing', (_, m) => {
-    const testNode = new TestNode()
-    testNode.node.campaign()
-    testNode.stabilize()
-    testNode.step(m)
-    const before = testNode.node.status()
-    testNode.step(m)
-    expect(testNode.node.status()).toEqual(before)
-  })
-
-  test('a duplicate append response changes nothing', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge(2)
-    const before = testNode.node.status()
-    testNode.step(message('MsgAppResp', { session: null, match: 2 }))
-    testNode.step(message('MsgAppResp', { session: null, match: 1 }))
-    expect(testNode.node.status()).toEqual(before)
-  })
-})
-
-describe('messages from a stale term (§5.1)', () => {
-  test.each([
-    'MsgApp',
-    'MsgAppResp',
-    'MsgVote',
-    'MsgVoteResp',
-    'MsgPreVoteResp',
-    'MsgHeartbeat',
-    'MsgHeartbeatResp',
-    'MsgSnap',
-    'MsgTimeoutNow',
-    'MsgTransferLeader',
-    'MsgReadIndexResp',
-  ] as const)('followers and leaders ignore %s', (type) => {
-    const followerInTerm5 = (): TestNode => {
-      const testNode = new TestNode()
-      testNode.step(message('MsgHeartbeat', { term: 5, from: 3 }))
-      return testNode
-    }
-    const leader = new TestNode({ storage: followerInTerm5().storage }).elect()
-    for (const testNode of [followerInTerm5(), leader]) {
-      const before = testNode.node.status()
-      testNode.step(message(type, { term: 2 }))
-      expect(testNode.node.status()).toEqual(before)
-    }
-  })
-})
-
-test('a leader ignores MsgTimeoutNow and MsgReadIndexResp', () => {
-  const testNode = new TestNode().elect()
-  const before = testNode.node.status()
-  for (const type of ['MsgTimeoutNow', 'MsgReadIndexResp'] as const) testNode.step(message(type))
-  expect(testNode.node.status()).toEqual(before)
-  expect(testNode.node.transferLeadership(1)).toEqual({ refused: 'already-leader' })
 })

@@ -13,7 +13,7 @@ import { invariants } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
 import { ReadyVerifier } from '../../src/core/ready-checks.ts'
 import { raftFixture } from '../support/raft-fixture.ts'
-import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
+import { bytes, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
@@ -134,12 +134,6 @@ describe('misuse with synchronous writes', () => {
       expect(() => testNode.node.advance(invalid as never)).toThrow(ReadyMisuseError)
   })
 
-  test("rejects advance() with another node's Ready", () => {
-    const one = followerWithReady()
-    const other = followerWithReady()
-    expect(() => one.testNode.node.advance(other.ready)).toThrow(/not pending/)
-  })
-
   test('rejects advance() when no Ready is pending', () => {
     const { testNode, ready } = followerWithReady()
     testNode.storage.append(ready)
@@ -174,17 +168,6 @@ describe('misuse with synchronous writes', () => {
       testNode.node.advance(ready)
     }).toThrow(/configuration change at index 2/)
   })
-
-  test('accepts advance() after skipConfChange', () => {
-    const testNode = new TestNode()
-    testNode.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
-    const ready = testNode.node.ready()
-    testNode.storage.append(ready)
-    expect(testNode.node.skipConfChange(changeEntry(2))).toEqual(confState())
-
-    expect(() => testNode.node.advance(ready)).not.toThrow()
-    expect(testNode.confState).toEqual(confState())
-  })
 })
 
 describe('misuse with asynchronous writes', () => {
@@ -195,14 +178,6 @@ describe('misuse with asynchronous writes', () => {
     expect(() => node.advance(ready)).toThrow(
       /advance\(\) was called with asyncStorageWrites.*Step the responses/,
     )
-  })
-
-  test('allows repeated ready() calls, each returning only new work', () => {
-    const { node } = new TestNode({ asyncStorageWrites: true })
-    node.step(message('MsgApp'))
-    expect(node.ready().entries).toHaveLength(1)
-    node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    expect(node.ready().entries).toEqual([entry(3, 1)])
   })
 
   test('rejects an apply acknowledgment before its configuration change is applied', () => {
@@ -257,15 +232,6 @@ describe('obsolete write acknowledgments', () => {
 })
 
 describe('snapshot acknowledgments', () => {
-  test('accepts a duplicate snapshot acknowledgment', () => {
-    const testNode = asyncNode()
-    testNode.node.step(message('MsgSnap'))
-    const responses = performWrite(testNode, testNode.node.ready())
-    expectNoMisuse(testNode, responses)
-    expectNoMisuse(testNode, responses)
-    expect(testNode.node.status()).toMatchObject({ applied: 5, commit: 5 })
-  })
-
   test('accepts the acknowledgments of two consecutive snapshots', () => {
     const testNode = asyncNode()
     testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
@@ -471,16 +437,6 @@ describe('acknowledgments of skipped writes', () => {
       expect(() => testNode.node.step(response!)).toThrow(pattern)
     }
     expect(testNode.node.status()).toEqual(before)
-  })
-
-  test('ignores an acknowledgment of entries that were since overwritten', () => {
-    const testNode = new TestNode({ asyncStorageWrites: true })
-    testNode.node.step(message('MsgApp'))
-    const [response] = takeResponses(testNode)
-    testNode.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
-    expect(() => testNode.node.step(response!)).not.toThrow()
-    testNode.stabilize()
-    expect(testNode.storage.term(2)).toBe(2)
   })
 })
 
@@ -714,34 +670,10 @@ function verifierWithPendingChanges() {
 }
 
 describe('pending configuration changes', () => {
-  test('must be applied in order', () => {
-    const { raft, verifier } = verifierWithPendingChanges()
-    expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(ReadyMisuseError)
-    expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(/change at index 3 was not applied/)
-    verifier.checkConfChange(changeEntry(3))
-    raft.appliedConfigIndex = 3
-    expect(() => verifier.checkConfChange(changeEntry(5))).not.toThrow()
-  })
-
-  test('may be applied twice', () => {
-    const { raft, verifier } = verifierWithPendingChanges()
-    raft.appliedConfigIndex = 5
-    for (const index of [3, 5]) expect(() => verifier.checkConfChange(changeEntry(index))).not.toThrow()
-  })
-
   test('cannot be applied before ready() returns them', () => {
     const { raft, verifier } = verifierWithPendingChanges()
     raft.appliedConfigIndex = 5
     expect(() => verifier.checkConfChange(changeEntry(6))).toThrow(/change at index 6 has not been returned/)
-  })
-
-  test('block the applied index from passing them', () => {
-    const { raft, verifier } = verifierWithPendingChanges()
-    expect(() => verifier.checkConfChangesApplied(2)).not.toThrow()
-    expect(() => verifier.checkConfChangesApplied(3)).toThrow(ReadyMisuseError)
-    raft.appliedConfigIndex = 3
-    expect(() => verifier.checkConfChangesApplied(4)).not.toThrow()
-    expect(() => verifier.checkConfChangesApplied(9)).toThrow(/change at index 5 was not applied/)
   })
 
   test('are superseded by a stored snapshot that covers them', () => {

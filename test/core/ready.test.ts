@@ -1,6 +1,6 @@
-import { type Entry, type HardState, MemStorage, type PeerMessage, RawNode, type Ready } from 'quorate'
+import { type Entry, type HardState, type PeerMessage, type Ready } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { storageAppend, storageApply } from '../../src/core/ready.ts'
+import { storageAppend } from '../../src/core/ready.ts'
 import { raftFixture } from '../support/raft-fixture.ts'
 import { bytes, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
@@ -47,38 +47,6 @@ describe('Ready contents', () => {
     })
   })
 
-  test('a candidate requests votes only after its write', () => {
-    const { node } = new TestNode()
-    node.campaign()
-    const { messages, persistedMessages, hardState, softState, mustSync } = node.ready()
-
-    expect(messages).toEqual([])
-    expect(persistedMessages.map(({ type, to }) => [type, to])).toEqual([
-      ['MsgVote', 2],
-      ['MsgVote', 3],
-    ])
-    expect([hardState, softState, mustSync]).toEqual([
-      { term: 1, vote: 1, commit: 1 },
-      { leader: null, role: 'candidate' },
-      true,
-    ])
-  })
-
-  test('a leader sends entries while it writes them, and counts itself only afterwards (thesis §10.2.1)', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge()
-    testNode.node.propose(bytes('x'))
-    const ready = testNode.node.ready()
-    expect(ready.messages.map(({ type, to }) => [type, to])).toEqual([
-      ['MsgApp', 2],
-      ['MsgApp', 3],
-    ])
-    expect(ready.entries).toEqual([entry(3, 1, 'x')])
-    expect(testNode.node.status().progress[0]?.match).toBe(2)
-    testNode.handleReady(ready)
-    expect(testNode.node.status().progress[0]?.match).toBe(3)
-  })
-
   test('a commit-only update needs no sync', () => {
     const { testNode, ready } = followerWithReady()
     testNode.handleReady(ready)
@@ -87,13 +55,6 @@ describe('Ready contents', () => {
 
     expect(next).toMatchObject({ hardState: { term: 1, vote: null, commit: 2 }, mustSync: false })
     expect(next.committedEntries).toEqual([entry(2, 1)])
-  })
-
-  test('a vote requires a sync', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgHeartbeat', { term: 1, from: 3 }))
-    testNode.node.step(message('MsgVote', { term: 2 }))
-    expect(testNode.node.ready()).toMatchObject({ hardState: { term: 2, vote: 2 }, mustSync: true })
   })
 
   test('new entries, a new term and a new vote each require a sync (figure 2)', () => {
@@ -172,25 +133,6 @@ describe('Ready contents', () => {
   })
 })
 
-test('a single voter elects itself, commits and applies without any peer', () => {
-  const storage = MemStorage.bootstrap({ voters: [1] })
-  const node = new RawNode({ id: 1, storage })
-  const applied: Entry[] = []
-  const processReadys = (): void => {
-    while (node.hasReady()) {
-      const ready = node.ready()
-      storage.append(ready)
-      applied.push(...ready.committedEntries)
-      node.advance(ready)
-    }
-  }
-  node.campaign()
-  processReadys()
-  node.propose(bytes('x'))
-  processReadys()
-  expect(applied).toEqual([entry(2, 1, null), entry(3, 1, 'x')])
-})
-
 test('advance() works after the caller drains committedEntries', () => {
   const testNode = new TestNode({ voters: [1] }).elect()
   testNode.node.propose(bytes('abc'))
@@ -265,19 +207,6 @@ describe('storageAppend (thesis §10.2.1)', () => {
     expect(storageAppend(raft, emptyWrite, [], lastEntry, needsCommitAck)).toBeNull()
   })
 
-  test.each([
-    ['a hard state', { ...emptyWrite, hardState }],
-    ['entries', { ...emptyWrite, entries: entriesOf([7], 3), mustSync: true }],
-    ['a snapshot', { ...emptyWrite, snapshot: snapshotAt(9, 7), mustSync: true }],
-  ])('builds a write for %s', (_, write) => {
-    expect(storageAppend(raft, write, [], null, needsCommitAck)).toMatchObject({
-      type: 'MsgStorageAppend',
-      from: 1,
-      to: 'AppendThread',
-      ...write,
-    })
-  })
-
   test('builds an empty write for responses that wait on an earlier one', () => {
     const waiting = responses()
     expect(storageAppend(raft, emptyWrite, waiting, null, needsCommitAck)).toMatchObject({
@@ -297,21 +226,6 @@ describe('storageAppend responses', () => {
       lastUnstable,
       needsCommitAck,
     )?.responses
-
-  test('lists peer responses before the storage acknowledgment', () => {
-    expect(responsesFor(lastEntry)).toEqual([
-      ...responses(),
-      {
-        type: 'MsgStorageAppendResp',
-        from: 'AppendThread',
-        to: 1,
-        term: 7,
-        lastEntry,
-        snapshot: null,
-        commit: 3,
-      },
-    ])
-  })
 
   test('acknowledges a snapshot even if all entries are stable', () => {
     expect(responsesFor(null, true)?.at(-1)).toMatchObject({ lastEntry: null, snapshot: snapshotAt(9, 7) })
@@ -342,22 +256,5 @@ describe('storageAppend responses', () => {
   test('does not sync a commit-only write while earlier entries are in flight', () => {
     const write = storageAppend(raft, { ...emptyWrite, hardState }, [], lastEntry, needsCommitAck)
     expect(write).toMatchObject({ mustSync: false, responses: [] })
-  })
-})
-
-describe('storageApply', () => {
-  test('returns null without entries', () => {
-    expect(storageApply(raft, [])).toBeNull()
-  })
-
-  test('includes the entries in the request and its response', () => {
-    const entries = entriesOf([1, 7], 2)
-    expect(storageApply(raft, entries)).toEqual({
-      type: 'MsgStorageApply',
-      from: 1,
-      to: 'ApplyThread',
-      entries,
-      responses: [{ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: 1, entries }],
-    })
   })
 })

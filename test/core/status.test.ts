@@ -1,7 +1,6 @@
-import type { Message } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState } from '../support/entries.ts'
-import { message, rejection } from '../support/messages.ts'
+import { message } from '../support/messages.ts'
 import { TestNode } from '../support/test-node.ts'
 
 describe('status', () => {
@@ -81,24 +80,6 @@ describe('status', () => {
       match: 0,
       recentActive: false,
     })
-  })
-
-  test('reports a snapshot in flight', () => {
-    const testNode = new TestNode().elect()
-    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
-    testNode.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
-
-    expect(testNode.node.status().progress[2]).toMatchObject({
-      state: 'StateSnapshot',
-      pendingSnapshot: 1,
-      paused: true,
-    })
-  })
-
-  test('reports the transferee', () => {
-    const testNode = new TestNode().elect()
-    testNode.node.transferLeadership(3)
-    expect(testNode.node.status().transferee).toBe(3)
   })
 
   test('returns a JSON-serializable copy', () => {

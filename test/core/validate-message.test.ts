@@ -201,11 +201,6 @@ describe('storage responses with asynchronous writes', () => {
   const errorMessage = (m: Message): string =>
     catchError(() => new TestNode({ asyncStorageWrites: true }).node.step(m)).message
 
-  test('rejects a response addressed to another node', () => {
-    for (const type of ['MsgStorageAppendResp', 'MsgStorageApplyResp'] as const)
-      expect(errorMessage(message(type, { to: 2 }))).toMatch(/to 2 \(number\)/)
-  })
-
   test('rejects an invalid or future commit index', () => {
     for (const commit of [NaN, -1, undefined, '1', 99])
       expect(errorMessage(message('MsgStorageAppendResp', { commit: commit as never }))).toMatch(/`commit`/)
@@ -635,11 +630,4 @@ describe('a second leader in one term (§5.2)', () => {
     testNode.step(message('MsgSnap', { from: 3, session: null, snapshot: snapshotAt(9, 1) }))
     expect(testNode.node.status()).toMatchObject({ leader: 2, commit: 9 })
   })
-})
-
-test('a snapshot sent by the application does not establish a leader', () => {
-  const testNode = new TestNode()
-  testNode.node.campaign()
-  testNode.step(message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
-  expect(testNode.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 9 })
 })

@@ -1,4 +1,3 @@
-import fc from 'fast-check'
 import { runInNewContext } from 'node:vm'
 import {
   type ConfChange,
@@ -19,12 +18,8 @@ import * as unchecked from '../../src/core/entry-size.ts'
 import { argumentError, describeValue } from '../../src/core/errors.ts'
 import {
   assertInteger,
-  assertMethods,
   assertPositive,
-  checkBoolean,
   checkBytes,
-  checkId,
-  checkInteger,
   copyConfChange,
   isBytes,
   isNodeId,
@@ -143,15 +138,6 @@ describe('validateConfState', () => {
     const valid = all.filter((config) => validateConfState(config) === null).map(keyOf)
     expect(valid.length).toBeGreaterThan(100)
     expect(new Set(valid)).toEqual(new Set([...reachableConfigs(ids)].map(keyOf)))
-  })
-
-  test('accepts unsorted lists', () => {
-    const shuffled = fc.shuffledSubarray([1, 2, 3, 4, 5], { minLength: 1 })
-    fc.assert(
-      fc.property(shuffled, shuffled, (voters, votersOutgoing) => {
-        expect(validateConfState(confState({ voters, votersOutgoing }))).toBeNull()
-      }),
-    )
   })
 })
 
@@ -309,16 +295,6 @@ describe('validateConfChange', () => {
   test.each(nonObjects)('rejects the non-object %s', (value) => {
     expect(validateConfChange(value)).toBe('the change is not an object')
   })
-
-  test('enforces the required version', () => {
-    const problems = [
-      validateConfChange(v1, 1),
-      validateConfChange(v1, 2),
-      validateConfChange(v2, 1),
-      validateConfChange(v2, 2),
-    ]
-    expect(problems.map((problem) => problem === null)).toEqual([true, false, false, true])
-  })
 })
 
 const errorMessage = (act: () => unknown) => catchError(act).message
@@ -337,47 +313,10 @@ describe('argument checks', () => {
     })
   })
 
-  test('checkId requires a positive safe integer', () => {
-    for (const id of [1, Number.MAX_SAFE_INTEGER]) expect(() => checkId('id', id)).not.toThrow()
-    expect(errorMessage(() => checkId('target', 0))).toMatch(
-      /^Expected `target` to be a safe integer >= 1, got 0/,
-    )
-  })
-
-  test('checkInteger enforces the minimum', () => {
-    const minSafe = Number.MIN_SAFE_INTEGER
-    for (const [value, min] of [
-      [3, 3],
-      [minSafe, minSafe],
-    ] as const)
-      expect(() => checkInteger('n', value, min)).not.toThrow()
-    expect(errorMessage(() => checkInteger('n', 2, 3))).toMatch(
-      /^Expected `n` to be a safe integer >= 3, got 2/,
-    )
-    expect(errorMessage(() => checkInteger('n', 0.5, minSafe))).toMatch(
-      /^Expected `n` to be a safe integer, got 0.5/,
-    )
-    expect(errorMessage(() => checkInteger('n', '3', 3))).toMatch(/got "3" \(string\)/)
-  })
-
-  test('checkBoolean rejects truthy non-booleans', () => {
-    for (const value of [true, false]) expect(() => checkBoolean('requireQuorum', value)).not.toThrow()
-    expect(errorMessage(() => checkBoolean('requireQuorum', 1))).toMatch(
-      /^Expected `requireQuorum` to be true or false, got 1/,
-    )
-  })
-
   test('checkBytes rejects a detached buffer', () => {
     const detached = new Uint8Array(3)
     structuredClone(detached.buffer, { transfer: [detached.buffer] })
     expect(errorMessage(() => checkBytes('data', detached))).toMatch(/got one with a detached buffer/)
-  })
-
-  test('checkBytes accepts an empty array and rejects a string', () => {
-    expect(() => checkBytes('data', new Uint8Array())).not.toThrow()
-    expect(errorMessage(() => checkBytes('data', 'x'))).toMatch(
-      /^Expected `data` to be a Uint8Array.*TextEncoder/,
-    )
   })
 })
 
@@ -448,31 +387,10 @@ describe('copyConfChange', () => {
   })
 })
 
-interface TestOptions {
-  readonly id: number
-  readonly limit?: number | undefined
-  readonly verbose?: boolean | undefined
-  readonly log?: (() => void) | undefined
-}
 const log = (): void => {}
 const defaults = () => ({ id: undefined, limit: 5, verbose: false, log })
-type Defaults = ReturnType<typeof defaults>
 
 describe('withDefaults', () => {
-  test('fills in missing and undefined options', () => {
-    expect(withDefaults<TestOptions, Defaults>({ id: 1, limit: undefined }, defaults)).toEqual({
-      ...defaults(),
-      id: 1,
-    })
-  })
-
-  test('rejects an unknown option and lists the valid ones', () => {
-    const input = { id: 1, limt: 3 }
-    expect(errorMessage(() => withDefaults(input, defaults as never))).toMatch(
-      /Unknown option `limt`.* are id, limit, verbose, log/,
-    )
-  })
-
   test.each([
     ['verbose', 'yes', /`verbose` to be true or false, got "yes"/],
     ['log', true, /`log` to be a function, got true/],
@@ -481,12 +399,6 @@ describe('withDefaults', () => {
     const act = (): unknown => withDefaults({ id: 1, [name]: value }, defaults as never)
     expect(act).toThrow(OptionsError)
     expect(act).toThrow(message)
-  })
-
-  test('lists the required options if there is no options object', () => {
-    expect(errorMessage(() => withDefaults<TestOptions, Defaults>(null as never, defaults))).toMatch(
-      /an object, got null.*at least { id }/,
-    )
   })
 })
 
@@ -498,16 +410,6 @@ test('numeric option errors state the valid range', () => {
   expect(() => assertPositive('limit', Infinity)).not.toThrow()
   for (const value of [0, NaN, '5'])
     expect(errorMessage(() => assertPositive('limit', value))).toMatch(/a number > 0/)
-})
-
-test('assertMethods names the missing method', () => {
-  expect(() => assertMethods('disk', { read: log }, ['read'])).not.toThrow()
-  expect(errorMessage(() => assertMethods('disk', { read: log }, ['read', 'write']))).toMatch(
-    /method write\(\).*Implement write\(\)/,
-  )
-  expect(errorMessage(() => assertMethods('disk', undefined, ['read']))).toMatch(
-    /`disk` to be an object with a method read/,
-  )
 })
 
 const usageError = { code: 'ERR_INVALID_ARGUMENT', name: 'UsageError' }

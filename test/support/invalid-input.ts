@@ -1,5 +1,6 @@
 /** Checks that invalid input throws and has no side effects, by comparing the node with an identical control node. */
 
+import { deepStrictEqual } from 'node:assert/strict'
 import type { RaftError } from 'quorate'
 import { expect } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
@@ -57,9 +58,10 @@ export function expectRejected(
   expect(thrown.fix.length).toBeGreaterThan(10)
   expect(thrown.message.endsWith(thrown.fix)).toBe(true)
 
-  expect(stateOf(subject)).toEqual(stateOf(control))
+  // This runs thousands of times, and node:assert compares much faster than `expect`.
+  deepStrictEqual(stateOf(subject), stateOf(control))
   expect(catchError(() => act(subject)).message).toBe(thrown.message)
-  expect(runAfterRejection(subject)).toEqual(runAfterRejection(control))
+  deepStrictEqual(runAfterRejection(subject), runAfterRejection(control))
 }
 
 /** Returns the error that `act` throws. */

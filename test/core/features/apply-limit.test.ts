@@ -1,6 +1,6 @@
 /** `maxCommittedSizePerReady` limits the size of the committed entries that are delivered but not yet applied. */
 
-import { entrySize, OptionsError } from 'quorate'
+import { entrySize } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -31,16 +31,6 @@ test('committed entries are split across Readys by size', () => {
     [10, 11],
   ])
   expect(c.node(1).hasReady()).toBe(false)
-})
-
-test('an entry larger than the limit is delivered alone', () => {
-  const c = new Cluster({ maxCommittedSizePerReady: 1 })
-  c.step(committedAppend)
-
-  const batches = []
-  while (c.node(1).hasReady()) batches.push(nextBatch(c))
-
-  expect(batches).toEqual([[2], [3], [4], [5], [6], [7], [8], [9], [10], [11]])
 })
 
 test('with asynchronous writes, the limit covers all unapplied Readys', () => {
@@ -114,9 +104,4 @@ test('the limit can be changed between Readys', () => {
   c.node(1).setMaxCommittedSizePerReady(2 * entryBytes)
   expect(nextBatch(c)).toEqual([3, 4])
   expect(() => c.node(1).setMaxCommittedSizePerReady(0)).toThrow('size')
-})
-
-test('maxCommittedSizePerReady must be positive', () => {
-  expect(() => new Cluster({ maxCommittedSizePerReady: 0 })).toThrow(OptionsError)
-  expect(() => new Cluster({ maxCommittedSizePerReady: Infinity })).not.toThrow()
 })

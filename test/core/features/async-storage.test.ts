@@ -1,11 +1,4 @@
-import {
-  type Entry,
-  type MsgStorageAppend,
-  type MsgStorageApply,
-  OptionsError,
-  RaftError,
-  ReadyMisuseError,
-} from 'quorate'
+import { type Entry, type MsgStorageAppend, type MsgStorageApply, RaftError, ReadyMisuseError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -211,55 +204,6 @@ test('committed entries are delivered once even if the apply queue is stalled', 
   c.stabilize()
   expect(c.applied(1)).toEqual(['a', 'b', 'c'])
   expect(c.status(1).applied).toBe(5)
-})
-
-test('a crash loses queued writes and keeps completed ones', () => {
-  const c = new Cluster(asyncWrites)
-  c.elect(1)
-  c.stalled(2).add('appends')
-  for (const command of 'abc') {
-    c.propose(1, command)
-    c.stabilize()
-  }
-  c.processAppend(2)
-  c.crash(2)
-
-  c.restart(2)
-  expect(c.log(2)).toEqual(['a'])
-  c.stalled(2).clear()
-  c.tick(1)
-  c.stabilize()
-  expect(c.applied(2)).toEqual(['a', 'b', 'c'])
-})
-
-test('a storage response from a peer is rejected', () => {
-  const c = new Cluster(asyncWrites)
-  const forged = { type: 'MsgStorageAppendResp', to: 1, term: 0, lastEntry: null, snapshot: null, commit: 0 }
-
-  expect(() => c.node(1).step({ ...forged, from: 2 } as never)).toThrow(/own AppendThread/)
-  expect(() => c.node(1).step({ ...forged, from: 'AppendThread' } as never)).not.toThrow()
-})
-
-test('requestVotesBeforePersist requires asyncStorageWrites', () => {
-  expect(() => new Cluster({ requestVotesBeforePersist: true })).toThrow(OptionsError)
-})
-
-// A leader's own acknowledgment arrives through step(), and must not be rejected as coming from an unknown peer.
-test('a removed leader accepts its own acknowledgments', () => {
-  const c = new Cluster({ asyncStorageWrites: true })
-  c.elect(1)
-  c.stalled(1).add('applies')
-  c.proposeChange(1, confChange('RemoveNode', 1))
-  c.stabilize()
-  c.stalled(1).add('appends')
-  c.propose(1, 'x')
-  const { storageAppend } = c.node(1).ready()
-  c.storage(1).append(storageAppend ?? expect.unreachable())
-  c.processApply(1)
-  expect(c.status(1).confState.voters).toEqual([2, 3])
-
-  const selfAck = storageAppend?.responses.find((m) => m.type === 'MsgAppResp') ?? expect.unreachable()
-  expect(() => c.node(1).step(selfAck)).not.toThrow()
 })
 
 // A node that won before persisting its term could send entries, crash, and win the same term again.

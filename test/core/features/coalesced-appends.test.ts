@@ -19,17 +19,6 @@ function electAndCommit(c: Cluster, letters: string): void {
   c.sent = []
 }
 
-test('proposals between two Readys share one message per follower', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.sent = []
-
-  for (const command of 'abc') c.propose(1, command)
-  c.process(1)
-
-  expect([sentTo(c, 2), sentTo(c, 3)]).toEqual([[['abc', 2]], [['abc', 2]]])
-})
-
 test('without coalesceAppends, each proposal has its own message', () => {
   const c = new Cluster({ coalesceAppends: false })
   c.elect(1)
@@ -43,17 +32,6 @@ test('without coalesceAppends, each proposal has its own message', () => {
     ['b', 2],
     ['c', 2],
   ])
-})
-
-test('hasReady() is true while appends are deferred', () => {
-  const c = new Cluster()
-  c.elect(1)
-  expect(c.node(1).hasReady()).toBe(false)
-
-  c.propose(1, 'a')
-
-  expect(c.node(1).hasReady()).toBe(true)
-  expect(c.node(1).ready().messages.length).toBe(2)
 })
 
 test('a new commit index without new entries is sent once, in an empty append', () => {

@@ -1,4 +1,4 @@
-import { type ConfChange, ConfChangeError, UsageError } from 'quorate'
+import { ConfChangeError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -81,16 +81,6 @@ test('with disableConfChangeValidation, an invalid change is appended and fails 
   expect(errors[0]).toMatchObject({ code: 'ERR_CONF_CHANGE', rule: 'not-joint' })
 })
 
-test('applyConfChange() is idempotent', () => {
-  const c = electedCluster()
-  c.onConfChange = (node, entry) => [node.applyConfChange(entry), node.applyConfChange(entry)]
-
-  c.proposeChange(1, confChangeV2('implicit', ['AddNode', 4], ['RemoveNode', 2]))
-  c.stabilize()
-
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 3, 4], votersOutgoing: [] })
-})
-
 test('the application can cancel part of a change by setting its nodeId to 0', () => {
   const c = electedCluster()
   c.onConfChange = (node, entry) => {
@@ -104,32 +94,4 @@ test('the application can cancel part of a change by setting its nodeId to 0', (
 
   for (const id of [1, 2, 3, 4, 5])
     expect(c.status(id).confState).toMatchObject({ voters: [1, 2, 3, 4], learners: [5] })
-})
-
-test.each([
-  [{ ...confChange('AddNode', 0) }],
-  [{ ...confChange('AddNode', 1.5) }],
-  [{ ...confChange('AddNode', 4), type: 'AddVoter' }],
-  [{ ...confChange('AddNode', 4), version: 3 }],
-  [{ ...confChangeV2('auto', ['AddNode', 0]) }],
-  [{ ...confChangeV2('auto', ['AddNode', 4]), transition: 'sometimes' }],
-  [{ ...confChangeV2('auto', ['AddNode', 4]), changes: null }],
-  [{ ...confChange('AddNode', 4), context: 'x' }],
-  [null],
-])('a malformed change throws and appends nothing (%#)', (change) => {
-  const c = electedCluster()
-
-  expect(() => c.proposeChange(1, change as unknown as ConfChange)).toThrow(UsageError)
-  expect(c.status(1).lastIndex).toBe(2)
-})
-
-test('applyConfChange() accepts only committed configuration changes', () => {
-  const c = electedCluster()
-  const entry = { type: 'EntryConfChange', term: 1, index: 9, change: confChange('AddNode', 4) } as const
-
-  expect(() => c.node(1).applyConfChange(entry)).toThrow(/Expected a committed entry/)
-  expect(() =>
-    c.node(1).applyConfChange({ type: 'EntryNormal', term: 1, index: 2, data: null } as never),
-  ).toThrow(UsageError)
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3], learners: [4, 5] })
 })

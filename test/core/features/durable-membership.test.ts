@@ -104,17 +104,3 @@ describe('with asynchronous writes', () => {
     })
   })
 })
-
-test('a storage response is rejected if the commit index of a change was not persisted', () => {
-  const testNode = new TestNode({ asyncStorageWrites: true }).elect().acknowledge()
-  testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
-  testNode.stabilize()
-  testNode.node.step(message('MsgAppResp', { match: 3, session: 2 }))
-  const { storageAppend } = testNode.node.ready()
-  const appendResponse = storageAppend?.responses.find(({ type }) => type === 'MsgStorageAppendResp')
-
-  expect(() => testNode.node.step(appendResponse ?? expect.unreachable())).toThrow(
-    expect.objectContaining({ code: 'ERR_READY_MISUSE' }),
-  )
-  expect(testNode.node.hasReady()).toBe(false)
-})

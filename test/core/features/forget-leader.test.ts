@@ -68,12 +68,3 @@ test('forgetLeader() has no effect with lease reads', () => {
   expect(c.status(2).leader).toBe(1)
   expect(c.sentOf('MsgPreVoteResp', (m) => m.from === 2 && m.term === 2)).toEqual([])
 })
-
-test('the Ready after forgetLeader() reports no leader', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  c.node(2).forgetLeader()
-
-  expect(c.node(2).ready().softState).toEqual({ leader: null, role: 'follower' })
-})

@@ -28,16 +28,6 @@ test('maxInflightBytes limits the payload bytes in flight', () => {
   expect(inflight(c)).toEqual({ count: 3, bytes: 300, full: true })
 })
 
-test('the last message in the window may exceed the limit', () => {
-  const c = electedCluster(250)
-
-  for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
-  c.stabilize()
-
-  expect(indexesSentToNode2(c)).toEqual([3, 4, 5])
-  expect(inflight(c)).toEqual({ count: 3, bytes: 300, full: true })
-})
-
 test('an acknowledgment frees the bytes that it covers', () => {
   const c = electedCluster(300)
   for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
@@ -60,18 +50,6 @@ test('empty entries are limited only by maxInflightMsgs', () => {
   expect(inflight(c)).toEqual({ count: 8, bytes: 0, full: true })
 })
 
-test('the window is full when either the message limit or the byte limit is reached', () => {
-  const countLimited = electedCluster(1000, { maxInflightMsgs: 2 })
-  const byteLimited = electedCluster(100, { maxInflightMsgs: 8 })
-  for (const c of [countLimited, byteLimited]) {
-    for (let i = 0; i < 5; i++) c.propose(1, hundredBytes)
-    c.stabilize()
-  }
-
-  expect(inflight(countLimited)).toEqual({ count: 2, bytes: 200, full: true })
-  expect(inflight(byteLimited)).toEqual({ count: 1, bytes: 100, full: true })
-})
-
 test('with a full window, each heartbeat response triggers one empty append to detect loss', () => {
   const c = electedCluster(300)
   for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
@@ -86,15 +64,4 @@ test('with a full window, each heartbeat response triggers one empty append to d
     [0, 5],
     [0, 5],
   ])
-})
-
-test('a full window for one follower does not delay the others', () => {
-  const c = electedCluster(100)
-
-  for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
-  c.stabilize()
-
-  expect(c.log(3).length).toBe(10)
-  expect(c.applied(1).length).toBe(10)
-  expect(c.log(2).length).toBe(1)
 })

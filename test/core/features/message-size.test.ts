@@ -44,15 +44,6 @@ test('an entry larger than maxSizePerMsg is sent alone', () => {
   expect(c.applied(2)).toEqual(['a', kilobyte, 'b', 'c'])
 })
 
-test('maxSizePerMsg 0 sends one entry per message', () => {
-  const c = electedCluster(0)
-
-  for (const command of ['a', 'b', 'c']) c.propose(1, command)
-  c.stabilize()
-
-  expect(c.sentOf('MsgApp', (m) => m.to === 3 && m.entries.length > 0).length).toBe(3)
-})
-
 test('maxSizePerMsg Infinity sends the whole backlog in one message', () => {
   const c = electedCluster(Infinity)
   c.crash(2)

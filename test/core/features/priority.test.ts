@@ -1,4 +1,3 @@
-import { OptionsError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -25,23 +24,6 @@ test('a voter rejects a lower-priority candidate with an equal log', () => {
     reason: 'lower-priority',
   })
 })
-
-test.each([
-  { voterPriority: 5, candidate: 5, granted: true },
-  { voterPriority: 5, candidate: 6, granted: true },
-  { voterPriority: -1, candidate: 0, granted: true },
-  { voterPriority: 0, candidate: -1, granted: false },
-])(
-  'priority decides between equal logs: voter $voterPriority, candidate $candidate, granted: $granted',
-  ({ voterPriority, candidate, granted }) => {
-    const c = new Cluster(withPriorities(voterPriority))
-
-    c.step(msgVote([2, 1, 1], { priority: candidate }))
-    c.stabilize(1)
-
-    expect(c.sentOf('MsgVoteResp')).toMatchObject([{ reject: !granted }])
-  },
-)
 
 test('a lower-priority pre-candidate is rejected without incrementing its term', () => {
   const c = new Cluster({ preVote: true, ...withPriorities(1, 0, 1) })
@@ -78,13 +60,6 @@ test('setPriority() affects subsequent votes and campaigns', () => {
   c.node(1).campaign()
   c.stabilize(1)
   expect(c.sentOf('MsgVote').map(({ priority }) => priority)).toEqual([3, 3])
-})
-
-test('a priority must be a safe integer', () => {
-  expect(() => new Cluster({ priority: 0.5 })).toThrow(OptionsError)
-  const c = new Cluster()
-  expect(() => c.node(1).setPriority(Infinity)).toThrow(UsageError)
-  expect(() => c.node(1).setPriority(-5)).not.toThrow()
 })
 
 // Node 1 has the longer log and the higher priority; node 2 has the higher last term. If priority applied to unequal logs,

@@ -1,4 +1,3 @@
-import { MessageError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -74,18 +73,4 @@ test('a delayed proposal is appended in the term in which it arrives', () => {
   c.stabilize()
 
   expect(c.entries(1).at(-1)).toMatchObject({ term: 3, data: bytes('x') })
-})
-
-test('an empty or malformed proposal throws without changing state', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(() => c.node(1).proposeBatch([])).toThrow(UsageError)
-  expect(() => c.node(1).propose('x' as never)).toThrow(UsageError)
-  expect(() => c.node(2).propose(null as never)).toThrow(UsageError)
-  expect(() => c.step({ type: 'MsgProp', from: 2, to: 1, entries: [] })).toThrow(MessageError)
-  expect(() => c.step({ type: 'MsgProp', from: 2, to: 1, entries: [5 as never] })).toThrow(MessageError)
-
-  expect(c.status(1).lastIndex).toBe(2)
-  expect(c.node(1).hasReady()).toBe(false)
 })

@@ -2,26 +2,8 @@ import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
 import { confChangeV2 } from '../../support/entries.ts'
-import { msgPreVote, msgVote } from '../../support/messages.ts'
 
 const leaseOptions = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
-
-test('a delayed heartbeat response does not extend the lease', () => {
-  const c = new Cluster(leaseOptions)
-  c.elect(1)
-  const delayed = c.hold((m) => m.type === 'MsgHeartbeatResp')
-  c.tick(1)
-  c.stabilize()
-
-  // The responses to the heartbeat of tick 1 arrive at tick 10, when the followers may vote again.
-  c.tick(1, 9)
-  for (const m of delayed.messages) c.step(m)
-  c.read(1, 'r')
-  c.process(1)
-
-  expect(delayed.messages.length).toBe(2)
-  expect(c.reads(1)).toEqual([])
-})
 
 test('the lease starts at the newest round acknowledged by a majority', () => {
   const c = new Cluster({ ...leaseOptions, voters: 5 })
@@ -132,31 +114,6 @@ test('a lease in a joint configuration needs both majorities', () => {
   c.read(1, 'both')
   c.process(1)
   expect(c.reads(1)).toEqual(['old majority only@3', 'both@3'])
-})
-
-test('a restarted node ignores vote and pre-vote requests for an election timeout', () => {
-  const c = new Cluster(leaseOptions)
-  c.elect(1)
-  c.crash(2)
-  c.restart(2)
-  c.sent = []
-  const requestVotes = () => {
-    c.step(msgPreVote([3, 2, 5], { lastLogIndex: 2 }))
-    c.step(msgVote([3, 2, 4], { lastLogIndex: 2 }))
-    c.stabilize(2)
-  }
-
-  c.tick(2, 9)
-  requestVotes()
-  expect(c.sent).toEqual([])
-  expect(c.term(2)).toBe(1)
-
-  c.tick(2)
-  requestVotes()
-  expect(c.sent.map((m) => [m.type, 'reject' in m && m.reject])).toEqual([
-    ['MsgPreVoteResp', false],
-    ['MsgVoteResp', false],
-  ])
 })
 
 test('a single voter reads immediately, but needs heartbeats once a second voter joins', () => {

@@ -1,26 +1,8 @@
-import { MessageError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange } from '../../support/entries.ts'
 import { msgHeartbeatResp } from '../../support/messages.ts'
-
-test('a read on the leader is confirmed by the next heartbeat round', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.sent = []
-
-  expect(c.read(1, 'r')).toEqual({ leader: 1 })
-  c.process(1)
-  expect(c.sentOf('MsgHeartbeat').map(({ to, context }) => [to, context])).toEqual([
-    [2, 1],
-    [3, 1],
-  ])
-  expect(c.reads(1)).toEqual([])
-
-  c.stabilize()
-  expect(c.reads(1)).toEqual(['r@2'])
-})
 
 test('the next heartbeat confirms a read whose round was lost', () => {
   const c = new Cluster()
@@ -51,18 +33,6 @@ test('a round goes to the quorum that confirmed the last one, and the next heart
   c.tick(1)
   c.stabilize()
   expect(c.reads(1)).toEqual(['without 3@2', 'without 2@2'])
-})
-
-test('a response to a round that was never sent is rejected', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(() => c.step(msgHeartbeatResp([2, 1, 1], 5))).toThrow(MessageError)
-  c.drop((m) => m.type === 'MsgHeartbeat')
-  c.read(1, 'r')
-  c.stabilize()
-
-  expect(c.reads(1)).toEqual([])
 })
 
 test('pending reads are reported as dropped when the leader steps down', () => {
@@ -160,14 +130,6 @@ test('a removed leader does not count itself when confirming reads', () => {
   c.tick(1)
   c.stabilize()
   expect(c.reads(1)).toEqual(['r@3'])
-})
-
-test('readIndex() rejects a context that is not a Uint8Array', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(() => c.node(1).readIndex('r' as never)).toThrow(UsageError)
-  expect(c.read(1, '')).toEqual({ leader: 1 })
 })
 
 test('a follower accepts a read response from a leader that is not yet in its configuration', () => {

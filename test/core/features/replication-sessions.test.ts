@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
-import { bytes, confChange, confChangeV2 } from '../../support/entries.ts'
-import { msgApp, msgAppResp, msgSnap } from '../../support/messages.ts'
+import { confChange, confChangeV2 } from '../../support/entries.ts'
+import { msgApp, msgAppResp } from '../../support/messages.ts'
 
 const sessionOf = (c: Cluster, peer: number) => c.progress(1, peer)?.session ?? 0
 
@@ -30,30 +30,6 @@ test('a re-added member gets a new, unique session', () => {
 
   expect(sessionOf(c, 3)).toBeGreaterThan(oldSession)
   expect(new Set(c.status(1).progress.map(({ session }) => session)).size).toBe(3)
-})
-
-test('a follower echoes the session in acknowledgments and rejections', () => {
-  const c = new Cluster()
-
-  c.step(msgApp([2, 1, 1], { session: 7 }))
-  c.step(msgApp([2, 1, 1], { session: 8, prevLogIndex: 5, prevLogTerm: 1 }))
-  c.step(msgApp([2, 1, 1], { session: null }))
-  c.stabilize(1)
-
-  expect(c.sentOf('MsgAppResp').map(({ session, reject }) => [session, reject])).toEqual([
-    [7, false],
-    [8, true],
-    [null, false],
-  ])
-})
-
-test('an acknowledgment from an old session does not change match', () => {
-  const { c, oldSession } = clusterWithReaddedNode()
-  const before = c.progress(1, 3)
-
-  c.step(msgAppResp([3, 1, 1], 5, oldSession))
-
-  expect(c.progress(1, 3)).toEqual(before)
 })
 
 test('a rejection from an old session does not change next', () => {
@@ -115,16 +91,6 @@ test('a response from another session does not mark the follower active', () => 
   }
 
   expect([...roles]).toEqual(['leader', 'follower'])
-})
-
-test('a follower echoes the session when it acknowledges a snapshot', () => {
-  const c = new Cluster()
-  const confState = c.status(1).confState
-
-  c.step(msgSnap([2, 1, 3], { index: 9, term: 3, confState, data: bytes('[]') }, 4))
-  c.stabilize(1)
-
-  expect(c.sentOf('MsgAppResp')).toMatchObject([{ match: 9, session: 4 }])
 })
 
 test('promotion and demotion keep the session and progress', () => {

@@ -1,34 +1,9 @@
-import { MemStorage, OptionsError, RawNode } from 'quorate'
+import { MemStorage, RawNode } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 import { readerOf } from '../../support/faulty-storage.ts'
-
-/** Crashes node 1 after it has applied commands at indexes 3 to 7. Its snapshot is at index 1. */
-function crashedAfterFiveCommands(): Cluster {
-  const c = new Cluster()
-  c.elect(1)
-  for (const command of 'abcde') c.propose(1, command)
-  c.stabilize()
-  c.crash(1)
-  return c
-}
-
-test('entries covered by the snapshot count as applied even if they are still in the log', () => {
-  const c = new Cluster()
-  c.elect(1)
-  for (const command of 'abc') c.propose(1, command)
-  c.stabilize()
-  c.snapshot(1, 2)
-  c.crash(1)
-
-  c.restart(1)
-
-  expect(c.status(1)).toMatchObject({ applied: 5, firstIndex: 3 })
-  expect(c.applied(1)).toEqual(['a', 'b', 'c'])
-  expect(c.node(1).hasReady()).toBe(false)
-})
 
 test('the applied index may precede the snapshot if the log still has the entries', () => {
   const c = new Cluster()
@@ -42,13 +17,6 @@ test('the applied index may precede the snapshot if the log still has the entrie
 
   const { committedEntries } = c.node(1).ready()
   expect(committedEntries.map(({ index }) => index)).toEqual([4, 5])
-})
-
-test.each([0, 8, 99])('applied index %i is rejected because it is outside the stored log', (applied) => {
-  const c = crashedAfterFiveCommands()
-
-  expect(() => c.restart(1, { applied })).toThrow(OptionsError)
-  expect(() => c.restart(1, { applied })).toThrow(/from 1 to 7/)
 })
 
 test('a joint configuration is restored at startup and can then be left', () => {

@@ -137,21 +137,6 @@ test('stepping down on removal ends a transfer, and a pending read is still conf
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('without stepDownOnRemoval, a removed leader suppresses elections and drops proposals', () => {
-  const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true, electionTick: 10 })
-  c.elect(1)
-  c.proposeChange(1, confChange('RemoveNode', 1))
-  c.stabilize()
-
-  c.run(50, [1, 2, 3])
-
-  expect([1, 2, 3].map(c.role)).toEqual(['leader', 'follower', 'follower'])
-  expect(c.propose(1, 'x')).toEqual({ dropped: 'removed' })
-  expect(c.propose(2, 'x')).toEqual({ forwarded: 1 })
-  c.stabilize()
-  expect(c.log(2)).toEqual([])
-})
-
 test('without stepDownOnRemoval, a removed leader can transfer leadership', () => {
   const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true })
   c.elect(1)
@@ -165,19 +150,4 @@ test('without stepDownOnRemoval, a removed leader can transfer leadership', () =
   c.stabilize()
 
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'leader', 'follower'])
-})
-
-test('removing other voters does not make the leader step down', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  for (const id of [2, 3]) {
-    c.proposeChange(1, confChange('RemoveNode', id))
-    c.stabilize()
-  }
-
-  expect(c.status(1)).toMatchObject({ role: 'leader', confState: { voters: [1] } })
-  c.propose(1, 'alone')
-  c.stabilize()
-  expect(c.applied(1)).toEqual(['alone'])
 })

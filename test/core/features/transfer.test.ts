@@ -1,4 +1,3 @@
-import { UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -15,14 +14,6 @@ test('a follower forwards a transfer request to the leader', () => {
   c.stabilize()
 
   expect(c.role(3)).toBe('leader')
-})
-
-test('a candidate or a follower without a leader rejects a transfer', () => {
-  const c = new Cluster()
-  expect(c.node(1).transferLeadership(2)).toEqual({ refused: 'no-leader' })
-  c.partition([1])
-  c.node(1).campaign()
-  expect(c.node(1).transferLeadership(2)).toEqual({ refused: 'no-leader' })
 })
 
 test('a repeated transfer is rejected, and a new target replaces the current one', () => {
@@ -74,19 +65,6 @@ test('a transfer first catches up its target with a snapshot if necessary', () =
   expect(c.applied(3)).toEqual(['a', 'b', 'c'])
 })
 
-test('entries proposed before a transfer reach the new leader', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.propose(1, 'a')
-  c.propose(1, 'b')
-
-  c.node(1).transferLeadership(2)
-  c.stabilize()
-
-  expect(c.role(2)).toBe('leader')
-  expect(c.applied(2)).toEqual(['a', 'b'])
-})
-
 test('a transfer times out if the target has an unapplied configuration change', () => {
   const c = new Cluster({ asyncStorageWrites: true, learners: [4], electionTick: 10 })
   c.elect(1)
@@ -107,32 +85,6 @@ test('a transfer times out if the target has an unapplied configuration change',
   c.tick(1, 10)
   expect(abortedTransfers(c)).toEqual([[2, 'timeout']])
   expect(c.role(1)).toBe('leader')
-})
-
-test('transferLeadership() rejects an invalid node id', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  for (const target of [0, -1, 1.5, '2']) {
-    expect(() => c.node(1).transferLeadership(target as never)).toThrow(UsageError)
-    expect(c.status(1).transferee).toBe(null)
-  }
-})
-
-// Auto-leave is proposed on apply and dropped during a transfer. An idle cluster applies nothing more to trigger a retry.
-test('auto-leave is retried after a transfer times out', () => {
-  const c = new Cluster({ learners: [4] })
-  c.elect(1)
-  c.crash(3)
-  const held = c.hold((m) => m.type === 'MsgAppResp')
-  c.proposeChange(1, confChangeV2('implicit', ['AddNode', 4]))
-  c.stabilize()
-  c.node(1).transferLeadership(3)
-  held.release()
-  c.stabilize()
-  c.run(60, [1])
-
-  expect(c.status(1)).toMatchObject({ transferee: null, confState: { votersOutgoing: [] } })
 })
 
 // Starting a transfer must not reset the checkQuorum timer.

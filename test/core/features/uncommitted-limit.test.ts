@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
-import { bytes, confChange } from '../../support/entries.ts'
+import { confChange } from '../../support/entries.ts'
 
 const hundredBytes = 'x'.repeat(100)
 
@@ -28,17 +28,6 @@ test('a leader drops proposals that would exceed maxUncommittedSize', () => {
   expect(c.status(1)).toMatchObject({ uncommittedSize: 200, lastIndex: 4 })
 })
 
-test('applying entries frees their quota', () => {
-  const { c, resume } = clusterWithoutAcks(250)
-  for (let i = 0; i < 3; i++) c.propose(1, hundredBytes)
-  c.stabilize()
-
-  resume()
-
-  expect(c.status(1).uncommittedSize).toBe(0)
-  expect(c.propose(1, hundredBytes)).toEqual({ index: 5, term: 1 })
-})
-
 test('committed but unapplied entries count toward the limit, so a slow state machine causes backpressure', () => {
   const c = new Cluster({ maxUncommittedSize: 250, asyncStorageWrites: true })
   c.elect(1)
@@ -52,18 +41,6 @@ test('committed but unapplied entries count toward the limit, so a slow state ma
   c.stalled(1).clear()
   c.stabilize()
   expect(c.propose(1, hundredBytes)).toEqual({ index: 5, term: 1 })
-})
-
-test('a batch is accepted or dropped atomically', () => {
-  const { c } = clusterWithoutAcks(250)
-  c.propose(1, hundredBytes)
-
-  expect(c.node(1).proposeBatch([bytes(hundredBytes), bytes(hundredBytes)])).toEqual({
-    dropped: 'overloaded',
-  })
-  expect(c.status(1).lastIndex).toBe(3)
-  expect(c.node(1).proposeBatch([bytes(hundredBytes), bytes('y')])).toEqual({ index: 4, term: 1 })
-  expect(c.status(1)).toMatchObject({ lastIndex: 5, uncommittedSize: 201 })
 })
 
 test('a dropped configuration change does not block the next one', () => {

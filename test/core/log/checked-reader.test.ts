@@ -21,28 +21,6 @@ function call(reader: CheckedReader, method: Method): unknown {
 
 const methods = ['hardState', 'confState', 'firstIndex', 'lastIndex', 'term', 'entries', 'snapshot'] as const
 
-describe('valid results', () => {
-  test.each([
-    ['hardState', null],
-    ['hardState', { term: 0, vote: null, commit: 0 }],
-    ['hardState', { term: 3, vote: 2, commit: 7 }],
-    ['confState', { confState: confState(), index: 0 }],
-    ['firstIndex', 1],
-    ['lastIndex', 0],
-    ['term', 1],
-    ['term', 'compacted'],
-    ['term', 'unavailable'],
-    ['entries', 'compacted'],
-    ['entries', 'unavailable'],
-    ['entries', entriesOf([1, 2])],
-    ['entries', entriesOf([1])],
-    ['snapshot', 'temporarily-unavailable'],
-    ['snapshot', snapshotAt(5, 2)],
-  ] as const)('passes through the result of %s(): %j', (method, result) => {
-    expect(call(readerReturning(method, result), method)).toEqual(result)
-  })
-})
-
 test('accepts "compacted" for index 0', () => {
   expect(readerReturning('term', 'compacted').term(0)).toBe('compacted')
 })

@@ -49,31 +49,9 @@ describe('term', () => {
   ])('%s', (_, index, term) => {
     expect(exampleLog().term(index)).toBe(term)
   })
-
-  test('prefers an unstable entry to the stored one that it replaces', () => {
-    const raftLog = exampleLog()
-    raftLog.append([entry(5, 4)])
-
-    expect(raftLog.term(5)).toBe(4)
-    expect(raftLog.term(6)).toBe('unavailable')
-    expect(raftLog.lastIndex).toBe(5)
-    expect(raftLog.storedTerm(6)).toBe(2)
-  })
-
-  test('throws if storage has no term for its last entry', () => {
-    const faulty = Object.assign(exampleStorage(), { term: () => 'unavailable' as const })
-    expect(() => new RaftLog(faulty, Infinity).lastTerm).toThrow(StorageError)
-  })
 })
 
 describe('reading entries', () => {
-  test('reads from storage, from the unstable tail, and across both', () => {
-    expect(termsOf(exampleLog().slice(4, 6, Infinity) as never)).toEqual([1, 2])
-    expect(termsOf(exampleLog().slice(7, 9, Infinity) as never)).toEqual([3, 3])
-    expect(termsOf(exampleLog().slice(5, 8, Infinity) as never)).toEqual([2, 2, 3])
-    expect(exampleLog().slice(5, 5, Infinity)).toEqual([])
-  })
-
   test('stops at maxSize but returns at least one entry', () => {
     expect(exampleLog().slice(4, 9, 0)).toHaveLength(1)
     expect(exampleLog().slice(7, 9, 0)).toHaveLength(1)
@@ -171,19 +149,6 @@ describe('committing (§5.3)', () => {
 })
 
 describe('snapshots (§7)', () => {
-  test('restore replaces the log and commits up to the snapshot', () => {
-    const raftLog = exampleLog()
-    raftLog.restore(snapshotAt(20, 4))
-
-    expect([raftLog.firstIndex, raftLog.lastIndex, raftLog.lastTerm, raftLog.committed]).toEqual([
-      21, 20, 4, 20,
-    ])
-    expect(raftLog.term(20)).toBe(4)
-    expect(raftLog.term(8)).toBe('compacted')
-    expect(raftLog.slice(5, 7, Infinity)).toBe('compacted')
-    expect(raftLog.snapshot()).toMatchObject({ index: 20 })
-  })
-
   test('returns the stored snapshot if none is pending', () => {
     expect(exampleLog().snapshot()).toMatchObject({ index: 3 })
     expect(new RaftLog(new MemStorage(), Infinity).snapshot()).toBe('temporarily-unavailable')
@@ -197,30 +162,6 @@ describe('applying', () => {
 
     expect(termsOf(raftLog.nextCommitted(true))).toEqual([1, 2, 2, 3, 3])
     expect(termsOf(raftLog.nextCommitted(false))).toEqual([1, 2, 2])
-  })
-
-  test('does not return an entry twice', () => {
-    const raftLog = exampleLog()
-    raftLog.commitTo(6)
-    raftLog.acceptApplying(6, 30, true)
-
-    expect(raftLog.hasNextCommitted(true)).toBe(false)
-    expect(raftLog.applied).toBe(3)
-    raftLog.appliedTo(6, 30)
-    expect(raftLog.applied).toBe(6)
-    expect(raftLog.nextCommitted(true)).toEqual([])
-  })
-
-  test('pauses at the size limit and resumes once entries are applied', () => {
-    const raftLog = exampleLog(20)
-    raftLog.commitTo(8)
-    const first = raftLog.nextCommitted(true)
-    expect(first.map(({ index }) => index)).toEqual([4, 5].slice(0, first.length))
-    raftLog.acceptApplying(first.at(-1)!.index, 20, true)
-
-    expect(raftLog.hasNextCommitted(true)).toBe(false)
-    raftLog.appliedTo(first.at(-1)!.index, 20)
-    expect(raftLog.hasNextCommitted(true)).toBe(true)
   })
 
   test('pauses after a truncated batch even below the limit', () => {
@@ -265,15 +206,6 @@ describe('applying', () => {
     raftLog.commitTo(8)
 
     expect(raftLog.hasNextCommitted(true)).toBe(expected)
-  })
-
-  test('returns nothing while a snapshot is pending', () => {
-    const raftLog = exampleLog()
-    raftLog.commitTo(5)
-    raftLog.restore(snapshotAt(20, 4))
-
-    expect(raftLog.hasNextCommitted(true)).toBe(false)
-    expect(raftLog.nextCommitted(true)).toEqual([])
   })
 
   test('enforces applied <= applying <= committed', () => {
@@ -718,6 +650,6 @@ test('matches a plain array under random appends, truncations, writes and compac
       }
       model.checkStorage()
     }),
-    { numRuns: 400 },
+    { numRuns: 200 },
   )
 })

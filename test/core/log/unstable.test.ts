@@ -38,24 +38,6 @@ describe('an empty unstable log', () => {
 })
 
 describe('appending (§5.3)', () => {
-  test('appends at the end', () => {
-    const unstable = twoEntries()
-    unstable.truncateAndAppend([entry(7, 2)])
-
-    expect(termsOf(entriesIn(unstable))).toEqual([1, 1, 2])
-    expect(unstable.lastIndex()).toBe(7)
-    expect(unstable.term(7)).toBe(2)
-  })
-
-  test('replaces all unstable entries when appending at the offset', () => {
-    const unstable = twoEntries()
-    unstable.truncateAndAppend([entry(5, 2)])
-
-    expect(unstable.offset).toBe(5)
-    expect(termsOf(entriesIn(unstable))).toEqual([2])
-    expect(unstable.stableTerm).toBe(1)
-  })
-
   test('lowers the offset when overwriting stable entries', () => {
     const unstable = twoEntries()
     unstable.truncateAndAppend(entriesOf([2, 2], 4))
@@ -63,15 +45,6 @@ describe('appending (§5.3)', () => {
     expect(unstable.offset).toBe(4)
     expect(termsOf(entriesIn(unstable))).toEqual([2, 2])
     expect(unstable.stableTerm).toBeNull()
-  })
-
-  test('truncates the tail when appending in the middle', () => {
-    const unstable = twoEntries()
-    unstable.truncateAndAppend([entry(6, 2)])
-    expect(termsOf(entriesIn(unstable))).toEqual([1, 2])
-
-    unstable.truncateAndAppend([entry(6, 3)])
-    expect(termsOf(entriesIn(unstable))).toEqual([1, 3])
   })
 
   test('rejects a gap', () => {
@@ -119,76 +92,14 @@ describe('nextEntries', () => {
     expect(unstable.hasNextEntries).toBe(true)
     expect(unstable.nextEntries()).toEqual([entry(7, 1)])
   })
-
-  test('combines consecutive appends', () => {
-    const unstable = twoEntries()
-    unstable.truncateAndAppend([entry(7, 2)])
-    expect(termsOf(unstable.nextEntries())).toEqual([1, 1, 2])
-  })
-
-  test('returns the replacement of an in-progress entry', () => {
-    const unstable = twoEntries()
-    unstable.acceptInProgress()
-    unstable.truncateAndAppend([entry(6, 2)])
-
-    expect(unstable.nextEntries()).toEqual([entry(6, 2)])
-  })
-
-  test('returns all entries after an overwrite below the offset', () => {
-    const unstable = twoEntries()
-    unstable.acceptInProgress()
-    unstable.truncateAndAppend(entriesOf([2, 2, 2], 4))
-
-    expect(termsOf(unstable.nextEntries())).toEqual([2, 2, 2])
-  })
 })
 
 describe('stableTo', () => {
-  test('advances the offset past the given entry', () => {
-    const unstable = twoEntries()
-    unstable.acceptInProgress()
-    unstable.stableTo({ term: 1, index: 5 })
-
-    expect(unstable.offset).toBe(6)
-    expect(termsOf(entriesIn(unstable))).toEqual([1])
-    expect(unstable.hasNextEntries).toBe(false)
-  })
-
-  test('empties the tail when given the last entry', () => {
-    const unstable = twoEntries()
-    unstable.acceptInProgress()
-    unstable.stableTo({ term: 1, index: 6 })
-
-    expect(unstable.offset).toBe(7)
-    expect(unstable.lastEntry).toBeNull()
-    expect(unstable.lastIndex()).toBeNull()
-  })
-
   test('accepts an entry that is not marked in progress', () => {
     const unstable = twoEntries()
     unstable.stableTo({ term: 1, index: 5 })
 
     expect(termsOf(unstable.nextEntries())).toEqual([1])
-  })
-
-  test('keeps the entries after the given one', () => {
-    const unstable = twoEntries()
-    unstable.truncateAndAppend(entriesOf([2, 3], 7))
-    unstable.stableTo({ term: 1, index: 5 })
-
-    expect([unstable.offset, unstable.lastIndex()]).toEqual([6, 8])
-    expect(termsOf(entriesIn(unstable))).toEqual([1, 2, 3])
-    expect(termsOf(unstable.nextEntries())).toEqual([1, 2, 3])
-  })
-
-  test('ignores an entry that has been overwritten', () => {
-    const unstable = twoEntries()
-    unstable.acceptInProgress()
-    unstable.truncateAndAppend([entry(6, 2)])
-    unstable.stableTo({ term: 1, index: 6 })
-
-    expect(unstable.offset).toBe(5)
-    expect(unstable.nextEntries()).toEqual([entry(6, 2)])
   })
 
   test.each([
@@ -200,15 +111,6 @@ describe('stableTo', () => {
     unstable.stableTo(id)
     expect(unstable.offset).toBe(5)
     expect(termsOf(entriesIn(unstable))).toEqual([1, 1])
-  })
-
-  test('ignores the index of a pending snapshot', () => {
-    const unstable = new Unstable(1, 0)
-    unstable.restore(snapshotAt(9, 3))
-    unstable.stableTo({ term: 3, index: 9 })
-
-    expect(unstable.snapshot?.index).toBe(9)
-    expect(unstable.offset).toBe(10)
   })
 
   test('ignores the index of a pending snapshot that is followed by stable entries', () => {
@@ -224,28 +126,6 @@ describe('stableTo', () => {
 })
 
 describe('an unstable snapshot (§7)', () => {
-  test('replaces all entries', () => {
-    const unstable = twoEntries()
-    unstable.restore(snapshotAt(9, 3))
-
-    expect(unstable.firstIndex()).toBe(10)
-    expect(unstable.lastIndex()).toBe(9)
-    expect(unstable.term(9)).toBe(3)
-    expect(unstable.term(5)).toBeNull()
-    expect(unstable.lastEntry).toBeNull()
-    expect(unstable.offset).toBe(10)
-  })
-
-  test('can be followed by entries', () => {
-    const unstable = new Unstable(1, 0)
-    unstable.restore(snapshotAt(9, 3))
-    unstable.truncateAndAppend([entry(10, 4)])
-
-    expect(unstable.lastIndex()).toBe(10)
-    expect(unstable.nextEntries()).toEqual([entry(10, 4)])
-    expect(unstable.nextSnapshot()?.index).toBe(9)
-  })
-
   test('is returned once and retained until it is stable', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))

@@ -10,21 +10,6 @@ const anyVotes = fc
   .map((votes) => new Map(votes))
 
 describe('jointIndex (thesis §4.3)', () => {
-  test('returns the highest index on a majority of each set', () => {
-    const indexes = new Map([
-      [1, 10],
-      [2, 20],
-      [3, 30],
-      [4, 5],
-      [5, 6],
-    ])
-    const indexOf = (id: number): number => indexes.get(id) ?? 0
-
-    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [] }, indexOf)).toBe(20)
-    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [3, 4, 5] }, indexOf)).toBe(6)
-    expect(jointIndex({ incoming: [1, 2, 9], outgoing: [3] }, indexOf)).toBe(10)
-  })
-
   test('equals the minimum of the two majority indexes', () => {
     fc.assert(
       fc.property(anyConfig, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (config, indexes) => {
@@ -39,61 +24,6 @@ describe('jointIndex (thesis §4.3)', () => {
 })
 
 describe('jointVote (thesis §4.3)', () => {
-  test.each([
-    [
-      'wins if both sets grant',
-      [
-        [1, 2],
-        [3, 4],
-      ],
-      [[1, 2, 3, 4], []],
-      'won',
-    ],
-    [
-      'is pending if one set has not responded',
-      [
-        [1, 2],
-        [3, 4],
-      ],
-      [[1, 2], []],
-      'pending',
-    ],
-    [
-      'loses if one set grants and the other rejects',
-      [
-        [1, 2],
-        [3, 4],
-      ],
-      [[1, 2], [3]],
-      'lost',
-    ],
-    [
-      'loses if one set rejects before the other responds',
-      [
-        [1, 2],
-        [3, 4],
-      ],
-      [[], [1]],
-      'lost',
-    ],
-    [
-      'counts a shared voter in both sets',
-      [
-        [1, 2, 3],
-        [2, 3, 4],
-      ],
-      [[2, 3], []],
-      'won',
-    ],
-    ['ignores an empty set', [[1, 2, 3], []], [[1, 2], []], 'won'],
-  ] as const)('%s', (_, [incoming, outgoing], [grant, reject], result) => {
-    const votes = new Map<number, boolean>()
-    for (const id of grant) votes.set(id, true)
-    for (const id of reject) votes.set(id, false)
-
-    expect(jointVote({ incoming, outgoing }, votes)).toBe(result)
-  })
-
   test('combines the two majority results for any votes', () => {
     fc.assert(
       fc.property(anyConfig, anyVotes, (config, votes) => {

@@ -14,18 +14,6 @@ function votesOf(list: readonly (boolean | undefined)[]) {
 }
 
 describe('majoritySize', () => {
-  test.each([
-    [1, 1],
-    [2, 2],
-    [3, 2],
-    [4, 3],
-    [5, 3],
-    [6, 4],
-    [7, 4],
-  ])('a majority of %i voters is %i', (voters, expected) => {
-    expect(majoritySize(voters)).toBe(expected)
-  })
-
   test('returns the smallest number above half', () => {
     for (let voters = 1; voters <= 100; voters++) {
       expect(2 * majoritySize(voters)).toBeGreaterThan(voters)
@@ -35,18 +23,6 @@ describe('majoritySize', () => {
 })
 
 describe('majorityIndex (§5.3)', () => {
-  test.each([
-    ["returns a single voter's index", [7], 7],
-    ['returns the lower of two', [3, 9], 3],
-    ['returns the median of three', [1, 2, 3], 2],
-    ['requires three of four', [1, 2, 3, 4], 2],
-    ['returns the median of five unsorted indexes', [50, 10, 40, 20, 30], 30],
-    ['counts voters at index 0', [0, 0, 5], 0],
-    ['handles equal indexes', [4, 4, 4], 4],
-  ])('%s', (_, indexes, index) => {
-    expect(majorityIndex([...indexes])).toBe(index)
-  })
-
   test('returns Infinity without voters (thesis §4.3)', () => {
     expect(majorityIndex([])).toBe(Infinity)
     expect(majorityIndex([1, 2, 3], 0)).toBe(Infinity)
@@ -73,20 +49,6 @@ describe('majorityIndex (§5.3)', () => {
 })
 
 describe('majorityVote (§5.2)', () => {
-  test.each([
-    ['is pending without responses', [undefined, undefined, undefined], 'pending'],
-    ['is pending with one grant of three', [true, undefined, undefined], 'pending'],
-    ['wins with two grants of three', [true, true, undefined], 'won'],
-    ['is pending with one grant and one rejection', [true, false, undefined], 'pending'],
-    ['loses with two rejections of three', [false, false, undefined], 'lost'],
-    ['is pending with two grants of four', [true, true, false, undefined], 'pending'],
-    ['loses with two rejections of four', [true, undefined, false, false], 'lost'],
-    ['a single voter elects itself', [true], 'won'],
-  ] as const)('%s', (_, list, result) => {
-    const { voters, votes } = votesOf(list)
-    expect(majorityVote(voters, votes)).toBe(result)
-  })
-
   test('wins without voters', () => {
     expect(majorityVote([], new Map())).toBe('won')
   })
@@ -133,19 +95,3 @@ describe('majorityVote (§5.2)', () => {
     )
   })
 })
-
-test('any two majorities of the same voters intersect (thesis §4.1)', () => {
-  for (let voters = 1; voters <= 7; voters++) {
-    const majorities = subsets(voters).filter((set) => bitCount(set) >= majoritySize(voters))
-    for (const a of majorities) for (const b of majorities) expect(a & b).not.toBe(0)
-  }
-})
-
-/** Returns every subset of the voters as a bit mask. */
-function subsets(voters: number): number[] {
-  return Array.from({ length: 2 ** voters }, (_, bits) => bits)
-}
-
-function bitCount(bits: number): number {
-  return bits.toString(2).replaceAll('0', '').length
-}

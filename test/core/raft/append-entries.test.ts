@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { respondToStaleLeader, handleAppend } from '../../../src/core/raft/append-entries.ts'
+import { handleAppend } from '../../../src/core/raft/append-entries.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'
 import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf, termsOf } from '../../support/entries.ts'
@@ -197,14 +197,5 @@ describe('for arbitrary divergent logs', () => {
       { numRuns: 500 },
     )
     expect(acceptedRuns).toBeGreaterThan(100)
-  })
-})
-
-test('the response to a stale leader has the current term, match 0 and session 0', () => {
-  const { raft } = follower([1])
-  respondToStaleLeader(raft, 3)
-  expect(drainOutbox(raft)).toEqual({
-    immediate: [],
-    afterPersist: [{ ...successResponse(0), to: 3, session: 0 }],
   })
 })

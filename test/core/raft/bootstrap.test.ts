@@ -36,18 +36,6 @@ describe('bootstrap', () => {
     ])
   })
 
-  test('yields the same configuration after a restart', () => {
-    const storage = new MemStorage()
-    const first = new TestNode({ storage })
-    first.node.bootstrap([{ id: 1 }, { id: 2 }])
-    first.stabilize()
-
-    const second = new TestNode({ storage })
-    expect(second.confState).toEqual(confState({ voters: [] }))
-    expect(second.stabilize().confState).toEqual(confState({ voters: [1, 2] }))
-    expect(new TestNode({ storage, applied: 2 }).confState).toEqual(confState({ voters: [1, 2] }))
-  })
-
   test.each([
     ['a snapshot', MemStorage.bootstrap({ voters: [1] })],
     ['a term', storageWithTermOnly()],

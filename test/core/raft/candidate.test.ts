@@ -55,14 +55,6 @@ describe('a candidate (§5.2)', () => {
     ])
   })
 
-  test('does not become leader until its own vote is persisted', () => {
-    const { raft } = candidate()
-    stepAll(raft, vote(2), vote(3), vote(4), vote(5))
-    expect(raft.role.name).toBe('candidate')
-    stepAll(raft, vote(1))
-    expect(raft.role.name).toBe('leader')
-  })
-
   test('becomes a follower in the same term when a majority rejects it', () => {
     const { raft, events } = candidate()
     stepAll(raft, vote(1), vote(2, true), vote(3, true))
@@ -73,12 +65,6 @@ describe('a candidate (§5.2)', () => {
       { type: 'electionLost', preVote: false },
       { type: 'roleChanged', to: 'follower' },
     ])
-  })
-
-  test('ignores pre-vote responses', () => {
-    const { raft, events } = candidate()
-    stepAll(raft, preVote(2), preVote(3), preVote(4), preVote(5, true))
-    expect([raft.role, events]).toEqual([{ name: 'candidate', votes: new Map() }, []])
   })
 })
 

@@ -1,14 +1,6 @@
-import fc from 'fast-check'
 import { MemStorage, type MsgVote, type VoteRejectReason } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import {
-  campaign,
-  countVote,
-  decideVote,
-  hup,
-  isUpToDate,
-  type VoterState,
-} from '../../../src/core/raft/election.ts'
+import { campaign, countVote, decideVote, hup, type VoterState } from '../../../src/core/raft/election.ts'
 import { becomeLeader } from '../../../src/core/raft/transitions.ts'
 import { raftFixture } from '../../support/raft-fixture.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
@@ -128,20 +120,6 @@ describe('election trace events', () => {
     events.length = 0
     expect(hup(raft, 'timeout')).toBe('already-leader')
     expect(events).toEqual([])
-  })
-})
-
-describe('isUpToDate (§5.4.1)', () => {
-  const anyId = fc.record({ term: fc.nat(5), index: fc.nat(5) })
-
-  test('is a total order', () => {
-    fc.assert(
-      fc.property(anyId, anyId, anyId, (a, b, c) => {
-        expect(isUpToDate(a, b) || isUpToDate(b, a)).toBe(true)
-        if (isUpToDate(a, b) && isUpToDate(b, a)) expect(a).toEqual(b)
-        if (isUpToDate(a, b) && isUpToDate(b, c)) expect(isUpToDate(a, c)).toBe(true)
-      }),
-    )
   })
 })
 

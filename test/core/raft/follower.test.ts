@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { stepFollower } from '../../../src/core/raft/follower.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
 import { raftFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
-import { bytes, snapshotAt } from '../../support/entries.ts'
+import { snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 
 /** Steps `m` into a new follower of `leader` in term 1, and returns the effects. */
@@ -67,22 +67,11 @@ describe('without a leader', () => {
 })
 
 describe('MsgTimeoutNow', () => {
-  test('starts an election without a pre-vote (thesis §3.10)', () => {
-    const { raft, immediate } = receive(message('MsgTimeoutNow'), 2, { preVote: true })
-    expect(raft).toMatchObject({ term: 2, vote: 1, role: { name: 'candidate' } })
-    expect(immediate).toMatchObject([2, 3].map((to) => ({ type: 'MsgVote', to, transfer: true })))
-  })
-
   test('does not start an election on a learner', () => {
     const { raft, events } = receive(message('MsgTimeoutNow'), 2, { voters: [2, 3], learners: [1] })
     expect(raft).toMatchObject({ term: 1, role: { name: 'follower', leader: 2 } })
     expect(events).toMatchObject([{ type: 'electionSkipped', reason: 'not-promotable' }])
   })
-})
-
-test('MsgReadIndexResp produces a read state', () => {
-  const { raft, immediate } = receive(message('MsgReadIndexResp', { index: 5, context: bytes('r') }), 2)
-  expect([raft.readStates, immediate]).toEqual([[{ index: 5, context: bytes('r') }], []])
 })
 
 describe('responses addressed to a previous role', () => {

@@ -15,7 +15,7 @@ import {
   drainOutbox,
   typesOf,
 } from '../../support/raft-fixture.ts'
-import { bytes, entriesOf, snapshotAt } from '../../support/entries.ts'
+import { bytes, entriesOf } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 
 const lease = { readOnly: 'lease-based', checkQuorum: true } as const
@@ -53,29 +53,6 @@ describe('broadcastHeartbeat', () => {
     const [, , progressOf3] = fixture.leader.progress.all
     progressOf3?.becomeReplicate()
     expect(progressOf3?.canBumpCommit(4)).toBe(false)
-  })
-
-  test('repeats the latest round while a read is pending', () => {
-    const fixture = leaderFixture()
-    fixture.leader.reads.nextRound()
-    fixture.leader.reads.add({ from: 1, context: bytes('r') }, 1)
-    for (let i = 0; i < 2; i++)
-      expect(heartbeats(fixture)).toEqual([
-        [2, 0, 1],
-        [3, 0, 1],
-      ])
-  })
-
-  test('with lease reads, starts a new round and records its send time', () => {
-    const fixture = leaderFixture(lease)
-    fixture.raft.ticks = 40
-    heartbeats(fixture)
-    fixture.raft.ticks = 43
-    expect(heartbeats(fixture)).toEqual([
-      [2, 0, 2],
-      [3, 0, 2],
-    ])
-    expect([1, 2].map((round) => fixture.leader.reads.leaseStart(round))).toEqual([40, 43])
   })
 })
 
@@ -145,13 +122,5 @@ describe('identifying the leader (§5.2)', () => {
       expect([node.electionElapsed, role.leader]).toEqual([0, 2])
     }
     expect(typesOf(events)).toEqual(['leaderChanged'])
-  })
-
-  test('a snapshot without a session does not change the known leader', () => {
-    const { raft: node, events } = raftFixture()
-    node.electionElapsed = 7
-    const role: Follower = { name: 'follower', leader: 3 }
-    recordLeaderContact(node, role, message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
-    expect([role.leader, node.electionElapsed, events]).toEqual([3, 0, []])
   })
 })

@@ -38,12 +38,6 @@ describe('a snapshot that the log does not contain (§7)', () => {
     expect(events.at(-1)).toMatchObject({ index: 9 })
   })
 
-  test('replaces the active configuration but not the applied one', () => {
-    const { raft } = receive(snapshotAt(9, 2, [3, 1]))
-    expect([raft.config, raft.configIndex]).toEqual([confState({ voters: [1, 3] }), 9])
-    expect([raft.appliedConfig, raft.appliedConfigIndex]).toEqual([confState(), 1])
-  })
-
   test.each([
     ['conflicts with the first uncommitted entry', 5],
     ['conflicts with the last entry', 6],

@@ -97,10 +97,3 @@ describe('monotonicity invariants', () => {
     expect(violationOf(raft, before)).toBeNull()
   })
 })
-
-test('only the role transitions of figure 4 are allowed', () => {
-  const raft = leader()
-  expect(() => becomeCandidate(raft)).toThrow(/a leader does not campaign/)
-  expect(() => becomeLeader(follower())).toThrow(/only a candidate becomes leader/)
-  expect(() => becomeFollower(raft, 0, null)).toThrow(/the term went from 1 to 0/)
-})

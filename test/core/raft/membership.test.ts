@@ -40,18 +40,6 @@ describe('applying a configuration change', () => {
     expect(testNode.takeSent().some(({ to }) => to === 4)).toBe(true)
   })
 
-  test('throws for an invalid change, which can then be skipped', () => {
-    const testNode = new TestNode()
-    const leave: ConfChangeEntry = { type: 'EntryConfChangeV2', term: 1, index: 2, change: null }
-    testNode.node.step(message('MsgApp', { entries: [leave], commit: 2 }))
-    const ready = testNode.node.ready()
-    testNode.storage.append(ready)
-    expect(() => testNode.node.applyConfChange(leave)).toThrow(expect.objectContaining({ rule: 'not-joint' }))
-    expect(testNode.node.skipConfChange(leave)).toEqual(confState())
-    testNode.node.advance(ready)
-    expect(testNode.node.status().applied).toBe(2)
-  })
-
   test.each([
     ['cannot be skipped with autoLeave', 'implicit' as const, true],
     ['can be skipped without autoLeave', 'explicit' as const, false],
@@ -249,15 +237,6 @@ describe('the entry passed to applyConfChange', () => {
     )
     expect(testNode.node.applyConfChange(entry).voters).toEqual([1, 2, 3, 4])
   })
-
-  test('may be a copy with a step canceled by the application', () => {
-    const { testNode, entry } = committedChange()
-    const vetoed = {
-      ...entry,
-      change: { ...change, changes: [{ type: 'AddNode', nodeId: 0 }] },
-    } as ConfChangeEntry
-    expect(testNode.node.applyConfChange(structuredClone(vetoed)).voters).toEqual([1, 2, 3])
-  })
 })
 
 /** Returns a leader that has committed its whole log (last index 4) and has just applied its own removal. */
@@ -314,10 +293,6 @@ describe('a leader that has applied its removal (thesis §4.2.2)', () => {
     expect(raft.role).toEqual({ name: 'follower', leader: null })
     expect(events[0]).toMatchObject({ type: 'steppedDown', reason: 'removed' })
   })
-})
-
-test('a leader that was not removed does not step down on a commit', () => {
-  expect(staysLeader(leaderFixture(), 2)).toBe(true)
 })
 
 test('with etcdCompat, a removed leader recomputes the commit index only on the next acknowledgment', () => {

@@ -2,33 +2,6 @@ import { expect, test } from 'vitest'
 import { Outbox } from '../../../src/core/raft/outbox.ts'
 import { message } from '../../support/messages.ts'
 
-test('each queue is drained once, in send order', () => {
-  const outbox = new Outbox(false)
-  expect(outbox.isEmpty).toBe(true)
-  const [first, second, response] = [message('MsgProp'), message('MsgReadIndex'), message('MsgVoteResp')]
-  outbox.send(first)
-  outbox.sendAfterPersist(response)
-  outbox.send(second)
-
-  expect(outbox.isEmpty).toBe(false)
-  expect(outbox.takeNow()).toEqual([first, second])
-  expect(outbox.isEmpty).toBe(false)
-  expect(outbox.takeAfterPersist()).toEqual([response])
-  expect(outbox.isEmpty).toBe(true)
-  expect([outbox.takeNow(), outbox.takeAfterPersist()]).toEqual([[], []])
-})
-
-test('a self-addressed response goes into its own queue', () => {
-  const outbox = new Outbox(false)
-  const selfVote = message('MsgVoteResp', { from: 1, to: 1 })
-  outbox.sendAfterPersist(selfVote)
-
-  expect(outbox.isEmpty).toBe(false)
-  expect([outbox.takeNow(), outbox.takeAfterPersist()]).toEqual([[], []])
-  expect(outbox.takeToSelf()).toEqual([selfVote])
-  expect(outbox.isEmpty).toBe(true)
-})
-
 test('with asynchronous writes, responses to self and to peers keep their relative order', () => {
   const outbox = new Outbox(true)
   const responses = [message('MsgAppResp', { from: 2, to: 1 }), message('MsgVoteResp', { from: 2, to: 2 })]

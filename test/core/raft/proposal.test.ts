@@ -2,7 +2,7 @@ import type { ConfChange, ConfChangeType } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import type { ProposedEntry } from '../../../src/core/messages.ts'
 import { appendNoOp, proposeOnLeader } from '../../../src/core/raft/proposal.ts'
-import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
+import { leaderFixture, typesOf } from '../../support/raft-fixture.ts'
 import { bytes, confState, entriesOf, entry } from '../../support/entries.ts'
 
 const command = (data: string): ProposedEntry => ({ type: 'EntryNormal', data: bytes(data) })
@@ -28,25 +28,6 @@ describe('a leader (§5.3)', () => {
     expect(entries).toEqual([entry(5, 4, 'a'), entry(6, 4, 'b')])
     expect(refused).toEqual([])
     expect(events).toEqual([{ node: 1, term: 4, type: 'entriesAppended', entries, truncatedFrom: null }])
-  })
-
-  test('defers sending proposals until the next Ready', () => {
-    const { raft, leader } = leaderFixture()
-    leader.appendsDue = false
-    leader.selfAckDue = false
-    proposeOnLeader(raft, leader, [command('a')])
-    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [] })
-    expect([leader.appendsDue, leader.selfAckDue]).toEqual([true, true])
-  })
-
-  test('without coalesceAppends, sends immediately, and acknowledges itself after the write', () => {
-    const { raft, leader } = leaderFixture({ coalesceAppends: false })
-    for (const id of [2, 3]) leader.progress.get(id)?.maybeUpdate(2)
-    for (const id of [2, 3]) leader.progress.get(id)?.becomeReplicate()
-    proposeOnLeader(raft, leader, [command('a')])
-    const { immediate, afterPersist } = drainOutbox(raft)
-    expect(immediate).toMatchObject([2, 3].map((to) => ({ type: 'MsgApp', to, entries: [entry(3, 1, 'a')] })))
-    expect(afterPersist).toMatchObject([{ type: 'MsgAppResp', to: 1, match: 3 }])
   })
 
   test('does not count its no-op toward the uncommitted size (§5.4.2)', () => {
@@ -127,13 +108,6 @@ describe('a membership change', () => {
     expect(entries).toEqual([entry(3, 1, null)])
     expect(leader.pendingConfIndex).toBe('pending' in state ? state.pending : 1)
     expect(typesOf(events)).toEqual(['confChangeRefused', 'entriesAppended'])
-  })
-
-  test.each([
-    ['with an empty change', [emptyChange()]],
-    ['with the null change that auto-leave uses', [v2(null)]],
-  ])('can leave a joint configuration %s', (_, proposed) => {
-    expect(propose(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
   })
 
   test('is limited to one per batch, without affecting the commands in it', () => {

@@ -79,17 +79,6 @@ describe('a read with a single incoming voter', () => {
   })
 })
 
-describe('a read on a follower', () => {
-  test('gets a response addressed to the original sender', () => {
-    const testNode = leader()
-    testNode.step(message('MsgReadIndex', { from: 3 }))
-    testNode.step(message('MsgHeartbeatResp', { context: 1 }))
-    expect(testNode.takeSentOf('MsgReadIndexResp')).toEqual([
-      { type: 'MsgReadIndexResp', from: 1, to: 3, term: 1, index: 2, context: bytes('r') },
-    ])
-  })
-})
-
 describe('a lease read (thesis §6.4.1)', () => {
   const lease = { readOnly: 'lease-based', checkQuorum: true, electionTick: 5 } as const
 
@@ -111,12 +100,6 @@ describe('a lease read (thesis §6.4.1)', () => {
     const [round] = testNode.takeSentOf('MsgHeartbeat')
     testNode.step(message('MsgHeartbeatResp', { context: round!.context as number }))
     expect(readsOf(testNode)).toEqual(['by lease at 2', 'by round at 2'])
-  })
-
-  test('falls back to a round until a heartbeat is acknowledged', () => {
-    const testNode = leader(lease)
-    testNode.node.readIndex(bytes('r'))
-    expect(readsOf(testNode.stabilize())).toEqual([])
   })
 
   test('does not have to discard old heartbeat rounds after a long idle period', () => {

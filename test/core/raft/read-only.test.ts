@@ -17,27 +17,6 @@ test('recordSent discards the send times of rounds that are too old to support a
 })
 
 describe('pending reads (thesis §6.4)', () => {
-  test('wait for a round that starts after them', () => {
-    const reads = new ReadOnly()
-    reads.nextRound()
-    reads.add(read('a'), 5)
-    expect([reads.isWaiting, reads.roundDue]).toEqual([true, true])
-
-    expect(reads.confirm(1)).toEqual([])
-    expect(reads.nextRound()).toBe(2)
-    expect(reads.roundDue).toBe(false)
-    expect(reads.confirm(2)).toMatchObject([{ ...read('a'), index: 5 }])
-    expect(reads.isWaiting).toBe(false)
-  })
-
-  test('share a round if they arrive before it starts', () => {
-    const reads = new ReadOnly()
-    reads.add(read('a'), 5)
-    reads.add(read('b'), 6)
-    reads.nextRound()
-    expect(reads.confirm(1).map(({ index }) => index)).toEqual([5, 6])
-  })
-
   test('are confirmed in order by their own round or a later one', () => {
     const reads = new ReadOnly()
     for (const [i, name] of ['a', 'b', 'c'].entries()) {
@@ -60,13 +39,6 @@ describe('pending reads (thesis §6.4)', () => {
     for (let round = 0; round < count; round++) confirmed += reads.confirm(round).length
     expect([confirmed, reads.pending().length]).toEqual([count - 1, 1])
   })
-
-  test('include reads that wait for the first commit', () => {
-    const reads = new ReadOnly()
-    reads.awaitingCommit.push(read('early'))
-    reads.add(read('waiting'), 5)
-    expect(reads.pending()).toMatchObject([read('early'), read('waiting')])
-  })
 })
 
 describe('acknowledgments', () => {
@@ -88,18 +60,6 @@ describe('a lease (thesis §6.4.1)', () => {
     expect([1, 2, 3, 4, 5].map((round) => reads.leaseStart(round))).toEqual([10, 10, 10, 11, 11])
   })
 
-  test('starts when the newest acknowledged round was sent', () => {
-    const reads = new ReadOnly()
-    for (const tick of [10, 20, 30]) {
-      reads.nextRound()
-      reads.recordSent(tick, 0)
-    }
-    expect(reads.leaseStart(0)).toBeNull()
-    expect(reads.leaseStart(2)).toBe(20)
-    expect(reads.leaseStart(2)).toBe(20)
-    expect(reads.leaseStart(3)).toBe(30)
-  })
-
   test('cannot be based on an expired round', () => {
     const reads = new ReadOnly()
     for (const tick of [10, 20, 30]) {
@@ -108,9 +68,5 @@ describe('a lease (thesis §6.4.1)', () => {
     }
     expect(reads.leaseStart(2)).toBeNull()
     expect(reads.leaseStart(3)).toBe(30)
-  })
-
-  test('does not exist before the first round', () => {
-    expect(new ReadOnly().leaseStart(0)).toBeNull()
   })
 })

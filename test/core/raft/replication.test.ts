@@ -79,14 +79,6 @@ describe('a follower in StateProbe', () => {
     expect(appendsToNode2(testNode)).toEqual(['1+[- a] commit 1'])
   })
 
-  test('gets the remaining entries after it acknowledges the probe', () => {
-    const testNode = newLeader()
-    testNode.node.propose(bytes('a'))
-    testNode.stabilize()
-    testNode.step(ack(2))
-    expect(appendsToNode2(testNode)[0]).toMatch(/^2\+\[a\]/)
-  })
-
   test('is probed backward one term at a time (thesis §3.5)', () => {
     const testNode = new TestNode()
     const terms = [1, 1, 3, 3, 3, 5]

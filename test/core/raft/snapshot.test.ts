@@ -40,13 +40,6 @@ describe('a snapshot', () => {
     expect(progressOf3(testNode)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 3, next: 4 })
   })
 
-  test('is followed by the remaining entries once acknowledged', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.step(fromNode3(message('MsgAppResp', { session: 3, match: 3 })))
-    expect(progressOf3(testNode)).toMatchObject({ state: 'StateReplicate', match: 3, next: 5 })
-    expect(testNode.takeSentOf('MsgApp')).toMatchObject([{ to: 3, prevLogIndex: 3, entries: [{ index: 4 }] }])
-  })
-
   describe('that predates a new member', () => {
     /** Adds node 4 as a learner after the leader's latest snapshot. */
     function leaderWithNewLearner(options: TestNodeOptions = {}): TestNode {
@@ -62,12 +55,6 @@ describe('a snapshot', () => {
       const rejected = (progressOf4(testNode)?.next ?? 0) - 1
       testNode.step({ ...rejection(rejected, { term: 0, index: 0 }), from: 4, session } as Message)
     }
-
-    test('is sent if the member supports sessions', () => {
-      const testNode = leaderWithNewLearner()
-      rejectProbe(testNode, progressOf4(testNode)?.session ?? null)
-      expect(testNode.takeSentOf('MsgSnap')).toMatchObject([{ to: 4, snapshot: { index: 3 } }])
-    })
 
     test('is withheld from a member without sessions until a snapshot includes it', () => {
       const withheld: TraceEvent[] = []

@@ -32,30 +32,6 @@ test('a node starts at the beginning of its log if the snapshot is temporarily u
 })
 
 describe('a restarted node', () => {
-  test('restores its term, vote and log as a follower without a leader', () => {
-    const { node } = new TestNode({ storage: createStorage() })
-    expect(node.status()).toMatchObject({
-      role: 'follower',
-      term: 2,
-      vote: 3,
-      leader: null,
-      commit: 6,
-      applied: 3,
-      firstIndex: 4,
-      lastIndex: 8,
-    })
-  })
-
-  test('delivers the committed entries after the snapshot', () => {
-    const testNode = new TestNode({ storage: createStorage() }).stabilize()
-    expect(testNode.applied.map(({ index }) => index)).toEqual([4, 5, 6])
-  })
-
-  test('does not deliver applied entries again', () => {
-    const testNode = new TestNode({ storage: createStorage(), applied: 5 }).stabilize()
-    expect(testNode.applied.map(({ index }) => index)).toEqual([6])
-  })
-
   test('restores the snapshot’s configuration and replays the applied changes', () => {
     const storage = createStorage()
     storage.append({
@@ -188,16 +164,6 @@ describe('with lease reads (thesis §6.4.1)', () => {
     const restarted = new TestNode({ ...lease, storage: testNode.storage })
     restarted.step(voteRequest)
     expect(restarted.takeSent()).toEqual([])
-  })
-})
-
-describe('election timeouts (§5.2)', () => {
-  test('are randomized again on each role change', () => {
-    let calls = 0
-    const testNode = new TestNode({ random: () => (calls++ % 10) / 10 })
-    const before = calls
-    testNode.elect()
-    expect(calls).toBeGreaterThan(before + 1)
   })
 })
 

@@ -2,10 +2,10 @@ import { LogLostError, type PeerMessage } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { campaign } from '../../../src/core/raft/election.ts'
-import { step, storageAppended, storageApplied } from '../../../src/core/raft/step.ts'
+import { step, storageApplied } from '../../../src/core/raft/step.ts'
 import { becomePreCandidate } from '../../../src/core/raft/transitions.ts'
 import { raftFixture, type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
-import { confState, entriesOf, entry, snapshotAt } from '../../support/entries.ts'
+import { entriesOf } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 
 /** Returns a follower in term 4 with last index 3, which has just heard from its leader, node 3. */
@@ -266,59 +266,10 @@ describe('a commit index past the end of the log', () => {
   })
 })
 
-describe('storageAppended', () => {
-  test.each([
-    ['marks all written entries stable', { term: 4, index: 3 }, 4, 4],
-    ['marks a written prefix stable', { term: 1, index: 2 }, 4, 3],
-    ['ignores a write from a previous term', { term: 4, index: 3 }, 3, 2],
-    ['ignores a write whose last entry was replaced', { term: 3, index: 3 }, 4, 2],
-  ])('%s', (_, lastEntry, term, offset) => {
-    const { raft } = follower()
-    storageAppended(raft, term, lastEntry, null)
-    expect(raft.log.unstable.offset).toBe(offset)
-  })
-
-  test.each([4, 2])(
-    'applies a snapshot and its configuration regardless of the term of the write (%i)',
-    (term) => {
-      const { raft } = follower()
-      const snapshot = snapshotAt(9, 1, [1, 2])
-      raft.log.restore(snapshot)
-      storageAppended(raft, term, null, snapshot)
-      expect([raft.log.unstable.snapshot, raft.log.applied]).toEqual([null, 9])
-      expect([raft.appliedConfig, raft.appliedConfigIndex]).toEqual([confState({ voters: [1, 2] }), 9])
-    },
-  )
-
-  test('keeps a newer snapshot pending', () => {
-    const { raft } = follower()
-    raft.log.restore(snapshotAt(12, 1))
-    storageAppended(raft, 4, null, snapshotAt(9, 1))
-    expect([raft.log.unstable.snapshot?.index, raft.log.applied]).toEqual([12, 9])
-  })
-})
-
 describe('storageApplied', () => {
-  test('advances the applied index and reduces the uncommitted size', () => {
-    const { raft, leader } = leaderFixture({ log: [entry(2, 1, 'abc'), entry(3, 1, 'de')], commit: 3 })
-    leader.uncommittedSize = 7
-    storageApplied(raft, { entries: [entry(2, 1, 'abc'), entry(3, 1, 'de')] })
-    expect([raft.log.applied, leader.uncommittedSize]).toEqual([3, 2])
-  })
-
   test('accepts an empty batch', () => {
     const { raft, events } = follower()
     storageApplied(raft, { entries: [] })
     expect([raft.log.applied, drainOutbox(raft), events]).toEqual([1, emptyOutbox, []])
-  })
-})
-
-describe('dispatch by role', () => {
-  test('a leader appends a proposal or returns why it was dropped', () => {
-    const { raft, leader } = leaderFixture()
-    expect(step(raft, message('MsgProp'))).toBeNull()
-    expect(raft.log.lastIndex).toBe(3)
-    leader.transferee = 2
-    expect(step(raft, message('MsgProp'))).toBe('transferring')
   })
 })

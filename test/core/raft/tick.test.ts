@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
-import { startTransfer } from '../../../src/core/raft/transfer.ts'
 import { tick } from '../../../src/core/raft/tick.ts'
 import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { message } from '../../support/messages.ts'
@@ -16,13 +15,6 @@ describe('a follower', () => {
     const testNode = new TestNode({ random: () => 0.3 })
     expect(runTicks(testNode, 12).node.status().role).toBe('follower')
     expect(runTicks(testNode, 1).node.status()).toMatchObject({ role: 'candidate', term: 1 })
-  })
-
-  test('campaigns again in the next term after another timeout', () => {
-    const testNode = new TestNode({ random: () => 0 })
-    expect(runTicks(testNode, 10).node.status()).toMatchObject({ role: 'candidate', term: 1 })
-    expect(runTicks(testNode, 9).node.status().term).toBe(1)
-    expect(runTicks(testNode, 1).node.status()).toMatchObject({ role: 'candidate', term: 2 })
   })
 
   test('retries a skipped campaign once per timeout', () => {
@@ -68,30 +60,10 @@ describe('the quorum check', () => {
   })
 })
 
-describe('a leader', () => {
-  test('steps down after an election timeout without responses from a majority (thesis §6.2)', () => {
-    const testNode = new TestNode({ checkQuorum: true }).elect()
-    testNode.acknowledge(2)
-    expect(runTicks(testNode, 10).node.status().role).toBe('leader')
-    expect(runTicks(testNode, 9).node.status().role).toBe('leader')
-    expect(runTicks(testNode, 1).node.status()).toMatchObject({ role: 'follower', leader: null, term: 1 })
-  })
-})
-
 describe('after an election timeout a leader', () => {
   function tickTimes(raft: Parameters<typeof tick>[0], count: number): void {
     for (let i = 0; i < count; i++) tick(raft)
   }
-
-  test('aborts an unfinished transfer (thesis §3.10)', () => {
-    const { raft, leader, events } = leaderFixture({ checkQuorum: false })
-    startTransfer(raft, leader, 2)
-    tickTimes(raft, 9)
-    expect(leader.transferee).toBe(2)
-    tickTimes(raft, 1)
-    expect(leader.transferee).toBeNull()
-    expect(events.at(-1)).toMatchObject({ type: 'transferAborted', target: 2, reason: 'timeout' })
-  })
 
   test.each([
     [false, 1],

@@ -80,16 +80,6 @@ describe('during a transfer to node 3', () => {
     expect([leader.transferElapsed, drainOutbox(raft).immediate, events]).toEqual([5, [], []])
   })
 
-  test('a new target replaces the current one', () => {
-    const { raft, leader, events } = setupTransfer()
-    expect(startTransfer(raft, leader, 2)).toBeNull()
-    expect([leader.transferee, leader.transferElapsed]).toEqual([2, 0])
-    expect(events).toEqual([
-      event('transferAborted', { target: 3, reason: 'replaced' }),
-      event('transferStarted', { target: 2 }),
-    ])
-  })
-
   test('a transfer to the leader itself cancels the transfer', () => {
     const { raft, leader, events } = setupTransfer()
     expect(startTransfer(raft, leader, 1)).toBe('already-leader')

@@ -1,4 +1,3 @@
-import fc from 'fast-check'
 import { InvariantError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
@@ -77,26 +76,6 @@ describe('becomePreCandidate', () => {
     if (raft.role.name === 'pre-candidate') raft.role.votes.set(2, true)
     becomePreCandidate(raft, 'timeout')
     expect(raft.role).toMatchObject({ votes: new Map() })
-  })
-})
-
-describe('becomeCandidate', () => {
-  test('increments the term and votes for itself (§5.2)', () => {
-    const { raft, events } = followerWithVote()
-    becomeCandidate(raft)
-    expect(raft).toMatchObject({ term: 5, vote: 1, role: { name: 'candidate', votes: new Map() } })
-    expect(timers(raft)).toEqual([0, 0, 15])
-    expect(events.map(({ type }) => type)).toEqual(['termChanged', 'roleChanged'])
-  })
-
-  test('increments the term again and clears the votes on a retry', () => {
-    const { raft, events } = followerWithVote()
-    becomeCandidate(raft)
-    if (raft.role.name === 'candidate') raft.role.votes.set(2, true)
-    events.length = 0
-    becomeCandidate(raft)
-    expect(raft).toMatchObject({ term: 6, vote: 1, role: { votes: new Map() } })
-    expect(events.map(({ type }) => type)).toEqual(['termChanged'])
   })
 })
 
@@ -215,17 +194,5 @@ describe('an election timeout', () => {
     [-Infinity, 10],
   ])('maps random value %d to a timeout of %i ticks (§5.2)', (random, ticks) => {
     expect(timeoutFor(random)).toBe(ticks)
-  })
-
-  test('is always an integer in [electionTick, 2 * electionTick), and covers that range', () => {
-    fc.assert(
-      fc.property(fc.double(), fc.integer({ min: 2, max: 50 }), (random, electionTick) => {
-        const ticks = timeoutFor(random, electionTick)
-        expect(Number.isInteger(ticks)).toBe(true)
-        expect(ticks).toBeGreaterThanOrEqual(electionTick)
-        expect(ticks).toBeLessThan(2 * electionTick)
-      }),
-    )
-    expect(new Set(Array.from({ length: 100 }, (_, i) => timeoutFor(i / 100))).size).toBe(10)
   })
 })

@@ -30,11 +30,6 @@ describe('a new ProgressMap', () => {
       [9, true],
     ])
   })
-
-  test('starts every member as inactive and probing from `next`', () => {
-    for (const { state, match, next, recentActive } of createProgressMap().all)
-      expect([state.name, match, next, recentActive]).toEqual(['StateProbe', 0, 10, false])
-  })
 })
 
 describe('reconfigure', () => {
@@ -48,23 +43,6 @@ describe('reconfigure', () => {
     expect(two?.isLearner).toBe(true)
     expect(progress.get(3)).toBeUndefined()
     expect(progress.get(4)).toMatchObject({ match: 0, next: 20, recentActive: true })
-  })
-
-  test('starts a new session for a member removed and re-added in one change', () => {
-    const progress = setMatches(createProgressMap(), { 2: 7 })
-    const before = progress.get(2)?.session
-    progress.reconfigure(confState(), new Set([2]), 20, true)
-
-    expect(progress.get(2)?.match).toBe(0)
-    expect(progress.get(2)?.session).not.toBe(before)
-  })
-
-  test('assigns no sessions if they are disabled', () => {
-    expect(new ProgressMap(confState(), 10, limits, false).all.map(({ session }) => session)).toEqual([
-      null,
-      null,
-      null,
-    ])
   })
 
   test('never reuses a session ID', () => {
@@ -85,26 +63,6 @@ describe('reconfigure', () => {
 })
 
 describe('quorum indexes', () => {
-  test('counts voters only', () => {
-    const progress = setMatches(createProgressMap(confState({ learners: [4, 5] })), {
-      1: 9,
-      2: 5,
-      3: 3,
-      4: 9,
-      5: 9,
-    })
-    expect(progress.majorityMatch()).toBe(5)
-  })
-
-  test('requires both sets of a joint configuration (thesis §4.3)', () => {
-    const config = confState({ voters: [1, 2, 3], votersOutgoing: [4, 5, 6] })
-    const progress = setMatches(createProgressMap(config), { 1: 9, 2: 9, 3: 9, 4: 4, 5: 2, 6: 1 })
-    expect(progress.majorityMatch()).toBe(2)
-
-    setMatches(progress, { 5: 8, 6: 7 })
-    expect(progress.majorityMatch()).toBe(7)
-  })
-
   test('returns Infinity without voters', () => {
     expect(createProgressMap(confState({ voters: [] })).majorityMatch()).toBe(Infinity)
   })

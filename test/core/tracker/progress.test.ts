@@ -54,16 +54,6 @@ describe('while probing', () => {
     expect(formatProgress(progress)).toBe('StateProbe match=0 next=5')
   })
 
-  test.each([
-    ['below the last probe', 7, 4],
-    ['beyond the last probe', 12, 4],
-  ])('ignores a stale rejection %s', (_, rejected, hint) => {
-    const progress = inStateProbe()
-    progress.sentEntries(1, 1, 0)
-    expect(progress.maybeDecrement(rejected, hint)).toBe(false)
-    expect(formatProgress(progress)).toBe('StateProbe match=0 next=10 paused')
-  })
-
   test('a hint beyond the rejected index still lowers next by one', () => {
     const progress = inStateProbe()
     expect(progress.maybeDecrement(9, 90)).toBe(true)
@@ -80,15 +70,6 @@ describe('while probing', () => {
 })
 
 describe('while replicating', () => {
-  test('advances next before the acknowledgment', () => {
-    const progress = inStateReplicate()
-    progress.sentEntries(3, 30, 1)
-
-    expect(formatProgress(progress)).toBe('StateReplicate match=5 next=9')
-    progress.maybeUpdate(8)
-    expect(formatProgress(progress)).toBe('StateReplicate match=8 next=9')
-  })
-
   test('pauses on a full window and resumes on an acknowledgment', () => {
     const progress = inStateReplicate()
     progress.sentEntries(1, 1, 0)
@@ -110,13 +91,6 @@ describe('while replicating', () => {
 
     progress.sentEntries(0, 0, 0)
     expect([progress.full, progress.paused]).toEqual([true, true])
-  })
-
-  test('ignores a rejection at or below match', () => {
-    const progress = inStateReplicate()
-    progress.sentEntries(4, 40, 0)
-    expect(progress.maybeDecrement(5, 2)).toBe(false)
-    expect(progress.next).toBe(10)
   })
 
   test('resets next to match + 1 on a rejection above match', () => {
@@ -143,35 +117,12 @@ describe('while replicating', () => {
 })
 
 describe('while a snapshot is in flight (§7)', () => {
-  test('stays paused even after resume', () => {
-    const progress = inStateProbe()
-    progress.becomeSnapshot(20)
-    expect(formatProgress(progress)).toBe('StateSnapshot match=0 next=21 paused')
-    progress.resume()
-    expect(progress.paused).toBe(true)
-  })
-
-  test('becomeProbe continues after the snapshot', () => {
-    const progress = inStateProbe()
-    progress.becomeSnapshot(20)
-    progress.becomeProbe()
-    expect(formatProgress(progress)).toBe('StateProbe match=0 next=21')
-  })
-
   test('becomeProbe continues after match if that is higher', () => {
     const progress = inStateProbe()
     progress.becomeSnapshot(20)
     progress.maybeUpdate(30)
     progress.becomeProbe()
     expect(formatProgress(progress)).toBe('StateProbe match=30 next=31')
-  })
-
-  test('snapshotFailed returns to probing from match + 1', () => {
-    const progress = inStateProbe()
-    progress.maybeUpdate(3)
-    progress.becomeSnapshot(20)
-    progress.snapshotFailed()
-    expect(formatProgress(progress)).toBe('StateProbe match=3 next=4')
   })
 })
 
