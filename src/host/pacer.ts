@@ -3,6 +3,8 @@
  *
  * When a host restarts or loses a peer, thousands of groups need an election at the same moment. If all of them started,
  * each would take longer than its timeout, and the repeated elections would keep the host overloaded.
+ *
+ * This limits a rate, because an election may never end. `wake-queue.ts` limits the groups that have a leader and a request.
  */
 
 import type { Scheduler } from '../node/runtime/scheduler.ts'

@@ -117,19 +117,22 @@ export class ReplicaTicker extends HostTicker {
   }
 
   override refusal(context: RequestContext, kind: RequestKind): Promise<never> | null {
-    return this.#mustWait() ? this.#options.wakeQueue.refusal(context, kind !== 'proposal') : null
+    return this.#mustWait() ? this.#options.wakeQueue.refusal(context, kind) : null
   }
 
-  /** Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election. */
+  /**
+   * Resumes a quiesced replica when the host has room for it. Without a leader, it first needs an election, for which it waits
+   * in the pacer. High priority does not: after the failure of a host, a lease could expire before its group's turn.
+   */
   override recordRequest(kind: RequestKind): void {
     const { pacer, wakeQueue } = this.#options
-    if (kind !== 'proposal') this.#recordRead(kind === 'lease')
-    if (wakeQueue.has(this.#admit)) return wakeQueue.enter(this.#admit, kind !== 'proposal')
-    if (this.#isWaiting) return
-    if (!this.#mustWait()) return this.recordActivity()
+    if (kind === 'linearizable' || kind === 'lease') this.#recordRead(kind === 'lease')
+    if (!this.#isWaiting && !this.#mustWait()) return this.recordActivity()
+    const isQueued = wakeQueue.has(this.#admit)
+    const needsElection = !isQueued && (this.#isWaiting || this.#parts.peers.activeLeader === null)
     this.#isWaiting = true
-    if (this.#parts.peers.activeLeader === null) pacer.addUrgent(this.#resume)
-    else wakeQueue.enter(this.#admit, kind !== 'proposal')
+    if (needsElection && kind !== 'high-priority') pacer.addUrgent(this.#resume)
+    else wakeQueue.enter(this.#admit, kind)
   }
 
   /** Postpones quiescence, or ends it. */
@@ -150,7 +153,11 @@ export class ReplicaTicker extends HostTicker {
   }
 
   override afterPass(): void {
-    if ((this.#isWaiting || this.#wakingUntil !== null) && !this.pending().needsLeader) this.#endWaking()
+    if (!this.#isWaiting && this.#wakingUntil === null) return
+    const { needsLeader, hasHighPriority } = this.pending()
+    // The other requests of the group may take seconds, and must not keep the renewals of other groups waiting.
+    const isHigh = this.#options.wakeQueue.hasHighPriorityPlace(this.#admit)
+    if (!(isHigh ? hasHighPriority : needsLeader)) this.#endWaking()
   }
 
   override beforeTimer(): readonly PeerMessage[] {

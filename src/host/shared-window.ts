@@ -3,7 +3,11 @@
  *
  * The window of a group never falls below one command. If the groups share the event loop or a database, the commands of a
  * thousand groups add up to a backlog in which every request times out. Groups therefore also take turns in this window. A
- * group whose commands complete quickly is exempt, because it does not share the bottleneck.
+ * group whose commands complete quickly is exempt, because it does not share the bottleneck. Commands with
+ * `priority: 'high'` count, but do not wait.
+ *
+ * This counts commands, and adapts to the time that they take. `wake-queue.ts` cannot limit them: a busy group does not pass
+ * through it, and a group that does may submit any number.
  */
 
 import { overloadedError, type RefusedError } from '../node/api/errors.ts'

@@ -4,20 +4,30 @@
  * If a request to each of thousands of groups started at once, each step of each request would wait for the same step of
  * all others. They would all time out together, and a turn of the event loop would outlast an election timeout.
  * Reads and writes take turns, so that reads are served while writes wait for a slow state machine.
+ *
+ * Commands with `priority: 'high'` have places of their own. Behind the other requests, the renewal of a lock would wait
+ * until its lease had expired. They cannot go without a limit, because the timers of all groups may be due at the same time.
+ *
+ * This counts groups, because resuming one costs the same CPU time for a read as for a write. `shared-window.ts` cannot limit
+ * that cost: it sees no reads, and exempts the groups whose commands are fast.
  */
 
 import type { RefusedError } from '../node/api/errors.ts'
 import { Admission } from '../node/requests/admission.ts'
 import type { Config } from '../node/runtime/config.ts'
+import type { RequestKind } from '../node/runtime/ticker.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { Pacer } from './pacer.ts'
+
+/** Resumes a replica, and identifies it. */
+type Resume = () => void
 
 export class WakeQueue {
   readonly #maxWaking: number
   readonly #pacer: Pacer
   readonly #admission: Admission
-  readonly #waking = new Set<() => void>()
-  readonly #waiting = { reads: new Set<() => void>(), writes: new Set<() => void>() }
+  readonly #waking = { ordinary: new Set<Resume>(), high: new Set<Resume>() }
+  readonly #waiting = { reads: new Set<Resume>(), writes: new Set<Resume>(), high: new Set<Resume>() }
   #isTurnOfReads = true
 
   constructor(options: Config<'clock' | 'tickMs' | 'limits' | 'scheduler'>, pacer: Pacer, maxWaking: number) {
@@ -33,10 +43,10 @@ export class WakeQueue {
   }
 
   /** Returns the rejection for a request that would time out in the queue, or else `null`. */
-  refusal(context: RequestContext, isRead: boolean): Promise<never> | null {
+  refusal(context: RequestContext, kind: RequestKind): Promise<never> | null {
     const { reads, writes } = this.#waiting
-    const own = (isRead ? reads : writes).size
-    const ahead = own + Math.min(own, (isRead ? writes : reads).size)
+    const [own, other] = kind === 'proposal' ? [writes, reads] : [reads, writes]
+    const ahead = own.size + Math.min(own.size, other.size)
     return this.#admission.check(context, ahead > 0 ? ahead + this.#limit : 0)
   }
 
@@ -46,24 +56,32 @@ export class WakeQueue {
   }
 
   /** Invokes `resume` once it has a place, which may be at once. */
-  enter(resume: () => void, isRead: boolean): void {
-    this.#waiting[isRead ? 'reads' : 'writes'].add(resume)
+  enter(resume: Resume, kind: RequestKind): void {
+    const { reads, writes, high } = this.#waiting
+    const queue = kind === 'high-priority' ? high : kind === 'proposal' ? writes : reads
+    queue.add(resume)
     this.#advance()
   }
 
+  /** Whether no replica is waiting for an ordinary place. */
   get isEmpty(): boolean {
     return this.#waiting.reads.size + this.#waiting.writes.size === 0
   }
 
   /** Returns whether a replica is waiting for a place. */
-  has(resume: () => void): boolean {
-    return this.#waiting.reads.has(resume) || this.#waiting.writes.has(resume)
+  has(resume: Resume): boolean {
+    const { reads, writes, high } = this.#waiting
+    return reads.has(resume) || writes.has(resume) || high.has(resume)
   }
 
-  leave(resume: () => void): void {
+  hasHighPriorityPlace(resume: Resume): boolean {
+    return this.#waking.high.has(resume)
+  }
+
+  leave(resume: Resume): void {
     this.#stopWaiting(resume)
-    if (!this.#waking.delete(resume)) return
-    this.#admission.completed(1)
+    if (this.#waking.ordinary.delete(resume)) this.#admission.completed(1)
+    else if (!this.#waking.high.delete(resume)) return
     this.#advance()
   }
 
@@ -72,21 +90,25 @@ export class WakeQueue {
     return this.#pacer.isOverloaded ? this.#maxWaking / 8 : this.#maxWaking
   }
 
-  #stopWaiting(resume: () => void): void {
-    this.#waiting.reads.delete(resume)
-    this.#waiting.writes.delete(resume)
+  #stopWaiting(resume: Resume): void {
+    for (const queue of Object.values(this.#waiting)) queue.delete(resume)
   }
 
   #advance(): void {
-    const { reads, writes } = this.#waiting
+    const { reads, writes, high } = this.#waiting
+    while (high.size > 0 && this.#waking.high.size < this.#limit) this.#admitFirst(high, this.#waking.high)
     while (!this.isEmpty) {
-      if (this.#waking.size >= this.#limit) return this.#admission.saturated()
+      if (this.#waking.ordinary.size >= this.#limit) return this.#admission.saturated()
       const queue = writes.size === 0 || (this.#isTurnOfReads && reads.size > 0) ? reads : writes
-      const resume = queue.values().next().value as () => void
       this.#isTurnOfReads = queue === writes
-      this.#stopWaiting(resume)
-      this.#waking.add(resume)
-      resume()
+      this.#admitFirst(queue, this.#waking.ordinary)
     }
+  }
+
+  #admitFirst(queue: Set<Resume>, places: Set<Resume>): void {
+    const resume = queue.values().next().value as Resume
+    this.#stopWaiting(resume)
+    places.add(resume)
+    resume()
   }
 }

@@ -1,4 +1,4 @@
-import type { RefusedError } from 'quorate'
+import { combineMachines, locks, type MachineNode, type RefusedError } from 'quorate'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { payloadsSize } from '../../src/core/entry-size.ts'
 import type { HostInternals } from '../../src/host/limits.ts'
@@ -91,6 +91,43 @@ describe('a host under load', () => {
     await cluster.replicas('g0')[1]?.read(null)
     await expect(late.propose('x', { timeoutMs: 600 })).rejects.toMatchObject({ reason: 'overloaded' })
     await writes
+  })
+
+  for (const role of ['leader', 'follower', 'follower of a crashed leader'])
+    hostTest(`a ${role} keeps a lock while many groups wait to be resumed`, async (cluster) => {
+      const machines = { locks: locks() }
+      cluster.options = {
+        ...limits({ maxWakingReplicas: 1 }),
+        stateMachine: (group) =>
+          group === 'g0'
+            ? combineMachines(machines)
+            : Object.assign(new ListMachine(), { apply: () => new Promise(() => {}) }),
+      }
+      const [a, b] = await bootstrap(cluster, 10)
+      const [node, ...others] = nodesOf(role === 'leader' ? a : b) as [TestNode, ...TestNode[]]
+      const table = (node as MachineNode<typeof machines>).machines.locks
+      const lock = await table.acquire('x', { ttlMs: 4000 })
+      // Each of these groups keeps the only place for half an election timeout.
+      for (const other of others) other.propose('x', { timeoutMs: 60_000 }).catch(() => {})
+      if (role.includes('crashed')) cluster.crash('a')
+      await cluster.sleep(4000)
+      expect(lock.signal.aborted).toBe(false)
+    })
+
+  hostTest('high priority wakes few groups at a time, each only for those commands', async (cluster) => {
+    const apply = (command: unknown) => (command === 'hang' ? new Promise(() => {}) : null)
+    cluster.options = {
+      ...limits({ maxWakingReplicas: 1 }),
+      stateMachine: () => Object.assign(new ListMachine(), { apply }),
+    }
+    const [a] = await bootstrap(cluster, 3)
+    const nodes = nodesOf(a)
+    for (const [i, node] of nodes.entries())
+      node.propose(i === 0 ? 'x' : 'hang', { priority: 'high' }).catch(() => {})
+    await cluster.sleep(1)
+    nodes[0]?.propose('hang').catch(() => {})
+    await cluster.sleep(100)
+    expect(nodes.map((node) => node.status().isQuiesced)).toEqual([false, false, true])
   })
 
   for (const [name, role] of [

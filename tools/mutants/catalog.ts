@@ -1227,6 +1227,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/host/overload.test.ts'],
   },
   {
+    id: 'H93',
+    description: 'a command with high priority waits for its group to be resumed like any other',
+    file: 'src/node/requests/proposals.ts',
+    find: "lane === 'high' ? 'high-priority' : 'proposal'",
+    replace: "'proposal'",
+    suites: ['test/host/overload.test.ts'],
+  },
+  {
     id: 'N67',
     description: 'the votes of an old copy count until it learns that it is shut out',
     file: 'src/node/formation/message-filter.ts',

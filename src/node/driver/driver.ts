@@ -332,6 +332,7 @@ export class Driver {
     const { loop, tasks, writes, proposals, reads, leaderTasks, snapshots, formation } = this.#parts
     return {
       needsLeader: proposals.size > 0 || reads.needsLeader,
+      hasHighPriority: proposals.hasHighPriority,
       isWaitingForTurn: proposals.isWaitingForTurn && !reads.needsLeader,
       needsFollowers: tasks.hasConditions || snapshots.isSending,
       isForming: formation.isForming,

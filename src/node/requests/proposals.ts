@@ -190,6 +190,11 @@ export class Proposals {
     return this.#overloaded
   }
 
+  /** Whether a proposal with high priority is queued or submitted. */
+  get hasHighPriority(): boolean {
+    return this.#queue.workAhead('high', this.#submittedPriorityWork) > 0
+  }
+
   /** Whether the queue waits only for other nodes in this process. The node is woken when it is its turn. */
   get isWaitingForTurn(): boolean {
     return this.#isWaitingForTurn && this.#submitted.size === 0
@@ -218,12 +223,12 @@ export class Proposals {
   propose(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
-    ticker.recordRequest('proposal')
-    tasks.wake()
     const id = this.#pending.nextId()
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
     const work = Math.ceil(data.length / bytesPerWork)
     const lane = isInternal(operation) ? 'internal' : this.#laneOf(context, work)
+    ticker.recordRequest(lane === 'high' ? 'high-priority' : 'proposal')
+    tasks.wake()
     try {
       if (isOrdinary(lane)) this.#reserve(data.length)
     } catch (error) {
@@ -418,7 +423,7 @@ export class Proposals {
   #findRefusal(context: RequestContext, waiting: number): Promise<never> | null {
     const { ticker } = this.#parts
     const lane = this.#laneOf(context, 1)
-    if (lane === 'high') return ticker.refusal(context, 'proposal')
+    if (lane === 'high') return null
     if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
     const queued = this.#queue.workAhead(lane, waiting)
     const error = this.#share?.errorIfLate(context.deadline, queued + 1) ?? null

@@ -17,12 +17,14 @@ export interface TickerParts {
 }
 
 /** A request that needs the leader. */
-export type RequestKind = 'proposal' | 'linearizable' | 'lease'
+export type RequestKind = 'proposal' | 'high-priority' | 'linearizable' | 'lease'
 
 /** What a node is waiting for, which determines whether it can do with fewer ticks. */
 export interface PendingWork {
   /** A proposal or a read cannot complete without a leader. */
   readonly needsLeader: boolean
+  /** One of those requests is a proposal with `priority: 'high'`. */
+  readonly hasHighPriority: boolean
   /** Those requests have not been submitted, because other nodes in the process are ahead of them. */
   readonly isWaitingForTurn: boolean
   /** An operation such as a membership change may be waiting for a follower that is not active. */

@@ -272,14 +272,13 @@ export class Healing {
     const leader = leaderOf(group.running) as GroupMember
     const computer = this.#deployment.all[leader.number - 1] as HostComputer
     const process = computer.running as RunningHost
-    const how = this.#rng.pick([
-      'isolated',
-      'paused',
-      'paused',
-      'turned off',
-      'restarted',
-      'stopped',
-    ] as const)
+    const hasLeases = world.config.node.leases === true
+    // Only a paused leader misses its replacement, and could serve a stale read under its lease.
+    const how = this.#rng.pick(
+      hasLeases && this.#rng.below(4) > 0
+        ? (['paused'] as const)
+        : (['isolated', 'paused', 'turned off', 'restarted', 'stopped'] as const),
+    )
     const pauseMs = 20 * world.config.node.electionTimeoutMs
     const resumesAt = world.time.now + pauseMs
     world.note(`the quiesced leader, ${leader.label}, is ${how}`)
@@ -297,7 +296,7 @@ export class Healing {
     )
     group.clients.burst(12, this.#rng.fork('replaced'))
     await world.sleep(how === 'paused' ? Math.max(0, resumesAt - world.time.now - 1) : 200)
-    if (world.config.node.leases === true && leader.node.leader === leader.id)
+    if (hasLeases && how === 'paused')
       world.cover('lease read on a replaced quiesced leader')
     group.clients.probeAllNodes(this.#rng)
     await group.clients.stop()
