@@ -209,28 +209,36 @@ describe('leader changes', () => {
     expect(await cluster.converged()).toEqual(['a'])
   })
 
-  for (const response of ['arrives', 'is lost'])
+  for (const [response, next] of [
+    ['arrives', 1],
+    ['arrives', 2],
+    ['is lost', 2],
+  ] as const)
     clusterTest(
-      `a snapshot that includes a proposal never causes a duplicate if the response ${response}`,
+      `a snapshot of node ${next} that includes proposals causes no duplicate if the response ${response}`,
       async (cluster) => {
         const leader = await cluster.bootstrap(3, { snapshots: false })
         const follower = cluster.node(3)
         const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
+        // A node packs several commands into one entry once it has applied a command.
+        await follower.propose('first')
         if (response === 'is lost') loseResponses(cluster, 'propose')
         cluster.filter = ({ from, to }) => from !== 3 && to !== 3
-        const outcomes = [follower.propose('plain'), follower.propose('session', { requestId })].map(
-          outcomeOf,
-        )
+        const outcomes = [
+          follower.propose('a'),
+          follower.propose('session', { requestId }),
+          follower.propose('b'),
+        ].map(outcomeOf)
         await cluster.sleep(400)
         await leader.snapshot()
-        await leader.transferLeadership(response === 'arrives' ? 1 : 2)
+        await leader.transferLeadership(next)
         await cluster.node(2).barrier()
         await cluster.node(2).snapshot()
         cluster.intercept = (_, send) => send()
         cluster.filter = () => true
-        expect(await Promise.all(outcomes)).toEqual(['OutcomeUnknownError', 'ok'])
+        expect(await Promise.all(outcomes)).toEqual(['OutcomeUnknownError', 'ok', 'OutcomeUnknownError'])
         expect(cluster.host(3).eventsOf('snapshotInstalled')).toHaveLength(1)
-        expect(await cluster.converged()).toEqual(['plain', 'session'])
+        expect(await cluster.converged()).toEqual(['first', 'a', 'session', 'b'])
       },
     )
 })

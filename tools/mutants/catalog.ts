@@ -992,13 +992,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '',
   },
   {
-    id: 'N107',
-    description: 'a restored snapshot covers only as many proposals as it has entries of their submission',
-    file: 'src/node/requests/proposals.ts',
-    find: 'submission.proposals.slice(0, count)',
-    replace: 'submission.proposals.slice(0, entries)',
-  },
-  {
     id: 'N108',
     description: 'a batch ends within an entry',
     file: 'src/node/state/applier.ts',
@@ -1233,6 +1226,15 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: "lane === 'high' ? 'high-priority' : 'proposal'",
     replace: "'proposal'",
     suites: ['test/host/overload.test.ts'],
+  },
+  // The snapshot must end fewer entries behind a submission than that has commands, which a simulation rarely produces.
+  {
+    id: 'N107',
+    description: 'a restored snapshot covers only as many proposals as it has entries of their submission',
+    file: 'src/node/requests/proposals.ts',
+    find: 'submission.proposals.slice(0, count)',
+    replace: 'submission.proposals.slice(0, entries)',
+    suites: ['test/node/proposals.test.ts'],
   },
   {
     id: 'N67',

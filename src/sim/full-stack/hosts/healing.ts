@@ -296,8 +296,7 @@ export class Healing {
     )
     group.clients.burst(12, this.#rng.fork('replaced'))
     await world.sleep(how === 'paused' ? Math.max(0, resumesAt - world.time.now - 1) : 200)
-    if (hasLeases && how === 'paused')
-      world.cover('lease read on a replaced quiesced leader')
+    if (hasLeases && how === 'paused') world.cover('lease read on a replaced quiesced leader')
     group.clients.probeAllNodes(this.#rng)
     await group.clients.stop()
     // The former leader returns to a group that has quiesced without it, and must catch up without a request.
