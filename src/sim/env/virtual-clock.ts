@@ -18,11 +18,7 @@ export const wallEpoch = 1_893_456_000_000
  * event rejects the pending call.
  */
 export class VirtualTime {
-  readonly scheduler: Scheduler
-
-  constructor(scheduler: Scheduler = new Scheduler()) {
-    this.scheduler = scheduler
-  }
+  readonly scheduler: Scheduler = new Scheduler()
 
   /** Milliseconds since the start. */
   get now(): number {

@@ -1,10 +1,20 @@
 /** The computers of a run. Each has a disk, and a supervisor that restarts its process. */
 
+import type { Health } from '../../node/api/health.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Disk } from './disk.ts'
 import type { Process } from './process.ts'
-import { firstPort, formatAddress } from './transport.ts'
+import { firstPort, formatAddress, type Wire } from './transport.ts'
 import type { World } from './world.ts'
+
+/** The computers of a run and their network, with single nodes or with hosts. */
+export interface Deployment {
+  readonly world: World
+  readonly wire: Wire
+  readonly all: readonly Computer[]
+  /** The nodes that consider themselves leaders. */
+  readonly leaders: readonly { readonly computer: Computer }[]
+}
 
 export abstract class Computer<P extends Process = Process> {
   /** Identifies the computer on the network and in messages. An unnamed node has it as its id. */
@@ -47,6 +57,23 @@ export abstract class Computer<P extends Process = Process> {
     if (process === null) return
     const isQuick = this.#rng.below(3) === 0 || !this.#world.faults.isActive
     this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
+  }
+
+  /** Starts once without the volume, which replaces the member, and then with it. `onSwap` runs before each change of it. */
+  async missVolume(onSwap: () => void = () => {}): Promise<void> {
+    const world = this.#world
+    const restart = async (swap: () => void, health: Health): Promise<void> => {
+      this.kill('powerLoss')
+      onSwap()
+      swap()
+      if (!(await world.waitFor(() => this.process?.service?.health() === health)))
+        world.violated('Liveness', `node ${this.number} does not become ${health} on the other volume`)
+    }
+    world.note(`node ${this.number} starts without its volume, and then with it`)
+    this.wasWiped = true
+    let mount = (): void => {}
+    await restart(() => (mount = this.disk.unmount()), 'ready')
+    await restart(mount, 'removed')
   }
 
   protected abstract createProcess(rng: Rng): P

@@ -17,11 +17,11 @@ import { RaftNode } from '../../node/raft-node.ts'
 import type { AsyncStorage, SharedStorage } from '../../storage/storage.ts'
 import type { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
-import type { Computer } from './computer.ts'
+import type { Computer, Deployment } from './computer.ts'
 import { isDamaged } from './disk.ts'
 import { injectRepeatedly } from './nemesis.ts'
-import { computerOf, formatAddress, SimulatedTransport, type Wire } from './transport.ts'
-import { toRandom, type World } from './world.ts'
+import { computerOf, formatAddress, SimulatedTransport } from './transport.ts'
+import { limitMs, toRandom, type World } from './world.ts'
 
 export const copyCoverage: readonly string[] = [
   'shut out: a cold clone',
@@ -30,12 +30,6 @@ export const copyCoverage: readonly string[] = [
   'shut out: a rolled-back disk',
   'shut out: a superseded original',
 ]
-
-interface Deployment {
-  readonly world: World
-  readonly wire: Wire
-  readonly all: readonly Computer[]
-}
 
 type Member = RaftNode<unknown, unknown> | RaftHost<unknown, unknown>
 type Kind =
@@ -47,7 +41,6 @@ type Kind =
 
 /** No other computer has this number. */
 const cloneNumber = 99
-const limitMs = 30_000
 const opaque = { encode: () => new Uint8Array(), decode: () => null }
 const stateMachine = { apply() {}, snapshot: () => new Uint8Array(1), restore() {} }
 
@@ -157,7 +150,7 @@ export class Copies {
     first.kill()
     if (wasShutOut) {
       const second = start()
-      await world.waitFor(() => second.member !== null || second.hasFailed, limitMs)
+      await world.waitFor(() => second.member !== null || second.hasFailed)
       if (!second.hasFailed && second.member?.health() !== 'shut-out')
         world.violated(
           'OneProcess',

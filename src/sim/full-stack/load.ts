@@ -4,17 +4,10 @@
  */
 
 import { type Clients, isCallFailure, type Target } from './clients.ts'
-import type { Computer } from './computer.ts'
+import type { Computer, Deployment } from './computer.ts'
 import type { LoadKind } from './config.ts'
 import { probe } from './observed-machine.ts'
-import type { Wire } from './transport.ts'
 import type { World } from './world.ts'
-
-interface Deployment {
-  readonly world: World
-  readonly wire: Wire
-  readonly all: readonly Computer[]
-}
 
 /** A cluster of single nodes, or a group. */
 interface Cluster {

@@ -4,17 +4,9 @@ import { partition, partitionStyles } from '../env/partitions.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Clients } from './clients.ts'
 import type { FaultKind } from './config.ts'
-import type { Computer } from './computer.ts'
-import type { PacketType, Wire } from './transport.ts'
+import type { Computer, Deployment } from './computer.ts'
+import type { PacketType } from './transport.ts'
 import type { World } from './world.ts'
-
-interface Deployment {
-  readonly world: World
-  readonly wire: Wire
-  readonly all: readonly Computer[]
-  /** The nodes that consider themselves leaders. */
-  readonly leaders: readonly { readonly computer: Computer }[]
-}
 
 const filteredTypes: readonly PacketType[] = [
   'MsgApp',

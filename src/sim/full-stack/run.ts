@@ -57,7 +57,8 @@ export async function run(
 }
 
 /** Returns the smallest run found that violates the same invariant. */
-export async function shrink(result: RunResult, app: Application, maxRuns = 150): Promise<RunResult> {
+export async function shrink(result: RunResult, app: Application): Promise<RunResult> {
+  const maxRuns = 150
   const shrinker = new Shrinker(result, maxRuns, maxRuns * 10_000)
   const candidates = reductions(shrinker)
   for (let next = candidates.next(); next.done !== true;)

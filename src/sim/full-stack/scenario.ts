@@ -1,3 +1,4 @@
+import { copyCoverage } from './copies.ts'
 import type { History } from './history.ts'
 import { machineCoverage } from './machines/built-in.ts'
 import { rolloutCoverage } from './rollout.ts'
@@ -13,16 +14,21 @@ export interface Scenario {
 
 /** Situations that a large batch of runs must reach, with single nodes and with hosts. */
 export const commonCoverage: readonly string[] = [
-  'timestamp checked despite a wrong clock',
-  'timestamp is current after the faults',
+  ...copyCoverage,
   ...rolloutCoverage,
   ...machineCoverage,
+  'address changed',
   'apply stalled',
   'backup from a replaced member',
+  'backup verified',
   'command applied during serialize()',
   'command refused after the eviction of its result',
   'command refused after the eviction of its session',
   'corrupt directory set aside',
+  'database resumed',
+  'DNS changed before the bootstrap',
+  'fatal: WalError ERR_WAL_FAILED',
+  'fatal: WalError ERR_WAL_FULL',
   'key evicted by age',
   'key evicted by count',
   'key evicted by size',
@@ -34,5 +40,9 @@ export const commonCoverage: readonly string[] = [
   'retry applied after the eviction of its key',
   'session evicted',
   'several commands in one entry',
+  'snapshot installed',
   'system state reloaded',
+  'timestamp checked despite a wrong clock',
+  'timestamp is current after the faults',
+  'torn write dropped',
 ]

@@ -153,29 +153,19 @@ export class SimulatedTransport implements Transport {
   }
 
   send(messages: readonly TransportMessage[]): void {
-    const { number, observer } = this.#endpoint
+    const { observer } = this.#endpoint
     const history = observer?.history
     for (const message of messages) {
       const { type, to } = message
       observer?.sent(message)
       this.fingerprint = message.fingerprint
       const bytes = encodeMessage(message)
-      const address = this.#addressOf(to)
-      const lost = (): void => this.#maybeReport(() => this.#reportUnreachable(to, address))
-      const deliver = (peer: SimulatedTransport): void => {
+      this.#post(to, type, type === 'MsgApp', bytes, (peer) => {
         const copy = decodeMessage(bytes)
         const receiver = peer.#endpoint.observer
         if (receiver?.history !== history) receiver?.mustIgnore(copy, 'ClusterIsolation')
         receiver?.received(copy)
         peer.handler?.receive(copy)
-      }
-      const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, bytes, {
-        type,
-        to: computerOf(address),
-        isBulk: type === 'MsgApp',
-        lost,
-        arrive,
       })
     }
   }
@@ -188,18 +178,9 @@ export class SimulatedTransport implements Transport {
   }
 
   notify(to: NodeId, request: Uint8Array, isUrgent: boolean): void {
-    const { number, name } = this.#endpoint
-    const [address, bytes] = [this.#addressOf(to), request.slice()]
-    const lost = (): void => this.#maybeReport(() => this.#reportUnreachable(to, address))
-    const deliver = (peer: SimulatedTransport): void =>
-      void peer.handler?.handleRequest?.(this.#id, bytes, name)
-    const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-    this.#transmit(number, bytes, {
-      type: 'request',
-      to: computerOf(address),
-      isBulk: !isUrgent,
-      lost,
-      arrive,
+    const bytes = request.slice()
+    this.#post(to, 'request', !isUrgent, bytes, (peer) => {
+      void peer.handler?.handleRequest?.(this.#id, bytes, this.#endpoint.name)
     })
   }
 
@@ -275,10 +256,23 @@ export class SimulatedTransport implements Transport {
     })
   }
 
-  #reportUnreachable(to: NodeId, address: string): void {
-    const throttle = this.#wire.throttles.get(computerOf(address))
-    if (throttle !== undefined) throttle.suspectBytes = throttle.bulkBytes
-    this.handler?.unreachable(to)
+  /** Sends a packet that gets no response. */
+  #post(
+    to: NodeId,
+    type: PacketType,
+    isBulk: boolean,
+    bytes: Uint8Array,
+    deliver: (peer: SimulatedTransport) => void,
+  ): void {
+    const address = this.#addressOf(to)
+    const lost = (): void =>
+      this.#maybeReport(() => {
+        const throttle = this.#wire.throttles.get(computerOf(address))
+        if (throttle !== undefined) throttle.suspectBytes = throttle.bulkBytes
+        this.handler?.unreachable(to)
+      })
+    const arrive = (): void => this.#atPeer(address, to, deliver, lost)
+    this.#transmit(this.#endpoint.number, bytes, { type, to: computerOf(address), isBulk, lost, arrive })
   }
 
   #disconnect(): void {

@@ -65,6 +65,9 @@ export interface Failure {
 /** Determines the cause of a failure after the run, and returns a more specific verdict if there is one. */
 type Diagnosis = () => Promise<Pick<Failure, 'invariant' | 'message'> | null>
 
+/** The simulated time within which a healed cluster must complete each step. */
+export const limitMs = 30_000
+
 /** Unwinds the stack after a failure has been recorded. */
 class RunFailed extends Error {}
 
@@ -154,12 +157,22 @@ export class World {
     return new Promise((resolve) => this.after(ms, resolve))
   }
 
-  /** Waits until `condition` holds. Returns false if it does not within `limitMs`. */
-  async waitFor(condition: () => boolean, limitMs: number): Promise<boolean> {
-    const deadline = this.time.now + limitMs
+  /** Waits until `condition` holds. Returns false if it does not within `ms`. */
+  async waitFor(condition: () => boolean, ms: number = limitMs): Promise<boolean> {
+    const deadline = this.time.now + ms
     while (!condition()) {
       if (this.time.now >= deadline) return false
       await this.sleep(20)
+    }
+    return true
+  }
+
+  /** Repeats `attempt` until it succeeds. Returns false if it does not within `ms`. */
+  async retry(attempt: () => boolean | Promise<boolean>, ms: number = limitMs): Promise<boolean> {
+    const deadline = this.time.now + ms
+    while (!(await attempt())) {
+      if (this.time.now >= deadline) return false
+      await this.sleep(100)
     }
     return true
   }

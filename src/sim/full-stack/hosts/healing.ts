@@ -4,10 +4,11 @@ import { isJoint } from '../../../core/conf-state.ts'
 import { catalogLog } from '../../../host/catalog-client.ts'
 import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { Rng } from '../../env/rng.ts'
+import type { Target } from '../clients.ts'
 import { describe, describeStatus } from '../describe.ts'
 import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
-import type { World } from '../world.ts'
+import { limitMs, type World } from '../world.ts'
 import type { Departures } from './departures.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName, parseLogName } from './disk.ts'
@@ -16,8 +17,6 @@ import { prepareRestore } from './maintenance.ts'
 import type { Operator } from './operator.ts'
 import { damageRecord, missVolume } from './repair.ts'
 
-/** The simulated time within which a healed cluster must complete each step. */
-const limitMs = 30_000
 const timeoutMs = 2_000
 
 /** Describes what has yet to happen, or is `null` if nothing has. */
@@ -44,7 +43,7 @@ export class Healing {
     // All calls end first, so that no request helps the groups to recover.
     world.faults.stop()
     for (const { clients } of groups.all) await clients.stop()
-    await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
+    await world.waitFor(() => this.#operator.pendingCalls === 0)
     endFaults(this.#deployment)
     // A host may notice corrupt data only when it starts.
     for (const computer of all) if (computer.disk.isCorrupt) computer.kill('crash')
@@ -212,12 +211,10 @@ export class Healing {
   /** Quiesced groups must stay silent, once the messages that were delayed during the faults have arrived. */
   async #checkSilence(): Promise<void> {
     const { groups } = this.#deployment
-    await this.#await(async () => {
+    await this.#until('the idle groups do not stop sending messages', async () => {
       const { messages } = groups
       await this.#world.sleep(4 * this.#world.config.node.electionTimeoutMs)
       return groups.messages === messages && groups.active.every(({ isQuiesced }) => isQuiesced)
-        ? null
-        : 'the idle groups do not stop sending messages'
     })
   }
 
@@ -228,19 +225,13 @@ export class Healing {
 
   async #serve(group: Group): Promise<void> {
     const replicas = group.running
-    const succeeds = ({ call, node }: GroupMember, method: 'openSession' | 'barrier'): Promise<boolean> =>
-      this.#operator.attempt(call<unknown>(`${method}()`, timeoutMs, () => node[method]({ timeoutMs })))
-    await this.#await(async () => {
+    await this.#until(`${group.name} does not accept writes`, () => {
       // The first request to a dormant group elects its leader.
       const leader = replicas.every(({ node }) => node.leader === null) ? replicas[0] : leaderOf(replicas)
-      return leader !== undefined && (await succeeds(leader, 'openSession'))
-        ? null
-        : `${group.name} does not accept writes`
+      return leader !== undefined && this.#probe(leader, 'openSession')
     })
     for (const replica of replicas)
-      await this.#await(async () =>
-        (await succeeds(replica, 'barrier')) ? null : `${replica.label} does not serve reads`,
-      )
+      await this.#until(`${replica.label} does not serve reads`, () => this.#probe(replica, 'barrier'))
     // These calls reveal state that the snapshots have lost.
     group.clients.burst(2, this.#rng.fork('serve', this.#rng.next()))
     await group.clients.stop()
@@ -254,9 +245,7 @@ export class Healing {
     if (leader === undefined || follower === undefined) return
     this.#world.note(`${follower.label} is paused during a write`)
     follower.clock.pause(this.#rng.between(1, 4) * this.#world.config.node.electionTimeoutMs)
-    await this.#operator.attempt(
-      leader.call('openSession()', timeoutMs, () => leader.node.openSession({ timeoutMs })),
-    )
+    await this.#probe(leader, 'openSession')
   }
 
   /** The followers of a quiesced leader must replace it without a request, and it must not serve a stale read afterward. */
@@ -291,8 +280,9 @@ export class Healing {
         process.host.stopGroup(group.name, { transfer: false }),
       )
     const voters = (): readonly GroupMember[] => group.running.filter((replica) => replica !== leader)
-    await this.#await(() =>
-      (leaderOf(voters()) ?? leader) === leader ? `${group.name} does not replace its quiesced leader` : null,
+    await this.#until(
+      `${group.name} does not replace its quiesced leader`,
+      () => leaderOf(voters()) !== undefined,
     )
     group.clients.burst(12, this.#rng.fork('replaced'))
     await world.sleep(how === 'paused' ? Math.max(0, resumesAt - world.time.now - 1) : 200)
@@ -300,10 +290,8 @@ export class Healing {
     group.clients.probeAllNodes(this.#rng)
     await group.clients.stop()
     // The former leader returns to a group that has quiesced without it, and must catch up without a request.
-    await this.#await(() =>
-      voters().every(({ node }) => node.status().isQuiesced)
-        ? null
-        : `${group.name} does not quiesce without its former leader`,
+    await this.#until(`${group.name} does not quiesce without its former leader`, () =>
+      voters().every(({ node }) => node.status().isQuiesced),
     )
     world.cover(`quiesced leader ${how}`)
     network.isolate(leader.number, false)
@@ -325,9 +313,7 @@ export class Healing {
     world.note(`${name} starts to move to ${to.name}, whose disk is stalled, and the move is cancelled`)
     to.computer.disk.stall(1_000)
     const move = { from: this.#rng.pick(hosts), to: to.name, timeoutMs }
-    const moved = this.#operator.attempt(
-      process.call('moveReplica()', timeoutMs, () => host.moveReplica(name, move)),
-    )
+    const moved = this.#try(process, 'moveReplica()', () => host.moveReplica(name, move))
     world.spawn(moved)
     await world.sleep(this.#rng.between(100, 1_200))
     await this.#succeed(process, 'setReplicas()', () => host.setReplicas(name, hosts, { timeoutMs }))
@@ -352,17 +338,11 @@ export class Healing {
       [absent.name, spare, second],
       [absent.name, spare, first],
     ] as string[][])
-      await this.#await(async () => {
+      await this.#until(`${name} does not move`, async () => {
         // The autopilot may replace the absent host in the meantime.
-        await this.#operator.attempt(
-          process.call('setReplicas()', timeoutMs, () =>
-            process.host.setReplicas(name, target, { timeoutMs }),
-          ),
-        )
+        await this.#try(process, 'setReplicas()', () => process.host.setReplicas(name, target, { timeoutMs }))
         const info = process.host.groups().find((one) => one.name === name)
         return info?.hosts.includes(absent.name) === false || haveSameItems(info?.hosts ?? [], target)
-          ? null
-          : `${name} does not move`
       })
     await this.#world.sleep(1_000)
     this.#departures.end()
@@ -384,14 +364,14 @@ export class Healing {
     computer.isDead = true
     computer.kill('powerLoss')
     await world.sleep(2 * removalTimeoutMs)
-    await this.#await(() => {
+    await this.#until(`the wrong groups remain on ${dead}`, () => {
       const remaining = host.groups().filter(({ hosts, isMoving }) => isMoving || hosts.includes(dead))
-      return describe(remaining) === describe(kept) ? null : `the wrong groups remain on ${dead}`
+      return describe(remaining) === describe(kept)
     })
     if (kept.length < affected.length) world.cover('dead host re-replicated')
     // A voter keeps its place while no learner can take it.
     if (kept.length === 0 && host.hosts().find(({ name }) => name === dead)?.role !== 'voter') {
-      await this.#await(() => (host.hosts().length < running.length ? null : `${dead} is not evicted`))
+      await this.#until(`${dead} is not evicted`, () => host.hosts().length < running.length)
       world.cover('dead host evicted')
     }
     this.#departures.end()
@@ -415,7 +395,7 @@ export class Healing {
     const rng = this.#rng.fork('restore')
     const attempt = rng.below(3) === 0 ? await prepareRestore(this.#deployment, this.#operator, rng) : null
     if (attempt === null) return
-    await this.#await(async () => ((await attempt()) ? null : 'a backup cannot be restored'))
+    await this.#until('a backup cannot be restored', attempt)
     await this.#settle()
     await this.#serveAll()
   }
@@ -461,13 +441,11 @@ export class Healing {
     if (absent !== null) wire.network.isolate(absent.number, true)
     const names = this.#rng.subset(groups.active).map(({ name }) => name)
     for (const name of names)
-      await this.#await(async () =>
-        (await operator.attempt(operator.delete(process, name))) ? null : `${name} cannot be deleted`,
-      )
+      await this.#until(`${name} cannot be deleted`, () => operator.attempt(operator.delete(process, name)))
     for (const name of names.slice(0, 1))
-      await this.#await(async () => {
+      await this.#until(`${name} cannot be recreated`, async () => {
         await operator.attempt(operator.create(process, name, this.#rng))
-        return catalog().includes(name) ? null : `${name} cannot be recreated`
+        return catalog().includes(name)
       })
     await this.#world.sleep(300)
     for (const [i, { clients }] of groups.active.entries()) clients.burst(2, this.#rng.fork('deleted', i))
@@ -485,10 +463,10 @@ export class Healing {
     const process = this.#rng.pick(running)
     const hasSpares = process.host.groups().every(({ hosts }) => hosts.length < running.length)
     if (running.length < 2 || !hasSpares || this.#rng.below(2) > 0) return
-    await this.#await(async () => {
+    await this.#until(`${process.name} does not leave`, async () => {
       await this.#operator.attempt(this.#departures.leave(process, this.#rng))
       const isBlocked = process.host.groups().some(({ target }) => target.length === running.length)
-      return process.host.health() === 'stopped' || isBlocked ? null : `${process.name} does not leave`
+      return process.host.health() === 'stopped' || isBlocked
     })
     await this.#world.sleep(100)
     await this.#settle()
@@ -512,21 +490,17 @@ export class Healing {
       }
     }
     await evacuate()
-    const remove = (): Promise<void> => host.removeHost(name, { timeoutMs })
-    await Promise.all([
-      this.#departures.race(name, this.#rng),
-      this.#operator.attempt(process.call('removeHost()', timeoutMs, remove)),
-    ])
-    await this.#await(async () => {
-      if (!host.hosts().some((other) => other.name === name)) return null
+    const remove = (): Promise<boolean> =>
+      this.#try(process, 'removeHost()', () => host.removeHost(name, { timeoutMs }))
+    await Promise.all([this.#departures.race(name, this.#rng), remove()])
+    await this.#until('removeHost() does not succeed', async () => {
+      if (!host.hosts().some((other) => other.name === name)) return true
       await evacuate()
-      await this.#operator.attempt(process.call('removeHost()', timeoutMs, remove))
-      return 'removeHost() does not succeed'
+      await remove()
+      return false
     })
-    await this.#await(() =>
-      running.every((other) => other.name === name || other.host.hosts().length < all.length)
-        ? null
-        : `a host does not learn of the removal of ${name}`,
+    await this.#until(`a host does not learn of the removal of ${name}`, () =>
+      running.every((other) => other.name === name || other.host.hosts().length < all.length),
     )
     computer.isOff = true
     computer.kill('crash')
@@ -559,17 +533,15 @@ export class Healing {
       world.note(`${name} dies, and ${added.name} starts in its place`)
       added.start()
       // Polling less often would give the groups time to complete what `ready` should have waited for.
-      if (!(await world.waitFor(() => added.running?.host.health() === 'ready', limitMs)))
+      if (!(await world.waitFor(() => added.running?.host.health() === 'ready')))
         this.#fail(`${added.name} does not become ready`)
     }
     const last = this.#deployment.running.at(-1) as RunningHost
     // This is refused until the autopilot has moved all replicas away.
     for (const { name } of victims)
-      await this.#await(async () => {
-        await this.#operator.attempt(
-          last.call('removeHost()', timeoutMs, () => last.host.removeHost(name, { timeoutMs })),
-        )
-        return last.host.hosts().some((other) => other.name === name) ? `${name} keeps its replicas` : null
+      await this.#until(`${name} keeps its replicas`, async () => {
+        await this.#try(last, 'removeHost()', () => last.host.removeHost(name, { timeoutMs }))
+        return !last.host.hosts().some((other) => other.name === name)
       })
     await this.#settle()
     await this.#serveAll()
@@ -583,18 +555,28 @@ export class Healing {
 
   /** Repeats a call until it succeeds. */
   #succeed(process: RunningHost, method: string, start: () => Promise<unknown>): Promise<void> {
-    return this.#await(async () =>
-      (await this.#operator.attempt(process.call(method, timeoutMs, start)))
-        ? null
-        : `${method} does not succeed`,
-    )
+    return this.#until(`${method} does not succeed`, () => this.#try(process, method, start))
+  }
+
+  #probe(replica: GroupMember, method: 'openSession' | 'barrier'): Promise<boolean> {
+    return this.#try(replica, `${method}()`, () => replica.node[method]({ timeoutMs }))
+  }
+
+  /** Makes a call, and returns whether it succeeded. */
+  #try(target: Pick<Target, 'call'>, method: string, start: () => Promise<unknown>): Promise<boolean> {
+    return this.#operator.attempt(target.call(method, timeoutMs, start))
+  }
+
+  /** Repeats `attempt` until it returns true. */
+  async #until(problem: string, attempt: () => boolean | Promise<boolean>): Promise<void> {
+    if (!(await this.#world.retry(attempt))) this.#fail(problem)
   }
 
   /** Repeats `check` until it finds no problem. */
   async #await(check: () => Problem | Promise<Problem>): Promise<void> {
-    const deadline = this.#world.time.now + limitMs
-    for (let problem; (problem = await check()) !== null; await this.#world.sleep(100))
-      if (this.#world.time.now >= deadline) this.#fail(problem)
+    let problem = null as Problem
+    await this.#world.retry(async () => (problem = await check()) === null)
+    if (problem !== null) this.#fail(problem)
   }
 
   #fail(problem: string): never {

@@ -4,10 +4,9 @@ import type { NodeId } from '../../../core/types.ts'
 import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import { concatChunks } from '../../../node/util/chunks.ts'
 import type { Rng } from '../../env/rng.ts'
+import { limitMs } from '../world.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName } from './disk.ts'
-
-const limitMs = 30_000
 
 /** Corrupts the shared log or the catalog's snapshot. The host may then have to rejoin, like one that was wiped. */
 export function corruptHost({ world }: HostDeployment, computer: HostComputer, rng: Rng): void {
@@ -33,7 +32,7 @@ export async function damageRecord({ world, running, catalogs }: HostDeployment)
   world.note(`a bit flips in a record of host ${computer.number}`)
   computer.wasWiped = true
   computer.kill('crash')
-  if (!(await world.waitFor(() => computer.running?.host.health() === 'ready', limitMs)))
+  if (!(await world.waitFor(() => computer.running?.host.health() === 'ready')))
     world.violated('Liveness', `host ${computer.number} does not become ready after damage to a record`)
   // The restart may outlast the autopilot's timeouts, above all if the host must rejoin the catalog. The autopilot then
   // moves intact replicas to other hosts, as after any outage. A replica whose log the restart has lost still counts.
@@ -63,17 +62,7 @@ export async function missVolume({ world, running }: HostDeployment): Promise<vo
   if (running.length < 3) return
   const { computer, host } = world.rng.fork('volume').pick(running)
   const stored = host.replicas().map(({ group }) => group)
-  const restart = async (swap: () => void, health: string): Promise<void> => {
-    computer.kill('powerLoss')
-    swap()
-    if (!(await world.waitFor(() => computer.running?.host.health() === health, limitMs)))
-      world.violated('Liveness', `host ${computer.number} does not become ${health} on the other volume`)
-  }
-  world.note(`host ${computer.number} starts without its volume, and then with it`)
-  computer.wasWiped = true
-  let mount = (): void => {}
-  await restart(() => (mount = computer.disk.unmount()), 'ready')
-  await restart(mount, 'removed')
+  await computer.missVolume()
   const process = computer.running as RunningHost
   const backUp = async (group: string): Promise<void> => {
     const node = await process.host.group(group)

@@ -3,7 +3,7 @@
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'
 import type { Clients } from '../clients.ts'
-import { Copies, copyCoverage } from '../copies.ts'
+import { Copies } from '../copies.ts'
 import { Load } from '../load.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
@@ -17,19 +17,12 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
-  ...copyCoverage,
   ...commonCoverage,
-  'address changed',
-  'backup verified',
   'catalog restored at a start',
   'catalog snapshot installed',
   'corrupt replica replaced',
-  'database resumed',
-  'DNS changed before the bootstrap',
   'dead host evicted',
   'dead host re-replicated',
-  'fatal: WalError ERR_WAL_FAILED',
-  'fatal: WalError ERR_WAL_FULL',
   'group created',
   'group created from a backup',
   'group deleted',
@@ -62,9 +55,7 @@ export const requiredCoverage: readonly string[] = [
   'restore of a group interrupted',
   'revoked host replaced',
   'several hosts lost',
-  'snapshot installed',
   'state machine failed',
-  'torn write dropped',
   'wiped host rebuilt',
 ]
 

@@ -2,22 +2,19 @@
 
 import { isJoint } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { IncompleteChangeError } from '../../../node/api/errors.ts'
 import type { Member } from '../../../node/api/members.ts'
 import type { MembershipChange } from '../../../node/state/membership.ts'
-import { type Clients, isCallFailure } from '../clients.ts'
+import type { Clients } from '../clients.ts'
 import { describeStatus } from '../describe.ts'
 import { haveSameOrigin, type History } from '../history.ts'
 import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
 import { firstPort } from '../transport.ts'
-import type { World } from '../world.ts'
+import { limitMs, type World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
 import { awaitRepairs, missVolume } from './repair.ts'
 
-/** The simulated time within which a healed cluster must complete each step. */
-const limitMs = 30_000
 const timeoutMs = 2_000
 
 export class Healing {
@@ -36,7 +33,7 @@ export class Healing {
   async run(): Promise<void> {
     const world = this.#world
     this.#stopFaults()
-    await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
+    await world.waitFor(() => this.#operator.pendingCalls === 0)
     await awaitRepairs(this.#deployment)
     const history = await this.#findWorkingCluster()
     // The clients keep running briefly, so that successful calls observe the state after the faults.
@@ -82,7 +79,7 @@ export class Healing {
     this.#world.note(`node ${computer.number} starts alone, takes a snapshot and stops`)
     computer.isOff = false
     computer.start()
-    if (!(await this.#world.waitFor(() => computer.running !== null, limitMs)))
+    if (!(await this.#world.waitFor(() => computer.running !== null)))
       this.#failLiveness(`node ${computer.number} does not start`)
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(computer)
@@ -125,15 +122,15 @@ export class Healing {
     }
     const expectsQuorum = (): boolean =>
       !this.#deployment.hasOperatorMistake || histories.some((one) => this.#hasQuorum(one))
-    if (await this.#retry(commits, 3_000)) return working
-    if (await this.#retry(async () => !expectsQuorum() || commits(), limitMs)) {
+    if (await this.#world.retry(commits, 3_000)) return working
+    if (await this.#world.retry(async () => !expectsQuorum() || commits())) {
       if (await commits()) return working
     } else this.#failLiveness('no leader commits entries')
     const lastIndex = ({ disk }: NodeComputer): number => disk.image?.last.index ?? 0
     for (const computer of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
       if (!(await this.#operator.recover(computer))) continue
       computer.start()
-      if (await this.#retry(commits, limitMs)) return working
+      if (await this.#world.retry(commits)) return working
       this.#failLiveness('the recovered cluster commits no entries')
     }
     return null
@@ -180,7 +177,7 @@ export class Healing {
       const { state, leader } = node.status()
       return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
     }
-    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isSilent), limitMs)))
+    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isSilent))))
       this.#failLiveness('a node of another cluster does not report the mismatch')
     const owners = new Map<string | null, History>()
     for (const { node, history: own } of this.#deployment.running) {
@@ -201,7 +198,7 @@ export class Healing {
       this.#world.note(`the operator restarts node ${process.number} with the current addresses`)
       Object.assign(process.computer, { contacts: null }).kill('crash')
     }
-    if (!(await this.#world.waitFor(() => pendingWork() === null, limitMs)))
+    if (!(await this.#world.waitFor(() => pendingWork() === null)))
       this.#failLiveness(pendingWork() as string)
   }
 
@@ -214,7 +211,7 @@ export class Healing {
     for (let round = 0; round < 3; round++) {
       const contacts = this.#membersOf(history)
       const computer = Object.assign(this.#operator.turnover.replace(rng.pick(voters())), { contacts })
-      if (!(await this.#world.waitFor(() => computer.running?.node.health() === 'ready', limitMs)))
+      if (!(await this.#world.waitFor(() => computer.running?.node.health() === 'ready')))
         this.#failLiveness(`the replacement, node ${computer.number}, does not become ready`)
     }
     await this.#awaitAutopilot(history)
@@ -286,7 +283,7 @@ export class Healing {
       computer.leaveHistory()
       computer.disk.wipe()
     }
-    if (!(await this.#world.waitFor(() => joining.every(hasJoined), limitMs)))
+    if (!(await this.#world.waitFor(() => joining.every(hasJoined))))
       this.#failLiveness(`node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`)
   }
 
@@ -298,7 +295,7 @@ export class Healing {
       return member?.address !== address || (promotesItself && role === 'voter' && member.role !== role)
     }
     const members = this.#membersOf(history)
-    if (!(await this.#world.waitFor(() => !members.some(isPending), limitMs)))
+    if (!(await this.#world.waitFor(() => !members.some(isPending))))
       this.#failLiveness(`node ${members.find(isPending)?.number} does not record its address and role`)
     if (members.some(({ wasWiped }) => wasWiped)) this.#world.cover('wiped node is a member under its name')
   }
@@ -314,7 +311,7 @@ export class Healing {
     computer.start()
     const isRefused = (): boolean => computer.joinError?.reason === 'name-in-use'
     const hasJoined = (): boolean => history.removedAt.has(id as NodeId) || computer.disk.cluster !== null
-    if (!(await this.#world.waitFor(() => isRefused() || hasJoined(), limitMs)))
+    if (!(await this.#world.waitFor(() => isRefused() || hasJoined())))
       this.#failLiveness('a node with the name of a running member is not refused')
     if (hasJoined())
       this.#world.violated(
@@ -348,10 +345,10 @@ export class Healing {
       const leader = this.#deployment.leaders.find((process) => process.history === history)
       return (
         leader !== undefined &&
-        succeeds(leader, 'changeMembership', () => leader.node.changeMembership(change, { timeoutMs }))
+        this.#try(leader, 'changeMembership()', () => leader.node.changeMembership(change, { timeoutMs }))
       )
     }
-    if (!(await this.#retry(attempt, limitMs)))
+    if (!(await this.#world.retry(attempt)))
       this.#failLiveness(`the change ${JSON.stringify(change)} does not succeed`)
   }
 
@@ -367,15 +364,14 @@ export class Healing {
     }
     for (const id of history.members) {
       const isDone = async (): Promise<boolean> => !history.members.includes(id) || serves(id)
-      if (!(await this.#retry(isDone, limitMs)))
-        this.#failLiveness(`node ${id} does not serve writes and reads`)
+      if (!(await this.#world.retry(isDone))) this.#failLiveness(`node ${id} does not serve writes and reads`)
     }
   }
 
   async #checkLeaderTask(history: History): Promise<void> {
     const runsTask = (leader: RunningProcess): boolean =>
       leader.history === history && leader.task?.isRunning === true
-    if (!(await this.#world.waitFor(() => this.#deployment.leaders.some(runsTask), limitMs)))
+    if (!(await this.#world.waitFor(() => this.#deployment.leaders.some(runsTask))))
       this.#failLiveness('the leader does not start its whileLeader task')
   }
 
@@ -392,7 +388,7 @@ export class Healing {
         return false
       return node.status().state !== 'removed' && this.#canFindMember(process, history)
     }
-    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware), limitMs)))
+    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware))))
       this.#failLiveness('a removed node does not learn of its removal')
   }
 
@@ -414,7 +410,7 @@ export class Healing {
   async #checkSnapshotFilesOf({ number, running, disk }: NodeComputer): Promise<void> {
     if (running === null) return
     await running.call('snapshot()', limitMs, () => running.node.snapshot())
-    if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
+    if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1)) return
     this.#world.violated(
       'BoundedResources',
       `node ${number} keeps ${disk.snapshotFiles.length} snapshot files`,
@@ -422,16 +418,12 @@ export class Healing {
   }
 
   #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {
-    return succeeds(process, method, () => process.node[method]({ timeoutMs }))
+    return this.#try(process, `${method}()`, () => process.node[method]({ timeoutMs }))
   }
 
-  async #retry(attempt: () => Promise<boolean>, ms: number): Promise<boolean> {
-    const deadline = this.#world.time.now + ms
-    while (!(await attempt())) {
-      if (this.#world.time.now >= deadline) return false
-      await this.#world.sleep(100)
-    }
-    return true
+  /** Makes a call, and returns whether it succeeded. */
+  #try(process: RunningProcess, method: string, start: () => Promise<unknown>): Promise<boolean> {
+    return this.#operator.attempt(process.call(method, timeoutMs, start))
   }
 
   #failLiveness(problem: string): never {
@@ -446,19 +438,5 @@ export class Healing {
       'Liveness',
       [`${problem} within ${limitMs / 1000} s without faults`, ...lines].join('\n  '),
     )
-  }
-}
-
-async function succeeds(
-  process: RunningProcess,
-  method: string,
-  call: () => Promise<unknown>,
-): Promise<boolean> {
-  try {
-    await process.call(`${method}()`, timeoutMs, call)
-    return true
-  } catch (error) {
-    if (isCallFailure(error) || error instanceof IncompleteChangeError) return false
-    throw error
   }
 }

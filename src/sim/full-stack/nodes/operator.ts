@@ -70,6 +70,21 @@ export class Operator {
     })
   }
 
+  /** Returns whether an action succeeded. It may fail only in the ways that faults and concurrent actions explain. */
+  async attempt(action: Promise<unknown>): Promise<boolean> {
+    this.pendingCalls++
+    try {
+      await action
+      return true
+    } catch (error) {
+      if (!isCallFailure(error) && !(error instanceof IncompleteChangeError)) throw error
+      this.#world.log(() => `the operator's call failed: ${describeCause(error)}`)
+      return false
+    } finally {
+      this.pendingCalls--
+    }
+  }
+
   /** Checks that no refused membership change took effect. */
   checkRefusals(): void {
     for (const [id, { configurations }] of this.#refusedIds)
@@ -157,20 +172,7 @@ export class Operator {
 
   #onAnyNode(rng: Rng, action: (process: RunningProcess) => Promise<void>): void {
     const candidates = this.#deployment.running.filter(({ history }) => history !== null)
-    if (candidates.length === 0) return
-    const process = rng.pick(candidates)
-    const run = async (): Promise<void> => {
-      this.pendingCalls++
-      try {
-        await action(process)
-      } catch (error) {
-        if (!isCallFailure(error) && !(error instanceof IncompleteChangeError)) throw error
-        this.#world.log(() => `the operator's call on node ${process.number} failed: ${describeCause(error)}`)
-      } finally {
-        this.pendingCalls--
-      }
-    }
-    this.#world.spawn(run())
+    if (candidates.length > 0) this.#world.spawn(this.attempt(action(rng.pick(candidates))))
   }
 
   async #changeMembership(process: RunningProcess, rng: Rng): Promise<void> {

@@ -3,9 +3,8 @@
 import { concatChunks } from '../../../node/util/chunks.ts'
 import type { History } from '../history.ts'
 import { injectRepeatedly } from '../nemesis.ts'
+import { limitMs } from '../world.ts'
 import type { NodeComputer, NodeDeployment } from './deployment.ts'
-
-const limitMs = 30_000
 
 export function startCorruption(deployment: NodeDeployment): void {
   const { world, all } = deployment
@@ -69,18 +68,7 @@ export async function missVolume(deployment: NodeDeployment, history: History): 
   const computer = world.rng.fork('volume').pick(voters)
   // The members that it first joined through may be gone.
   if (computer.contacts !== null) computer.contacts = voters
-  const restart = async (swap: () => void, health: string): Promise<void> => {
-    computer.kill('powerLoss')
-    computer.leaveHistory()
-    swap()
-    if (!(await world.waitFor(() => computer.running?.node.health() === health, limitMs)))
-      world.violated('Liveness', `node ${computer.number} does not become ${health} on the other volume`)
-  }
-  world.note(`node ${computer.number} starts without its volume, and then with it`)
-  computer.wasWiped = true
-  let mount = (): void => {}
-  await restart(() => (mount = computer.disk.unmount()), 'ready')
-  await restart(mount, 'removed')
+  await computer.missVolume(() => computer.leaveHistory())
   const process = computer.running
   await process?.call('backup()', limitMs, () => concatChunks(process.node.backup({ consistency: 'local' })))
   world.cover('backup from a replaced member')

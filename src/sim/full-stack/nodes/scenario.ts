@@ -2,7 +2,7 @@
 
 import type { Application } from '../application.ts'
 import { Clients } from '../clients.ts'
-import { Copies, copyCoverage } from '../copies.ts'
+import { Copies } from '../copies.ts'
 import { Load } from '../load.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
@@ -14,21 +14,14 @@ import { startCorruption } from './repair.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
-  ...copyCoverage,
   ...commonCoverage,
-  'address changed',
-  'backup verified',
   'bootstrapped by expected size',
-  'DNS changed before the bootstrap',
   'checksum computed',
   'cluster mismatch reported',
   'conflict truncated',
   'corrupt member replaced',
-  'database resumed',
   'evicted member rejoined',
   'fatal: WalError ERR_WAL_CORRUPT',
-  'fatal: WalError ERR_WAL_FAILED',
-  'fatal: WalError ERR_WAL_FULL',
   'fatal: WipedNodeError ERR_LOG_LOST',
   'forged input from a removed node',
   'forged input from a revoked name',
@@ -51,11 +44,9 @@ export const requiredCoverage: readonly string[] = [
   'rejection repeated for a retry',
   'retry after an unknown outcome',
   'separate cluster bootstrapped',
-  'snapshot installed',
   'switched off after its removal',
   'three voters became five',
   'timestamp followed a majority of wrong clocks',
-  'torn write dropped',
   'voter exchanged',
   'voters replaced without the operator',
   'wiped node is a member under its name',
