@@ -106,20 +106,6 @@ function parseReasons<Fixture>(
   return reasons as ReadonlyMap<string, string>
 }
 
-/** Rejects unknown options, so that a typo is not silently ignored. */
-export function checkOptions(options: unknown, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null)
-    throw new OptionsError('options', 'an object', options, 'Pass at least { test, create }')
-  for (const key of Object.keys(options))
-    if (!known.includes(key))
-      throw new OptionsError(
-        key,
-        `one of ${known.join(', ')}`,
-        (options as Record<string, unknown>)[key],
-        `Check the spelling`,
-      )
-}
-
 export function checkFunction(options: object, name: string, isOptional: boolean, fix: string): void {
   const value = (options as Record<string, unknown>)[name]
   if (typeof value === 'function' || (isOptional && value === undefined)) return

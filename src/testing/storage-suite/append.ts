@@ -191,9 +191,7 @@ async function assertRejected(
 ): Promise<void> {
   await fill(storage)
   const before = deepCopy(contentsOf(storage))
-  await assertThrows(`a batch with ${description}`, async () => {
-    await storage.write(batchOf({ hardState, ...parts }))
-  })
+  await assertThrows(`a batch with ${description}`, () => storage.write(batchOf({ hardState, ...parts })))
   assertEqual(`the storage after rejecting a batch with ${description}`, contentsOf(storage), before)
   await write(storage, { entries: entriesOf([5, 5], 10) })
   assertEqual(
@@ -226,9 +224,9 @@ const rejectionCases: readonly StorageCase[] = invalidBatches.map(([description,
 const otherRejectionCases: readonly StorageCase[] = [
   storageCase('rejects a first entry whose index is not 1', async (storage) => {
     const before = deepCopy(contentsOf(storage))
-    await assertThrows('a batch that begins at 2', async () => {
-      await write(storage, { entries: entriesOf([1], 2), hardState })
-    })
+    await assertThrows('a batch that begins at 2', () =>
+      write(storage, { entries: entriesOf([1], 2), hardState }),
+    )
     assertEqual('the storage after rejecting the batch', contentsOf(storage), before)
   }),
   storageCase('does not install a snapshot older than the current one', async (storage) => {
@@ -236,17 +234,13 @@ const otherRejectionCases: readonly StorageCase[] = [
     await write(storage, { snapshot: snapshotAt(20, 5) })
     const before = deepCopy(contentsOf(storage))
     // The storage may either throw or ignore it.
-    await didThrow(async () => {
-      await write(storage, { snapshot: snapshotAt(8, 5, members([9])) })
-    })
+    await didThrow(() => write(storage, { snapshot: snapshotAt(8, 5, members([9])) }))
     assertEqual('the storage after an older snapshot', contentsOf(storage), before)
   }),
   storageCase('does not install a snapshot at index 0', async (storage) => {
     await write(storage, { entries: entriesOf([1, 1], 1), hardState: { term: 1, vote: null, commit: 1 } })
     const before = deepCopy(contentsOf(storage))
-    await didThrow(async () => {
-      await write(storage, { snapshot: snapshotAt(0, 0) })
-    })
+    await didThrow(() => write(storage, { snapshot: snapshotAt(0, 0) }))
     assertEqual('the storage after a snapshot of index 0', contentsOf(storage), before)
   }),
   {
@@ -256,9 +250,9 @@ const otherRejectionCases: readonly StorageCase[] = [
       const storage = await fixture.open()
       await fill(storage)
       const before = deepCopy(contentsOf(storage))
-      await assertThrows('a batch with a gap', async () => {
-        await write(storage, { hardState, entries: [entry(10, 5), entry(12, 5)] })
-      })
+      await assertThrows('a batch with a gap', () =>
+        write(storage, { hardState, entries: [entry(10, 5), entry(12, 5)] }),
+      )
       assertEqual('the storage after a restart', contentsOf(await fixture.reopen(storage)), before)
     },
   },

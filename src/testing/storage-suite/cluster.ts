@@ -12,29 +12,26 @@ import { bytes, entriesIn, members, write } from './helpers.ts'
 /** A node whose state machine is the list of applied commands. */
 class Member {
   readonly id: NodeId
-  storage: AsyncStorage
-  raw: RawNode
+  storage!: AsyncStorage
+  raw!: RawNode
   applied: readonly string[] = []
-  appliedIndex: number
-  #confState: ConfState
+  appliedIndex = 0
+  #confState!: ConfState
 
   constructor(id: NodeId, storage: AsyncStorage) {
     this.id = id
-    this.storage = storage
-    this.raw = this.#start(storage)
-    this.appliedIndex = snapshotIndex(storage)
-    this.#confState = storage.confState().confState
-    this.#restoreStored()
+    this.start(storage)
   }
 
-  /** Restarts from storage, losing the in-memory state machine. */
-  restart(storage: AsyncStorage): void {
+  /** Starts or restarts from storage, losing the in-memory state machine. */
+  start(storage: AsyncStorage): void {
     this.storage = storage
-    this.raw = this.#start(storage)
-    this.appliedIndex = snapshotIndex(storage)
+    this.raw = new RawNode({ id: this.id, storage, invariants, maxSizePerMsg: 200 })
     this.applied = []
+    this.appliedIndex = 0
     this.#confState = storage.confState().confState
-    this.#restoreStored()
+    const snapshot = storage.snapshot()
+    if (typeof snapshot !== 'string') this.#restore(snapshot)
   }
 
   /** Processes all pending Readys and returns the messages to send. */
@@ -59,15 +56,6 @@ class Member {
     this.storage.compact(this.appliedIndex - trailing)
   }
 
-  #start(storage: AsyncStorage): RawNode {
-    return new RawNode({ id: this.id, storage, invariants, maxSizePerMsg: 200 })
-  }
-
-  #restoreStored(): void {
-    const snapshot = this.storage.snapshot()
-    if (typeof snapshot !== 'string') this.#restore(snapshot)
-  }
-
   #restore({ index, data, confState }: Snapshot): void {
     this.applied = data.length === 0 ? [] : text(data).split('\n')
     this.appliedIndex = index
@@ -79,11 +67,6 @@ class Member {
     if (entry.type !== 'EntryNormal') this.#confState = this.raw.applyConfChange(entry)
     else if (entry.data !== null) this.applied = [...this.applied, text(entry.data)]
   }
-}
-
-function snapshotIndex(storage: AsyncStorage): number {
-  const snapshot = storage.snapshot()
-  return typeof snapshot === 'string' ? 0 : snapshot.index
 }
 
 function text(data: Uint8Array): string {
@@ -293,7 +276,7 @@ export const clusterCases: readonly StorageCase[] = [
       cluster.isolated.clear()
       await cluster.propose('third', 5)
       const { applied } = cluster.members[0] as Member
-      for (const member of cluster.members) member.restart(await fixture.reopen(member.storage))
+      for (const member of cluster.members) member.start(await fixture.reopen(member.storage))
       await cluster.runUntil('there is a leader again', () => cluster.leader !== undefined)
       await cluster.propose('fourth', 5)
       const { applied: appliedAfter, raw } = cluster.members[0] as Member

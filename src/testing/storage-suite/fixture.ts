@@ -87,10 +87,5 @@ export function storageCase(
   name: string,
   check: (storage: AsyncStorage) => Promise<void> | void,
 ): StorageCase {
-  return {
-    name,
-    async run(fixture) {
-      await check(await fixture.open())
-    },
-  }
+  return { name, run: async (fixture) => check(await fixture.open()) }
 }

@@ -46,9 +46,8 @@ export class Model {
     if (hardState !== null) this.hardState = hardState
   }
 
-  createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
+  createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): void {
     this.snapshot = { index, term: this.term(index), confState, data }
-    return this.snapshot
   }
 
   saveConfState(confState: ConfState, index: LogIndex): void {
@@ -92,7 +91,7 @@ export class Model {
 /** An operation to apply to both the storage and the model. */
 interface Action {
   readonly name: string
-  readonly applyToStorage: (storage: AsyncStorage) => Promise<void> | void
+  readonly applyToStorage: (storage: AsyncStorage) => unknown
   readonly applyToModel: (model: Model) => void
 }
 
@@ -135,12 +134,8 @@ function appendAction(batch: WriteBatch): Action {
   if (hardState !== null) parts.push(`hard state of term ${hardState.term}`)
   return {
     name: `append ${parts.join(' and ') || 'nothing'}${mustSync ? '' : ', not synced'}`,
-    applyToStorage: async (storage) => {
-      await storage.write(batch)
-    },
-    applyToModel: (model) => {
-      model.append(batch)
-    },
+    applyToStorage: (storage) => storage.write(batch),
+    applyToModel: (model) => model.append(batch),
   }
 }
 
@@ -198,11 +193,7 @@ function gapAction(random: Random, model: Model): Action {
   })
   return {
     name: `append with a gap before ${first}`,
-    applyToStorage: async (storage) => {
-      await assertThrows('a batch with a gap', async () => {
-        await storage.write(batch)
-      })
-    },
+    applyToStorage: (storage) => assertThrows('a batch with a gap', () => storage.write(batch)),
     applyToModel: () => {},
   }
 }
@@ -212,12 +203,8 @@ function createSnapshotAction(random: Random, index: number): Action {
   const data = bytes(`state of ${index}`)
   return {
     name: `createSnapshot(${index})`,
-    applyToStorage: async (storage) => {
-      await storage.writeSnapshot(index, confState, data)
-    },
-    applyToModel: (model) => {
-      model.createSnapshot(index, confState, data)
-    },
+    applyToStorage: (storage) => storage.writeSnapshot(index, confState, data),
+    applyToModel: (model) => model.createSnapshot(index, confState, data),
   }
 }
 
@@ -225,24 +212,16 @@ function saveConfStateAction(random: Random, index: number): Action {
   const confState = randomConfState(random)
   return {
     name: `saveConfState(${index})`,
-    applyToStorage: async (storage) => {
-      await storage.writeConfState(confState, index)
-    },
-    applyToModel: (model) => {
-      model.saveConfState(confState, index)
-    },
+    applyToStorage: (storage) => storage.writeConfState(confState, index),
+    applyToModel: (model) => model.saveConfState(confState, index),
   }
 }
 
 function compactAction(index: number): Action {
   return {
     name: `compact(${index})`,
-    applyToStorage: (storage) => {
-      storage.compact(index)
-    },
-    applyToModel: (model) => {
-      model.compact(index)
-    },
+    applyToStorage: (storage) => storage.compact(index),
+    applyToModel: (model) => model.compact(index),
   }
 }
 
@@ -308,9 +287,7 @@ async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<vo
         ? randomBatch(random, model)
         : batchOf({ snapshot: randomSnapshot(random, model), mustSync: false })
     const context = `seed ${seed}, batch ${i}`
-    await withContext(context, async () => {
-      await storage.write(batch)
-    })
+    await withContext(context, () => storage.write(batch))
     const next = model.clone()
     next.append(batch)
     possible = batch.mustSync || batch.snapshot !== null ? [next] : [...possible, next]
@@ -322,13 +299,8 @@ async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<vo
 
 function randomSnapshot(random: Random, model: Model): NonNullable<Model['snapshot']> {
   const index = model.commit + between(random, 1, 9)
-  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  return {
-    index,
-    term: Math.max(1, model.term(model.lastIndex)),
-    confState,
-    data: new Uint8Array(between(random, 0, 9)),
-  }
+  const term = Math.max(1, model.term(model.lastIndex))
+  return { index, term, confState: members([1]), data: new Uint8Array(between(random, 0, 9)) }
 }
 
 /** Returns the model in `possible` that the recovered storage equals. Throws if there is none. */

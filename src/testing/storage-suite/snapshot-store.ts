@@ -1,5 +1,6 @@
 /** Tests of the optional `snapshotStore`. */
 
+import { concatChunks } from '../../node/util/chunks.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
@@ -25,13 +26,7 @@ function storeCase(name: string, check: (store: SnapshotStore) => Promise<void>)
 /** Copies the chunks only at the end, to detect a store that reuses a buffer. */
 async function collect(source: AsyncIterator<Uint8Array>, chunks: Uint8Array[] = []): Promise<Uint8Array> {
   for (let next = await source.next(); next.done !== true; next = await source.next()) chunks.push(next.value)
-  const all = new Uint8Array(chunks.reduce((size, chunk) => size + chunk.length, 0))
-  let offset = 0
-  for (const chunk of chunks) {
-    all.set(chunk, offset)
-    offset += chunk.length
-  }
-  return all
+  return concatChunks(chunks)
 }
 
 function read(store: SnapshotStore, ref: SnapshotRef): Promise<Uint8Array> {

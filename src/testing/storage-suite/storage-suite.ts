@@ -1,13 +1,7 @@
 import { OptionsError } from '../../core/errors.ts'
+import { assertKnownOptions } from '../../node/api/options.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
-import {
-  type OptionalHook,
-  checkFunction,
-  checkOptions,
-  parseSkips,
-  registerSuite,
-  type TestFunction,
-} from '../runner.ts'
+import { type OptionalHook, checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { appendCases } from './append.ts'
 import { StorageFixture, type StorageCase, type StorageHooks } from './fixture.ts'
 import { durabilityCases } from './durability.ts'
@@ -70,7 +64,16 @@ const cases: readonly StorageCase[] = [
  * @throws OptionsError if an option is invalid, or a hook is omitted without a reason in `skip`
  */
 export function storageSuite<S extends Storage | AsyncStorage>(options: StorageSuiteOptions<S>): void {
-  checkOptions(options, ['test', 'create', 'reopen', 'crash', 'crashDuring', 'destroy', 'skip', 'seeds'])
+  assertKnownOptions('options', options, [
+    'test',
+    'create',
+    'reopen',
+    'crash',
+    'crashDuring',
+    'destroy',
+    'skip',
+    'seeds',
+  ])
   checkFunction(options, 'test', false, 'Pass the `test` function of your test runner')
   checkFunction(options, 'create', false, 'Pass a function that creates an empty storage')
   for (const name of ['reopen', 'crash', 'crashDuring', 'destroy'])

@@ -2,63 +2,41 @@
 
 import type { PeerMessage } from '../../core/messages.ts'
 import { deepCopy, deepFreeze, assert, patternBytes, assertEqual } from '../assert.ts'
-import type { Peer, TransportFixture, TransportCase } from './fixture.ts'
+import { pairCase, type Peer, transportCase, type TransportCase } from './fixture.ts'
 import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
 
 const types = [...new Set(everyMessage(1, 2, 3).map(({ type }) => type))]
-
-async function startPair(fixture: TransportFixture): Promise<readonly [Peer, Peer]> {
-  const [node1, node2] = await fixture.peers([1, 2])
-  return [node1 as Peer, node2 as Peer]
-}
 
 function termOf(message: PeerMessage): number {
   return 'term' in message ? message.term : 0
 }
 
-const variantCases: readonly TransportCase[] = types.map((type) => ({
-  name: `delivers every variant of ${type} intact`,
-  async run(fixture) {
-    const [node1, node2] = await startPair(fixture)
+const variantCases: readonly TransportCase[] = types.map((type) =>
+  pairCase(`delivers every variant of ${type} intact`, async (fixture, node1, node2) => {
     const messages = everyMessage(1, 2, 3).filter((message) => message.type === type)
     await fixture.deliver(node1, node2, messages)
-  },
-}))
+  }),
+)
 
 const payloadCases: readonly TransportCase[] = [
-  {
-    name: 'delivers a 1 MiB MsgApp intact',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
-    },
-  },
-  {
-    name: 'delivers a 1 MiB snapshot intact',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      await fixture.deliver(node1, node2, [
-        snapshotMessage(1, 2, 1, patternBytes(2 ** 20)),
-        heartbeat(1, 2, 1),
-      ])
-    },
-  },
-  {
-    name: 'preserves the original sender of a forwarded message',
-    async run(fixture) {
-      const peers = await fixture.peers([1, 2, 3])
-      const [node1, node2, node3] = peers as readonly [Peer, Peer, Peer]
-      const messages = everyMessage(1, 2, 3).filter(({ from }) => from === 3)
-      await fixture.deliver(node1, node2, messages)
-      assertEqual('the senders', [...new Set(node2.received.map(({ from }) => from))], [3])
-      await fixture.waitQuiet()
-      assertEqual('the messages received by the original sender', node3.received, [])
-    },
-  },
-  {
-    name: 'preserves the fingerprint and the incarnation of every message',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
+  pairCase('delivers a 1 MiB MsgApp intact', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+  }),
+  pairCase('delivers a 1 MiB snapshot intact', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [snapshotMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+  }),
+  transportCase('preserves the original sender of a forwarded message', async (fixture) => {
+    const peers = await fixture.peers([1, 2, 3])
+    const [node1, node2, node3] = peers as readonly [Peer, Peer, Peer]
+    const messages = everyMessage(1, 2, 3).filter(({ from }) => from === 3)
+    await fixture.deliver(node1, node2, messages)
+    assertEqual('the senders', [...new Set(node2.received.map(({ from }) => from))], [3])
+    await fixture.waitQuiet()
+    assertEqual('the messages received by the original sender', node3.received, [])
+  }),
+  pairCase(
+    'preserves the fingerprint and the incarnation of every message',
+    async (fixture, node1, node2) => {
       for (const fingerprint of [0, 2 ** 52 - 1]) {
         const messages = everyMessage(1, 2, 3).map((message) =>
           Object.assign({ fingerprint, incarnation: fingerprint }, message),
@@ -66,136 +44,102 @@ const payloadCases: readonly TransportCase[] = [
         await fixture.deliver(node1, node2, messages)
       }
     },
-  },
-  {
-    name: 'does not mutate messages',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      const messages = everyMessage(1, 2, 3)
-      const before = deepCopy(messages)
-      await fixture.deliver(node1, node2, deepFreeze(messages))
-      assertEqual('the messages that were sent', messages, before)
-    },
-  },
+  ),
+  pairCase('does not mutate messages', async (fixture, node1, node2) => {
+    const messages = everyMessage(1, 2, 3)
+    const before = deepCopy(messages)
+    await fixture.deliver(node1, node2, deepFreeze(messages))
+    assertEqual('the messages that were sent', messages, before)
+  }),
 ]
 
 const routingCases: readonly TransportCase[] = [
-  {
-    name: 'delivers each message only to its recipient',
-    async run(fixture) {
-      const ids = [1, 2, 3, 4]
-      const peers = await fixture.peers(ids)
-      for (const from of peers) {
-        const messages = ids
-          .filter((id) => id !== from.id)
-          .map((to) => heartbeat(from.id, to, 10 * from.id + to))
-        from.send(messages)
-      }
-      for (const from of peers)
-        for (const to of peers)
-          if (from !== to) await fixture.deliver(from, to, [heartbeat(from.id, to.id, 10 * from.id + to.id)])
-      await fixture.waitQuiet()
-      for (const { id, received } of peers)
-        assert(
-          received.every(({ to }) => to === id),
-          `node ${id} to receive only its own messages`,
-          `a message for node ${String(received.find(({ to }) => to !== id)?.to)}`,
-        )
-    },
-  },
-  {
-    name: 'distinguishes large node ids',
-    async run(fixture) {
-      const ids = [1, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER]
-      const peers = await fixture.peers(ids)
-      for (const from of peers)
-        for (const to of peers)
-          if (from !== to)
-            await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1 + ids.indexOf(to.id))])
-    },
-  },
-  {
-    name: 'delivers in both directions at once',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      const outbound: PeerMessage[] = []
-      const inbound: PeerMessage[] = []
-      for (let sequence = 1; sequence <= 50; sequence++) {
-        outbound.push(heartbeat(1, 2, sequence))
-        inbound.push(heartbeat(2, 1, sequence))
-      }
-      node1.send(outbound)
-      node2.send(inbound)
-      await fixture.deliver(node1, node2, outbound)
-      await fixture.deliver(node2, node1, inbound)
-    },
-  },
-  {
-    name: 'sends to several nodes in one call',
-    async run(fixture) {
-      const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
-      const messages = [heartbeat(1, 2, 1), heartbeat(1, 3, 2), heartbeat(1, 2, 3), heartbeat(1, 3, 4)]
-      const sendAll = (): void => {
-        node1.send(messages)
-      }
-      sendAll()
-      const allArrived = (): boolean =>
-        new Set(node2.received.map(termOf)).size + new Set(node3.received.map(termOf)).size === 4
-      await fixture.until('two messages to arrive at each of two nodes', allArrived, sendAll)
-    },
-  },
-  {
-    name: 'does nothing for an empty array of messages',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      node1.send([])
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      await fixture.waitQuiet()
-      assertEqual('the number of handler calls on the sender', node1.callCount, 0)
-    },
-  },
+  transportCase('delivers each message only to its recipient', async (fixture) => {
+    const ids = [1, 2, 3, 4]
+    const peers = await fixture.peers(ids)
+    for (const from of peers) {
+      const messages = ids
+        .filter((id) => id !== from.id)
+        .map((to) => heartbeat(from.id, to, 10 * from.id + to))
+      from.send(messages)
+    }
+    for (const from of peers)
+      for (const to of peers)
+        if (from !== to) await fixture.deliver(from, to, [heartbeat(from.id, to.id, 10 * from.id + to.id)])
+    await fixture.waitQuiet()
+    for (const { id, received } of peers)
+      assert(
+        received.every(({ to }) => to === id),
+        `node ${id} to receive only its own messages`,
+        `a message for node ${String(received.find(({ to }) => to !== id)?.to)}`,
+      )
+  }),
+  transportCase('distinguishes large node ids', async (fixture) => {
+    const ids = [1, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER]
+    const peers = await fixture.peers(ids)
+    for (const from of peers)
+      for (const to of peers)
+        if (from !== to) await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1 + ids.indexOf(to.id))])
+  }),
+  pairCase('delivers in both directions at once', async (fixture, node1, node2) => {
+    const outbound: PeerMessage[] = []
+    const inbound: PeerMessage[] = []
+    for (let sequence = 1; sequence <= 50; sequence++) {
+      outbound.push(heartbeat(1, 2, sequence))
+      inbound.push(heartbeat(2, 1, sequence))
+    }
+    node1.send(outbound)
+    node2.send(inbound)
+    await fixture.deliver(node1, node2, outbound)
+    await fixture.deliver(node2, node1, inbound)
+  }),
+  transportCase('sends to several nodes in one call', async (fixture) => {
+    const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
+    const messages = [heartbeat(1, 2, 1), heartbeat(1, 3, 2), heartbeat(1, 2, 3), heartbeat(1, 3, 4)]
+    const sendAll = (): void => node1.send(messages)
+    sendAll()
+    const allArrived = (): boolean =>
+      new Set(node2.received.map(termOf)).size + new Set(node3.received.map(termOf)).size === 4
+    await fixture.until('two messages to arrive at each of two nodes', allArrived, sendAll)
+  }),
+  pairCase('does nothing for an empty array of messages', async (fixture, node1, node2) => {
+    node1.send([])
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+    assertEqual('the number of handler calls on the sender', node1.callCount, 0)
+  }),
 ]
 
 const reentrancyCases: readonly TransportCase[] = [
-  {
-    name: 'never calls a handler synchronously from send',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      // Repeat, because a transport may call back synchronously only once it is connected or knows that the
-      // peer is down.
-      for (let round = 1; round <= 5; round++) {
-        await fixture.deliver(node1, node2, [heartbeat(1, 2, round)])
-        node1.send([...everyMessage(1, 2, 3)])
-        node2.send([snapshotMessage(2, 1, round)])
-        await fixture.waitQuiet()
-      }
-      await fixture.stop(node2)
-      for (let round = 1; round <= 5; round++) {
-        node1.send([heartbeat(1, 2, round), snapshotMessage(1, 2, round)])
-        await fixture.waitQuiet()
-      }
-    },
-  },
-  {
-    name: 'allows a handler to call send',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      let replies = 0
-      node2.onReceive = () => {
-        // Bounded, because every retransmission triggers another reply.
-        if (replies++ < 20) node2.transport.send([heartbeat(2, 1, 1)])
-      }
-      fixture.allow(heartbeat(2, 1, 1))
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      await fixture.until(
-        'the reply to arrive',
-        () => node1.received.length > 0,
-        () => {
-          node1.send([heartbeat(1, 2, 1)])
-        },
-      )
-    },
-  },
+  pairCase('never calls a handler synchronously from send', async (fixture, node1, node2) => {
+    // Repeat, because a transport may call back synchronously only once it is connected or knows that the
+    // peer is down.
+    for (let round = 1; round <= 5; round++) {
+      await fixture.deliver(node1, node2, [heartbeat(1, 2, round)])
+      node1.send([...everyMessage(1, 2, 3)])
+      node2.send([snapshotMessage(2, 1, round)])
+      await fixture.waitQuiet()
+    }
+    await fixture.stop(node2)
+    for (let round = 1; round <= 5; round++) {
+      node1.send([heartbeat(1, 2, round), snapshotMessage(1, 2, round)])
+      await fixture.waitQuiet()
+    }
+  }),
+  pairCase('allows a handler to call send', async (fixture, node1, node2) => {
+    let replies = 0
+    node2.onReceive = () => {
+      // Bounded, because every retransmission triggers another reply.
+      if (replies++ < 20) node2.transport.send([heartbeat(2, 1, 1)])
+    }
+    fixture.allow(heartbeat(2, 1, 1))
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.until(
+      'the reply to arrive',
+      () => node1.received.length > 0,
+      () => node1.send([heartbeat(1, 2, 1)]),
+    )
+  }),
 ]
 
 export const deliveryCases: readonly TransportCase[] = [

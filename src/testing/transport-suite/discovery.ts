@@ -2,10 +2,15 @@
 
 import type { Transport } from '../../transport/transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
-import { Peer, type TransportCase, type TransportFixture } from './fixture.ts'
+import {
+  type Outcome,
+  pairCase,
+  Peer,
+  transportCase,
+  type TransportCase,
+  type TransportFixture,
+} from './fixture.ts'
 import { heartbeat } from './messages.ts'
-
-type Outcome = { readonly description: Uint8Array } | { readonly error: unknown }
 
 function missing(what: string): ConformanceError {
   return new ConformanceError(
@@ -18,48 +23,39 @@ function addressOf({ transport: { advertisedAddress } }: Peer): string {
   return advertisedAddress
 }
 
-async function discover(
+function discover(
   fixture: TransportFixture,
   transport: Transport,
   address: string,
   signal?: AbortSignal,
 ): Promise<Outcome> {
   if (transport.discover === undefined) throw missing('a `discover` method')
-  const outcomes: Outcome[] = []
-  transport.discover(address, signal).then(
-    (description) => outcomes.push({ description }),
-    (error: unknown) => outcomes.push({ error }),
-  )
-  await fixture.until(`the discovery of ${address} to settle`, () => outcomes.length > 0)
-  return outcomes[0] as Outcome
+  return fixture.watch(`the discovery of ${address}`, transport.discover(address, signal))()
 }
 
 function assertTransientFailure(situation: string, outcome: Outcome): void {
-  if ('description' in outcome)
-    throw new ConformanceError(`Expected discovery to fail ${situation}, got ${show(outcome.description)}`)
+  if ('response' in outcome)
+    throw new ConformanceError(`Expected discovery to fail ${situation}, got ${show(outcome.response)}`)
   const { isPermanent } = (outcome.error ?? {}) as { readonly isPermanent?: unknown }
   assert(isPermanent !== true, `\`isPermanent\` not to be true ${situation}`, 'true')
 }
 
 const cases: readonly TransportCase[] = [
-  {
-    name: 'discovers the current description of a node, before and after start',
-    async run(fixture) {
-      const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
-      const node2 = await fixture.open(2)
-      const expectDescription = async (description: Uint8Array): Promise<void> => {
-        node1.describe = () => description
-        const outcome = await discover(fixture, node2.transport, addressOf(node1))
-        assertEqual('the outcome of the discovery', outcome, { description })
-      }
-      await expectDescription(patternBytes(64 * 1024 - 1))
-      await node2.transport.start(2, node2)
-      await expectDescription(Uint8Array.of(7))
-    },
-  },
-  {
-    name: 'fails a discovery as transient if it is aborted, the handler throws or the node is down',
-    async run(fixture) {
+  transportCase('discovers the current description of a node, before and after start', async (fixture) => {
+    const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
+    const node2 = await fixture.open(2)
+    const expectDescription = async (description: Uint8Array): Promise<void> => {
+      node1.describe = () => description
+      const outcome = await discover(fixture, node2.transport, addressOf(node1))
+      assertEqual('the outcome of the discovery', outcome, { response: description })
+    }
+    await expectDescription(patternBytes(64 * 1024 - 1))
+    await node2.transport.start(2, node2)
+    await expectDescription(Uint8Array.of(7))
+  }),
+  transportCase(
+    'fails a discovery as transient if it is aborted, the handler throws or the node is down',
+    async (fixture) => {
       const [node1, { transport }] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
       const address = addressOf(node1)
       assertTransientFailure(
@@ -73,35 +69,28 @@ const cases: readonly TransportCase[] = [
       await fixture.stop(node1)
       assertTransientFailure('if the node is down', await discover(fixture, transport, address))
     },
-  },
-  {
-    name: 'delivers to the advertised address of a node with an id of 48 bits',
-    async run(fixture) {
-      const id = 2 ** 48 - 1
-      const [node1, joiner] = (await fixture.peers([1, id])) as readonly [Peer, Peer]
-      for (const [from, to] of [
-        [node1, joiner],
-        [joiner, node1],
-      ] as const) {
-        from.transport.validateAddress?.(to.id, addressOf(to))
-        from.transport.setPeer?.(to.id, addressOf(to))
-        await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
-      }
-    },
-  },
-  {
-    name: 'changes its id if it is started again',
-    async run(fixture) {
-      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
-      await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
-      const node3 = new Peer(3, node2.transport, fixture)
-      await node3.transport.start(3, node3)
-      node1.transport.setPeer?.(3, addressOf(node3))
-      await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
-      const request = (): void => void node3.transport.request?.(1, Uint8Array.of(7)).catch(() => {})
-      await fixture.until('a request from the new id', () => node1.requests.includes(3), request)
-    },
-  },
+  ),
+  transportCase('delivers to the advertised address of a node with an id of 48 bits', async (fixture) => {
+    const id = 2 ** 48 - 1
+    const [node1, joiner] = (await fixture.peers([1, id])) as readonly [Peer, Peer]
+    for (const [from, to] of [
+      [node1, joiner],
+      [joiner, node1],
+    ] as const) {
+      from.transport.validateAddress?.(to.id, addressOf(to))
+      from.transport.setPeer?.(to.id, addressOf(to))
+      await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
+    }
+  }),
+  pairCase('changes its id if it is started again', async (fixture, node1, node2) => {
+    await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
+    const node3 = new Peer(3, node2.transport, fixture)
+    await node3.transport.start(3, node3)
+    node1.transport.setPeer?.(3, addressOf(node3))
+    await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    const request = (): void => void node3.transport.request?.(1, Uint8Array.of(7)).catch(() => {})
+    await fixture.until('a request from the new id', () => node1.requests.includes(3), request)
+  }),
 ]
 
 export const discoveryCases: readonly TransportCase[] = cases.map(({ name, run }) => ({

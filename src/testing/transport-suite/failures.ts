@@ -1,8 +1,7 @@
 /** Tests of unreachable peers, full queues, snapshot reports and shutdown. */
 
-import type { NodeId } from '../../core/types.ts'
 import { assert, patternBytes, assertEqual } from '../assert.ts'
-import type { Peer, TransportFixture, TransportCase } from './fixture.ts'
+import { pairCase, type Peer, transportCase, type TransportCase, type TransportFixture } from './fixture.ts'
 import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
 
 /** Starts node 1 in a network where node 2 is configured but down. */
@@ -23,209 +22,151 @@ async function expectSnapshotReports(
 }
 
 const peerDownCases: readonly TransportCase[] = [
-  {
-    name: 'does not throw when sending to a peer that is down',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      for (let round = 0; round < 5; round++) {
-        node1.send(everyMessage(1, 2, 3))
-        await fixture.waitQuiet()
-      }
-    },
-  },
-  {
-    name: 'reports a peer that is down as unreachable',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      node1.send([heartbeat(1, 2, 1)])
-      await fixture.until(
-        'node 2 to be reported as unreachable',
-        () => node1.unreachables.length > 0,
-        () => {
-          node1.send([heartbeat(1, 2, 2)])
-        },
-      )
-      assertEqual('the unreachable peers', [...new Set(node1.unreachables)], [2])
-    },
-  },
-  {
-    name: 'reports only the stopped peer as unreachable',
-    async run(fixture) {
-      const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
-      await fixture.stop(node2)
-      await fixture.until(
-        'node 2 to be reported as unreachable',
-        () => node1.unreachables.includes(2),
-        () => {
-          node1.send([heartbeat(1, 2, 2), heartbeat(1, 3, 2)])
-        },
-      )
-      assert(!node1.unreachables.includes(3), 'node 3 not to be reported as unreachable', 'a report')
-    },
-  },
-  {
-    name: 'delivers to other peers while one is down',
-    async run(fixture) {
-      const [node1, node3] = (await fixture.peers([1, 2, 3], [1, 3])) as readonly [Peer, Peer]
-      for (let sequence = 1; sequence <= 20; sequence++) {
-        node1.send([heartbeat(1, 2, sequence), appendMessage(1, 2, sequence, patternBytes(10_000))])
-        await fixture.deliver(node1, node3, [heartbeat(1, 3, sequence)])
-      }
-    },
-  },
-  {
-    name: 'bounds the queue for a peer that is down',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      const data = patternBytes(2 ** 16)
-      const count = Math.ceil(fixture.overloadBytes / data.length)
-      for (let sequence = 1; sequence <= count; sequence++) node1.send([appendMessage(1, 2, sequence, data)])
-      const node2 = await fixture.start(2)
-      // Wait for a later message, to give any queued ones time to arrive.
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+  transportCase('does not throw when sending to a peer that is down', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    for (let round = 0; round < 5; round++) {
+      node1.send(everyMessage(1, 2, 3))
       await fixture.waitQuiet()
-      const arrived = new Set(
-        node2.received.map((message) => ('prevLogIndex' in message ? message.prevLogIndex : -1)),
-      )
-      assert(
-        arrived.size - 1 < count,
-        `fewer than ${count} queued messages of ${data.length} bytes (see option \`overloadBytes\`)`,
-        'all of them once the peer started',
-      )
-    },
-  },
+    }
+  }),
+  transportCase('reports a peer that is down as unreachable', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    node1.send([heartbeat(1, 2, 1)])
+    await fixture.until(
+      'node 2 to be reported as unreachable',
+      () => node1.unreachables.length > 0,
+      () => node1.send([heartbeat(1, 2, 2)]),
+    )
+    assertEqual('the unreachable peers', [...new Set(node1.unreachables)], [2])
+  }),
+  transportCase('reports only the stopped peer as unreachable', async (fixture) => {
+    const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    await fixture.stop(node2)
+    await fixture.until(
+      'node 2 to be reported as unreachable',
+      () => node1.unreachables.includes(2),
+      () => node1.send([heartbeat(1, 2, 2), heartbeat(1, 3, 2)]),
+    )
+    assert(!node1.unreachables.includes(3), 'node 3 not to be reported as unreachable', 'a report')
+  }),
+  transportCase('delivers to other peers while one is down', async (fixture) => {
+    const [node1, node3] = (await fixture.peers([1, 2, 3], [1, 3])) as readonly [Peer, Peer]
+    for (let sequence = 1; sequence <= 20; sequence++) {
+      node1.send([heartbeat(1, 2, sequence), appendMessage(1, 2, sequence, patternBytes(10_000))])
+      await fixture.deliver(node1, node3, [heartbeat(1, 3, sequence)])
+    }
+  }),
+  transportCase('bounds the queue for a peer that is down', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    const data = patternBytes(2 ** 16)
+    const count = Math.ceil(fixture.overloadBytes / data.length)
+    for (let sequence = 1; sequence <= count; sequence++) node1.send([appendMessage(1, 2, sequence, data)])
+    const node2 = await fixture.start(2)
+    // Wait for a later message, to give any queued ones time to arrive.
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+    const arrived = new Set(
+      node2.received.map((message) => ('prevLogIndex' in message ? message.prevLogIndex : -1)),
+    )
+    assert(
+      arrived.size - 1 < count,
+      `fewer than ${count} queued messages of ${data.length} bytes (see option \`overloadBytes\`)`,
+      'all of them once the peer started',
+    )
+  }),
 ]
 
 const snapshots: readonly TransportCase[] = [
-  {
-    name: 'reports a delivered snapshot once, as finished',
-    async run(fixture) {
-      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      node1.send([snapshotMessage(1, 2, 1)])
-      await expectSnapshotReports(fixture, node1, 1)
-      assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'finish' }])
-      assertEqual(
-        'whether the snapshot arrived',
-        node2.received.filter(({ type }) => type === 'MsgSnap').length > 0,
-        true,
-      )
-    },
-  },
-  {
-    name: 'reports each of several snapshots once, with its peer',
-    async run(fixture) {
-      const [node1] = (await fixture.peers([1, 2, 3])) as readonly [Peer]
-      node1.send([
-        snapshotMessage(1, 2, 1),
-        snapshotMessage(1, 3, 2),
-        heartbeat(1, 2, 1),
-        snapshotMessage(1, 2, 3),
-      ])
-      node1.send([snapshotMessage(1, 2, 3)])
-      await expectSnapshotReports(fixture, node1, 4)
-      assertEqual(
-        'the peers of the reports',
-        node1.snapshots.map(({ peer }) => peer).sort(ascending),
-        [2, 2, 2, 3],
-      )
-    },
-  },
-  {
-    name: 'reports a snapshot for a peer that is down once, as failed',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      node1.send([snapshotMessage(1, 2, 1)])
-      await expectSnapshotReports(fixture, node1, 1)
-      assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'failure' }])
-    },
-  },
-  {
-    name: 'reports each snapshot dropped by a full queue',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      const data = patternBytes(2 ** 20)
-      const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
-      for (let term = 1; term <= count; term++) node1.send([snapshotMessage(1, 2, term, data)])
-      await expectSnapshotReports(fixture, node1, count)
-      assertEqual('the outcomes', [...new Set(node1.snapshots.map(({ outcome }) => outcome))], ['failure'])
-    },
-  },
-  {
-    name: 'calls snapshotSent only for snapshots',
-    async run(fixture) {
-      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
-      const others = everyMessage(1, 2, 3).filter(({ type }) => type !== 'MsgSnap')
-      await fixture.deliver(node1, node2, others)
-      await fixture.waitQuiet()
-      assertEqual('the snapshot reports of both nodes', [...node1.snapshots, ...node2.snapshots], [])
-    },
-  },
+  pairCase('reports a delivered snapshot once, as finished', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    node1.send([snapshotMessage(1, 2, 1)])
+    await expectSnapshotReports(fixture, node1, 1)
+    assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'finish' }])
+    assertEqual(
+      'whether the snapshot arrived',
+      node2.received.filter(({ type }) => type === 'MsgSnap').length > 0,
+      true,
+    )
+  }),
+  transportCase('reports each of several snapshots once, with its peer', async (fixture) => {
+    const [node1] = (await fixture.peers([1, 2, 3])) as readonly [Peer]
+    node1.send([
+      snapshotMessage(1, 2, 1),
+      snapshotMessage(1, 3, 2),
+      heartbeat(1, 2, 1),
+      snapshotMessage(1, 2, 3),
+    ])
+    node1.send([snapshotMessage(1, 2, 3)])
+    await expectSnapshotReports(fixture, node1, 4)
+    assertEqual(
+      'the peers of the reports',
+      node1.snapshots.map(({ peer }) => peer).sort((a, b) => a - b),
+      [2, 2, 2, 3],
+    )
+  }),
+  transportCase('reports a snapshot for a peer that is down once, as failed', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    node1.send([snapshotMessage(1, 2, 1)])
+    await expectSnapshotReports(fixture, node1, 1)
+    assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'failure' }])
+  }),
+  transportCase('reports each snapshot dropped by a full queue', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    const data = patternBytes(2 ** 20)
+    const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
+    for (let term = 1; term <= count; term++) node1.send([snapshotMessage(1, 2, term, data)])
+    await expectSnapshotReports(fixture, node1, count)
+    assertEqual('the outcomes', [...new Set(node1.snapshots.map(({ outcome }) => outcome))], ['failure'])
+  }),
+  pairCase('calls snapshotSent only for snapshots', async (fixture, node1, node2) => {
+    const others = everyMessage(1, 2, 3).filter(({ type }) => type !== 'MsgSnap')
+    await fixture.deliver(node1, node2, others)
+    await fixture.waitQuiet()
+    assertEqual('the snapshot reports of both nodes', [...node1.snapshots, ...node2.snapshots], [])
+  }),
 ]
 
-function ascending(a: NodeId, b: NodeId): number {
-  return a - b
-}
-
 const lifecycleCases: readonly TransportCase[] = [
-  {
-    name: 'receives nothing after stop',
-    async run(fixture) {
-      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      for (let sequence = 2; sequence <= 100; sequence++) node1.send([heartbeat(1, 2, sequence)])
-      await fixture.stop(node2)
-      const { length } = node2.received
-      node1.send([heartbeat(1, 2, 200)])
-      await fixture.waitQuiet()
-      assertEqual('the number of messages received since stop', node2.received.length - length, 0)
-    },
-  },
-  {
-    name: 'reports nothing after stop',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      node1.send([heartbeat(1, 2, 1), snapshotMessage(1, 2, 1), appendMessage(1, 2, 1, patternBytes(1000))])
-      await fixture.stop(node1)
-      const { callCount } = node1
-      await fixture.waitQuiet()
-      assertEqual('the number of handler calls since stop', node1.callCount - callCount, 0)
-    },
-  },
-  {
-    name: 'reconnects to a restarted peer in both directions',
-    async run(fixture) {
-      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
-      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
-      await fixture.stop(node2)
-      node1.send([heartbeat(1, 2, 2)])
-      await fixture.waitQuiet()
-      const restarted = await fixture.start(2)
-      await fixture.deliver(node1, restarted, [heartbeat(1, 2, 3)])
-      await fixture.deliver(restarted, node1, [heartbeat(2, 1, 3)])
-      const { length } = node2.received
-      await fixture.waitQuiet()
-      assertEqual(
-        'the number of messages received by the stopped transport',
-        node2.received.length - length,
-        0,
-      )
-    },
-  },
-  {
-    name: 'connects to a peer that starts late',
-    async run(fixture) {
-      const node1 = await startAlone(fixture)
-      node1.send([heartbeat(1, 2, 1)])
-      await fixture.waitQuiet()
-      const late = await fixture.start(2)
-      await fixture.deliver(node1, late, [heartbeat(1, 2, 2)])
-      await fixture.deliver(late, node1, [heartbeat(2, 1, 2)])
-    },
-  },
+  pairCase('receives nothing after stop', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    for (let sequence = 2; sequence <= 100; sequence++) node1.send([heartbeat(1, 2, sequence)])
+    await fixture.stop(node2)
+    const { length } = node2.received
+    node1.send([heartbeat(1, 2, 200)])
+    await fixture.waitQuiet()
+    assertEqual('the number of messages received since stop', node2.received.length - length, 0)
+  }),
+  transportCase('reports nothing after stop', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    node1.send([heartbeat(1, 2, 1), snapshotMessage(1, 2, 1), appendMessage(1, 2, 1, patternBytes(1000))])
+    await fixture.stop(node1)
+    const { callCount } = node1
+    await fixture.waitQuiet()
+    assertEqual('the number of handler calls since stop', node1.callCount - callCount, 0)
+  }),
+  pairCase('reconnects to a restarted peer in both directions', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
+    await fixture.stop(node2)
+    node1.send([heartbeat(1, 2, 2)])
+    await fixture.waitQuiet()
+    const restarted = await fixture.start(2)
+    await fixture.deliver(node1, restarted, [heartbeat(1, 2, 3)])
+    await fixture.deliver(restarted, node1, [heartbeat(2, 1, 3)])
+    const { length } = node2.received
+    await fixture.waitQuiet()
+    assertEqual('the number of messages received by the stopped transport', node2.received.length - length, 0)
+  }),
+  transportCase('connects to a peer that starts late', async (fixture) => {
+    const node1 = await startAlone(fixture)
+    node1.send([heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+    const late = await fixture.start(2)
+    await fixture.deliver(node1, late, [heartbeat(1, 2, 2)])
+    await fixture.deliver(late, node1, [heartbeat(2, 1, 2)])
+  }),
 ]
 
 export const failureCases: readonly TransportCase[] = [...peerDownCases, ...snapshots, ...lifecycleCases]

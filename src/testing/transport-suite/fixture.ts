@@ -31,6 +31,8 @@ export interface Timeouts {
   readonly quietMs: number
 }
 
+export type Outcome = { readonly response: Uint8Array } | { readonly error: unknown }
+
 /** A node that records every call to its transport handler. */
 export class Peer implements TransportHandler {
   readonly id: NodeId
@@ -148,6 +150,19 @@ export class TransportFixture {
     this.check()
   }
 
+  /** Returns a function that waits for `promise` to settle. The promise cannot be awaited directly, because time may be simulated. */
+  watch(description: string, promise: Promise<Uint8Array>): () => Promise<Outcome> {
+    const outcomes: Outcome[] = []
+    promise.then(
+      (response) => outcomes.push({ response }),
+      (error: unknown) => outcomes.push({ error }),
+    )
+    return async () => {
+      await this.until(`${description} to settle`, () => outcomes.length > 0)
+      return outcomes[0] as Outcome
+    }
+  }
+
   /** Waits long enough for an unwanted event to show up. */
   async waitQuiet(): Promise<void> {
     await this.#hooks.wait(this.timeouts.quietMs)
@@ -237,3 +252,17 @@ export class TransportFixture {
 }
 
 export type TransportCase = TestCase<TransportFixture>
+
+export function transportCase(name: string, run: TransportCase['run']): TransportCase {
+  return { name, run }
+}
+
+/** Returns a test of the running nodes 1 and 2. */
+export function pairCase(
+  name: string,
+  check: (fixture: TransportFixture, node1: Peer, node2: Peer) => Promise<void>,
+): TransportCase {
+  return transportCase(name, async (fixture) =>
+    check(fixture, ...((await fixture.peers([1, 2])) as [Peer, Peer])),
+  )
+}

@@ -1,5 +1,6 @@
 /** Sample messages that cover every type, optional field and boundary value. */
 
+import { emptyConfState } from '../../core/conf-state.ts'
 import type { PeerMessage, ProposedEntry } from '../../core/messages.ts'
 import { patternBytes } from '../assert.ts'
 import type { ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
@@ -108,13 +109,7 @@ interface Route {
 function appends(route: Route): Pick<Variants, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
   const term = 2 ** 33
   const prevLog = { prevLogIndex: 2 ** 40, prevLogTerm: 2 ** 33 - 1 }
-  const simple: ConfState = {
-    voters: [1],
-    votersOutgoing: [],
-    learners: [],
-    learnersNext: [],
-    autoLeave: false,
-  }
+  const simple: ConfState = { ...emptyConfState, voters: [1] }
   return {
     MsgApp: [
       {

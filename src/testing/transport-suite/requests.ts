@@ -2,9 +2,13 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
-import type { Peer, TransportCase, TransportFixture } from './fixture.ts'
-
-type Outcome = { readonly response: Uint8Array } | { readonly error: unknown }
+import {
+  type Outcome,
+  type Peer,
+  transportCase,
+  type TransportCase,
+  type TransportFixture,
+} from './fixture.ts'
 
 /** Starts a request. The returned function waits for it to settle. */
 function startRequest(
@@ -18,15 +22,7 @@ function startRequest(
     throw new ConformanceError(
       "Expected the transport to have a `request` method. If it is only for RawNode, pass `skip: { request: 'reason' }`",
     )
-  const outcomes: Outcome[] = []
-  transport.request(to, request, signal).then(
-    (response) => outcomes.push({ response }),
-    (error: unknown) => outcomes.push({ error }),
-  )
-  return async () => {
-    await fixture.until(`the request to node ${to} to settle`, () => outcomes.length > 0)
-    return outcomes[0] as Outcome
-  }
+  return fixture.watch(`the request to node ${to}`, transport.request(to, request, signal))
 }
 
 /** Starts two nodes and waits until node 2 responds to a request from node 1. */
@@ -53,52 +49,43 @@ function assertUnknownOutcome(outcome: Outcome): void {
 const neverRespond = (): Promise<Uint8Array> => new Promise(() => {})
 
 const cases: readonly TransportCase[] = [
-  {
-    name: 'matches concurrent requests of up to 1.1 MiB with their responses',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      const requests = [0, 1, 256, 1_153_434].map(patternBytes)
-      const waiters = requests.map((request) => startRequest(fixture, node1, 2, request))
-      for (const [i, wait] of waiters.entries())
-        assertEqual('the outcome of an echoed request', await wait(), { response: requests[i] })
-      await fixture.waitQuiet()
-      assertEqual('the senders of the handled requests', node2.requests, [1, 1, 1, 1])
-    },
-  },
-  {
-    name: 'fails a request whose handler throws, without retrying it',
-    async run(fixture) {
-      const [node1, node2] = await startPair(fixture)
-      node2.onRequest = () => Promise.reject(new Error('The handler failed'))
-      assertUnknownOutcome(await startRequest(fixture, node1, 2, Uint8Array.of(2))())
-      await fixture.waitQuiet()
-      assertEqual('the number of handler calls', node2.requests.length, 1)
-    },
-  },
-  {
-    name: 'fails a pending request when it is aborted or either node stops',
-    async run(fixture) {
-      const [node1, original] = await startPair(fixture)
-      const expectFailure = async (
-        from: Peer,
-        to: Peer,
-        cause: () => unknown,
-        signal?: AbortSignal,
-      ): Promise<void> => {
-        const { length } = to.requests
-        to.onRequest = neverRespond
-        const wait = startRequest(fixture, from, to.id, Uint8Array.of(3), signal)
-        await fixture.until('the request to arrive', () => to.requests.length > length)
-        await cause()
-        assertUnknownOutcome(await wait())
-      }
-      const controller = new AbortController()
-      await expectFailure(node1, original, () => controller.abort(), controller.signal)
-      await expectFailure(node1, original, () => fixture.stop(original))
-      const node2 = await fixture.start(2)
-      await expectFailure(node2, node1, () => fixture.stop(node2))
-    },
-  },
+  transportCase('matches concurrent requests of up to 1.1 MiB with their responses', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    const requests = [0, 1, 256, 1_153_434].map(patternBytes)
+    const waiters = requests.map((request) => startRequest(fixture, node1, 2, request))
+    for (const [i, wait] of waiters.entries())
+      assertEqual('the outcome of an echoed request', await wait(), { response: requests[i] })
+    await fixture.waitQuiet()
+    assertEqual('the senders of the handled requests', node2.requests, [1, 1, 1, 1])
+  }),
+  transportCase('fails a request whose handler throws, without retrying it', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    node2.onRequest = () => Promise.reject(new Error('The handler failed'))
+    assertUnknownOutcome(await startRequest(fixture, node1, 2, Uint8Array.of(2))())
+    await fixture.waitQuiet()
+    assertEqual('the number of handler calls', node2.requests.length, 1)
+  }),
+  transportCase('fails a pending request when it is aborted or either node stops', async (fixture) => {
+    const [node1, original] = await startPair(fixture)
+    const expectFailure = async (
+      from: Peer,
+      to: Peer,
+      cause: () => unknown,
+      signal?: AbortSignal,
+    ): Promise<void> => {
+      const { length } = to.requests
+      to.onRequest = neverRespond
+      const wait = startRequest(fixture, from, to.id, Uint8Array.of(3), signal)
+      await fixture.until('the request to arrive', () => to.requests.length > length)
+      await cause()
+      assertUnknownOutcome(await wait())
+    }
+    const controller = new AbortController()
+    await expectFailure(node1, original, () => controller.abort(), controller.signal)
+    await expectFailure(node1, original, () => fixture.stop(original))
+    const node2 = await fixture.start(2)
+    await expectFailure(node2, node1, () => fixture.stop(node2))
+  }),
 ]
 
 export const requestCases: readonly TransportCase[] = cases.map(({ name, run }) => ({

@@ -1,5 +1,6 @@
-import { OptionsError } from '../../core/errors.ts'
-import { checkFunction, checkOptions, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
+import { assertInteger } from '../../core/validate.ts'
+import { assertKnownOptions } from '../../node/api/options.ts'
+import { checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
 import { discoveryCases } from './discovery.ts'
@@ -57,7 +58,15 @@ const cases: readonly TransportCase[] = [
  * @throws OptionsError if an option is invalid
  */
 export function transportSuite(options: TransportSuiteOptions): void {
-  checkOptions(options, ['test', 'create', 'wait', 'skip', 'timeoutMs', 'quietMs', 'overloadBytes'])
+  assertKnownOptions('options', options, [
+    'test',
+    'create',
+    'wait',
+    'skip',
+    'timeoutMs',
+    'quietMs',
+    'overloadBytes',
+  ])
   checkFunction(options, 'test', false, 'Pass the `test` function of your test runner')
   checkFunction(options, 'create', false, 'Pass a function that creates a network for the given node ids')
   checkFunction(
@@ -68,7 +77,7 @@ export function transportSuite(options: TransportSuiteOptions): void {
   )
   const { timeoutMs = 2000, quietMs = 50, overloadBytes = 256 * 2 ** 20 } = options
   for (const [name, value] of Object.entries({ timeoutMs, quietMs, overloadBytes }))
-    if (!Number.isSafeInteger(value) || value < 1) throw new OptionsError(name, 'an integer >= 1', value)
+    assertInteger(name, value, 1)
   registerSuite({
     test: options.test,
     cases,
