@@ -14,18 +14,9 @@ import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
+import type { ConnectionOptionName, Values } from './command.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, usageError } from './errors.ts'
 import type { Terminal } from './terminal.ts'
-
-export interface ConnectionOptions {
-  readonly endpoints?: string | undefined
-  readonly cluster?: string | undefined
-  readonly 'secret-file'?: string | undefined
-  readonly ca?: string | undefined
-  readonly cert?: string | undefined
-  readonly key?: string | undefined
-  readonly timeout?: string | undefined
-}
 
 /** A member's view, with the address at which the command has reached it. */
 export type Reached = MemberView & { readonly endpoint: string }
@@ -59,10 +50,10 @@ export class Client {
   #known: readonly string[] = []
 
   /** @throws CommandError or OptionsError if an option is invalid, or a file cannot be read */
-  constructor(options: ConnectionOptions, { io: { env }, signal }: Terminal) {
-    const setting = (name: keyof ConnectionOptions): string | undefined =>
+  constructor(options: Values, { io: { env }, signal }: Terminal) {
+    const setting = (name: ConnectionOptionName): string | undefined =>
       options[name] ?? (env[`QUORATE_${name.toUpperCase().replace('-', '_')}`] || undefined)
-    const read = (name: keyof ConnectionOptions): string | undefined => {
+    const read = (name: ConnectionOptionName): string | undefined => {
       const path = setting(name)
       try {
         return path === undefined ? path : readFileSync(path, 'utf8')

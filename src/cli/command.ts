@@ -22,7 +22,7 @@ export type OptionName =
   | 'log'
   | 'all'
 
-type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
+export type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
 type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all'
 
 export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }

@@ -300,15 +300,10 @@ export class ByteWriter {
     return offset
   }
 
-  /** Overwrites a byte that was written or reserved. */
-  setUint8(offset: number, value: number): void {
-    this.#checkRange(offset, 1)
-    this.#buffer[offset] = value
-  }
-
   /** Overwrites four bytes that were written or reserved, in big-endian order. */
   setUint32(offset: number, value: number): void {
-    this.#checkRange(offset, 4)
+    if (!(offset >= 0 && offset + 4 <= this.#length))
+      throw encodeError(`an offset within the ${this.#length} bytes written`, offset)
     this.#buffer[offset] = value >>> 24
     this.#buffer[offset + 1] = value >>> 16
     this.#buffer[offset + 2] = value >>> 8
@@ -370,11 +365,6 @@ export class ByteWriter {
     invariant(end === this.#length + size, 'the encoded size equals the computed size')
     this.#length = end
     return size
-  }
-
-  #checkRange(offset: number, count: number): void {
-    if (!(offset >= 0 && offset + count <= this.#length))
-      throw encodeError(`an offset within the ${this.#length} bytes written`, offset)
   }
 }
 

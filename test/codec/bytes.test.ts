@@ -58,12 +58,11 @@ describe('ByteWriter', () => {
     }
   })
 
-  test('sets a byte and a big-endian uint32', () => {
+  test('sets a big-endian uint32', () => {
     const writer = new ByteWriter()
     writer.reserve(6)
-    writer.setUint8(0, 0xab)
     writer.setUint32(2, 0xfedc_ba98)
-    expect([...writer.view()]).toEqual([0xab, 0, 0xfe, 0xdc, 0xba, 0x98])
+    expect([...writer.view()]).toEqual([0, 0, 0xfe, 0xdc, 0xba, 0x98])
   })
 
   test('zeroes reserved bytes in a reused buffer', () => {
@@ -110,7 +109,6 @@ describe('ByteWriter', () => {
   })
 
   test.each([
-    ['setUint8 past the end', (writer: ByteWriter) => writer.setUint8(4, 1)],
     ['setUint32 past the end', (writer: ByteWriter) => writer.setUint32(1, 1)],
     ['setUint32 at a negative offset', (writer: ByteWriter) => writer.setUint32(-1, 1)],
     ['clear past the end', (writer: ByteWriter) => writer.clear(5)],

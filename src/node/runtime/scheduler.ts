@@ -35,11 +35,6 @@ export class Scheduler {
     this.#tickMs = tickMs
   }
 
-  /** The number of callbacks that were passed to {@link Scheduler.add}. */
-  get size(): number {
-    return this.#timers.size
-  }
-
   /** Whether the latest tick was more than a tick late, or the work before it did not fit in one turn. */
   get isLate(): boolean {
     return this.#isLate
