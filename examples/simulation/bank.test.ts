@@ -32,6 +32,7 @@ class ForgetfulBank extends Bank {
 const simulateBank = (stateMachine: () => Bank) =>
   simulate({
     runs: 3,
+    durationMs: 2000,
     stateMachine,
     async workload({ propose, read, random }) {
       const [from, to] = random.pick([['ann', 'bob'] as const, ['bob', 'ann'] as const])

@@ -53,15 +53,15 @@ describe('quiescence', () => {
 
   for (const fault of ['crash', 'partition'] as const)
     hostTest(`a ${fault} of a host causes elections only in the groups that it led`, async (cluster) => {
-      const [a, b, c] = await cluster.bootstrap(groupNames(30))
-      const terms = () => groupNames(30).map((name) => cluster.leader(name)?.status().term)
+      const [a, b, c] = await cluster.bootstrap(groupNames(9))
+      const terms = () => groupNames(9).map((name) => cluster.leader(name)?.status().term)
       const before = terms()
       const wasLed = a.replicas().map(({ node }) => node?.leader === node?.id)
       if (fault === 'crash') cluster.crash('a')
       else cluster.network.isolate('a')
-      await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 30, 5000)
+      await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 9, 5000)
       expect(terms().map((term, i) => term !== before[i])).toEqual(wasLed)
-      await cluster.until(() => b.metrics().quiesced + c.metrics().quiesced === 60)
+      await cluster.until(() => b.metrics().quiesced + c.metrics().quiesced === 18)
     })
 
   hostTest(

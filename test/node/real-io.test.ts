@@ -8,6 +8,7 @@ import { MemStorage, type NodeId, RaftNode } from 'quorate'
 import { TcpTransport } from 'quorate/tcp'
 import { WalStorage } from 'quorate/wal'
 import { expect, onTestFinished, test } from 'vitest'
+import { bundleProgram } from '../support/bundle.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { freePorts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -73,17 +74,13 @@ test('a bootstrap address that the transport rejects fails the start', async () 
   await expect(started).rejects.toMatchObject({ code: 'ERR_TRANSPORT_INSECURE' })
 })
 
+const emfileProcess = bundleProgram(new URL('emfile-process.ts', import.meta.url))
+
 // Windows has no limit on file descriptors that a shell can set.
 test.runIf(process.platform !== 'win32')(
   'a node that runs out of file descriptors retries its snapshot',
   async () => {
-    const program = [
-      process.execPath,
-      '--import',
-      'tsx',
-      join(import.meta.dirname, 'emfile-process.ts'),
-      temporaryDirectory(),
-    ]
+    const program = [process.execPath, emfileProcess, temporaryDirectory()]
     const { stdout } = await promisify(execFile)('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...program])
     expect(JSON.parse(stdout)).toEqual({
       warning: expect.stringMatching(/could not take a snapshot: .*EMFILE/) as unknown,

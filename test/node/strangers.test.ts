@@ -126,7 +126,7 @@ clusterTest(
     await cluster.node(4).barrier()
     cluster.host(5).clock = cluster.time.createClock()
     const storage = await cluster.openStorage(5)
-    await restoreBackup(storage, { backup: leader.backup(), name: 'n5' })
+    await restoreBackup(storage, { backup: leader.backup(), name: 'n5', clock: cluster.host(5).clock })
     await storage.close()
     await cluster.start(5, { name: 'n5' })
     for (const host of [2, 4, 5]) expect(cluster.host(host).revoked).toEqual(['former'])

@@ -144,7 +144,9 @@ describe('after activation, earlier code', () => {
     const node = await cluster.bootstrap(1, at(2))
     cluster.host(2).clock = cluster.time.createClock()
     const storage = await cluster.openStorage(2)
-    expect(await restoreBackup(storage, { id: 2, backup: node.backup() })).toMatchObject({ version: 2 })
+    expect(
+      await restoreBackup(storage, { id: 2, backup: node.backup(), clock: cluster.host(2).clock }),
+    ).toMatchObject({ version: 2 })
     await storage.close()
     await expect(cluster.start(2, at(1))).rejects.toMatchObject(tooOld)
     expect(await (await cluster.start(2)).read(null)).toEqual(['migrated to 2'])

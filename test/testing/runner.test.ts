@@ -1,11 +1,8 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
 import { OptionsError } from 'quorate'
 import { ConformanceError, storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
 import { expect, test } from 'vitest'
+import { bundleProgram } from '../support/bundle.ts'
 import { runSuite } from './run-suite.ts'
 import { hooksFor, JournalStorage } from './storage-suite/journal-storage.ts'
 
@@ -134,48 +131,15 @@ test('a failure carries the expected and actual values', async () => {
   })
 })
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
-const source = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)).href)
-
-const file = `
-  import { describe, test } from 'node:test'
-  import { setTimeout as wait } from 'node:timers/promises'
-  import { storageSuite, transportSuite } from ${source('src/testing/index.ts')}
-  import { MemStorage } from ${source('src/storage/mem-storage.ts')}
-  import { FakeNetwork } from ${source('test/testing/transport-suite/fake-transport.ts')}
-
-  class Forgetful extends MemStorage {
-    hardState() {
-      return null
-    }
-  }
-
-  const skip = { reopen: 'it is in memory', snapshotStore: 'snapshots are inline' }
-  describe('good', () => {
-    storageSuite({ test, create: () => new MemStorage(), skip, seeds: [1] })
-    transportSuite({ test, create: () => new FakeNetwork({ schedule: setImmediate, wait }), wait, quietMs: 5, overloadBytes: 2 ** 24 })
-  })
-  describe('bad', () => {
-    storageSuite({ test, create: () => new Forgetful(), skip, seeds: [1] })
-  })
-`
-
-function runNode(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-suite-'))
-  try {
-    const path = join(folder, 'suite.test.mjs')
-    writeFileSync(path, file)
-    const args = ['--import', 'tsx', '--test', '--test-reporter=tap', path]
-    // With NODE_TEST_CONTEXT set, the child would report to a parent runner instead of printing TAP.
-    const { NODE_TEST_CONTEXT: _, ...env } = process.env
-    return spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8', env }).stdout
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
-}
+const program = bundleProgram(new URL('node-test-process.ts', import.meta.url))
 
 test('both suites report passes, failures and skips under node:test', () => {
-  const output = runNode()
+  // With NODE_TEST_CONTEXT set, the child would report to a parent runner instead of printing TAP.
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const output = spawnSync(process.execPath, ['--test-reporter=tap', program], {
+    encoding: 'utf8',
+    env,
+  }).stdout
   const count = (name: string): number => Number(new RegExp(`^# ${name} (\\d+)$`, 'm').exec(output)?.[1])
   expect(output).toMatch(/^ *ok \d+ - good$/m)
   expect(output).toMatch(/^ *not ok \d+ - bad$/m)

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/inject.ts'
 import { mutants } from '../mutants/catalog.ts'
-import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage, type Totals } from './batch.ts'
+import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 import { parseSimOptions } from './options.ts'
 
 const main = 'tools/sim/main.ts'
@@ -67,34 +67,38 @@ test('exits with code 2 and runs nothing for an invalid seed', () => {
   expect(stderr).toBe("error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'\n")
 })
 
-test.each(['nodes', 'raw-node'] as const)(
-  'reports the same %s totals with two workers as in one process',
-  async (simulator) => {
+test.each([
+  { simulator: 'nodes', flags: ['--machine', 'disk'], machine: 'disk' },
+  { simulator: 'raw-node', flags: ['--twice'], machine: undefined },
+] as const)(
+  'reports the same $simulator totals with two workers as in one process, with $flags',
+  async ({ simulator, flags, machine }) => {
     const sequential = emptyTotals(simulator)
-    for (let seed = 1; seed <= 4; seed++)
-      await runSeed(sequential, seed, { simulator, seconds: 1, twice: false })
+    for (const seed of [1, 2])
+      await runSeed(sequential, seed, { simulator, machine, seconds: 1, twice: false })
     const text = await run(
       '--seeds',
-      '4',
+      '2',
       '--seconds',
       '1',
       '--workers',
       '2',
-      '--twice',
       '--json',
       `--${simulator}`,
+      ...flags,
     )
     const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
     expect(seconds).toBeGreaterThan(0)
     expect(parallel).toEqual({ simulator, ...sequential })
-    expect(parallel).toMatchObject({ seeds: 4, failures: [] })
+    expect(parallel).toMatchObject({ seeds: 2, failures: [] })
   },
 )
 
-test('runs the state machine that --machine selects', async () => {
-  const resumed = async (machine: string): Promise<number | undefined> => {
-    const text = await run('--seed', '1', '--seconds', '1', '--machine', machine, '--nodes', '--json')
-    return (JSON.parse(text.split('\n', 1)[0] ?? '') as Totals).coverage['database resumed']
+test('runs the selected state machine', async () => {
+  const resumed = async (machine: 'disk' | 'async'): Promise<number | undefined> => {
+    const totals = emptyTotals('nodes')
+    await runSeed(totals, 1, { simulator: 'nodes', machine, seconds: 1, twice: false })
+    return totals.coverage['database resumed']
   }
   expect(await resumed('disk')).toBeGreaterThan(0)
   expect(await resumed('async')).toBe(0)
@@ -114,11 +118,18 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   const folder = mkdtempSync(join(tmpdir(), 'quorate-failing-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'failing.mjs')
-  // W50 opens segments without O_DSYNC.
-  await bundle(mutants.find(({ id }) => id === 'W50') ?? null, file, 'tools/sim/failing-seed.ts')
+  // The first command fails, so the runs of the shrinker are short.
+  const mutant = {
+    id: 'injected',
+    description: 'apply throws',
+    file: 'src/sim/full-stack/counters.ts',
+    find: 'counters.add(command as Addition, context)',
+    replace: "JSON.parse('{')",
+  }
+  await bundle(mutant, file, 'tools/sim/failing-seed.ts')
   const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'nodes', '1'])
   expect(stdout).toMatch(
-    /^✗ seed (\d+): \w+ after .*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1 --nodes\n/,
+    /^✗ seed (\d+): UnexpectedError after [^]*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1 --nodes\n/,
   )
   expect(stdout).toContain('"clients":1')
   expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')

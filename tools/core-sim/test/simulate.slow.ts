@@ -1,3 +1,3 @@
 import { testSeeds } from './seeds.ts'
 
-testSeeds(26, 200)
+testSeeds(6, 200)

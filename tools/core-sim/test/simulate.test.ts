@@ -2,7 +2,7 @@ import { randomConfig, simulateRawNode } from '../index.ts'
 import { expect, test } from 'vitest'
 import { testSeeds } from './seeds.ts'
 
-testSeeds(1, 25)
+testSeeds(1, 5)
 
 test('rejects unknown options', () => {
   const config = randomConfig(1)

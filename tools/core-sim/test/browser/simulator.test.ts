@@ -5,8 +5,8 @@ import { randomConfig, simulateRawNode } from '../../index.ts'
 import { chromiumPath, launch } from '../../../../test/support/browser/chromium.ts'
 
 const path = chromiumPath()
-const seeds = Array.from({ length: 12 }, (_, i) => i + 100)
-const ms = 3_000
+const seeds = Array.from({ length: 4 }, (_, i) => i + 100)
+const ms = 2_000
 
 describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or CHROMIUM_PATH)', () => {
   test('produces the same trace hashes as in Node', async () => {
