@@ -360,7 +360,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Transfers leadership to `target`, a name or an id, by default the first voter that confirms that it is ready (thesis §3.10).
    * @returns the new leader
-   * @throws RefusedError if the transfer was not started, for example because the target is restoring a snapshot
+   * @throws RefusedError if the transfer was not started, for example because the target is restoring a snapshot or is far behind
    * @throws OutcomeUnknownError if the transfer was started but did not complete in time. It may still complete
    */
   async transferLeadership(target?: NodeId | string, options: CallOptions = noOptions): Promise<NodeId> {

@@ -49,18 +49,11 @@ const all = [1, 2, 3]
 const scenarios: Record<string, Scenario> = {
   'an asynchronous apply': {},
   'a synchronous apply': { slowDown: (cluster) => slow(cluster, all, 'apply', false) },
-  'proposals on a follower': { senders: [2] },
   'proposals on all members': { senders: all },
   'slow followers': { slowDown: (cluster) => slow(cluster, [2, 3], 'apply', true) },
   'a slow leader of a fast proposer': {
     senders: [2],
     slowDown: (cluster) => slow(cluster, [1], 'apply', true),
-  },
-  'a cost that rises after a burst': {
-    slowDown: (cluster) =>
-      fill(cluster.node(1), 300)
-        .then(() => cluster.converged())
-        .then(() => slow(cluster, all, 'apply', true)),
   },
   'large commands on slow disks': {
     slowDown(cluster) {
@@ -117,6 +110,59 @@ for (const [title, { slowDown, senders = [1], client = proposer({}) }] of Object
     expect([changes, leader.status().term]).toEqual([[], term])
   })
 
+/** Proposes `count` commands every 20 ms for `ms`, and returns their outcomes. */
+async function offer(cluster: TestCluster, id: NodeId, count: number, ms: number): Promise<string[]> {
+  const outcomes: Promise<string>[] = []
+  for (const _ of range(ms / 20)) {
+    outcomes.push(...range(count).map((i) => outcomeOf(cluster.node(id).propose(i))))
+    await cluster.sleep(20)
+  }
+  return Promise.all(outcomes)
+}
+
+for (const [title, applyMs, handOver] of [
+  ['transferLeadership', [24, 20], (leader: TestNode) => leader.transferLeadership(2)],
+  [
+    'a transfer to any voter',
+    [10, 10],
+    (leader: TestNode) => leader.transferLeadership(undefined, { timeoutMs: 200 }),
+  ],
+  ['stop', [20, 20], (leader: TestNode) => leader.stop({ timeoutMs: 200 })],
+] as const)
+  clusterTest(`${title} hands over to a slower follower under overload`, async (cluster) => {
+    const leader = await cluster.bootstrap(3, options)
+    for (const [i, ms] of applyMs.entries()) slow(cluster, [2 + i], 'apply', true, ms)
+    void offer(cluster, 1, 4, 1200)
+    await cluster.sleep(1000)
+    await handOver(leader)
+    expect([2, 3].some((id) => cluster.node(id).leader === id)).toBe(true)
+    await cluster.node(3).propose(0, { priority: 'high' })
+  })
+
+clusterTest('a short burst of cheap commands does not open the window for slow ones', async (cluster) => {
+  const node = await cluster.bootstrap(3, options)
+  await fill(node, 300)
+  slow(cluster, all, 'apply', true)
+  const load = offer(cluster, 1, 300, 20)
+  await cluster.sleep(50)
+  await Promise.all([load, node.barrier({ timeoutMs: timeoutMs / 2 })])
+})
+
+clusterTest('the queue stays short only if callers keep exceeding the capacity', async (cluster) => {
+  const limits = { maxBacklogMs: 100, minWindow: 8, maxWindow: 8, maxStandingQueue: 16 }
+  const node = await cluster.bootstrap(1, { ...options, timeoutMs: 1000, ...withInternals({ limits }) })
+  slow(cluster, [1], 'apply', true, 5)
+  const caller = async () => {
+    for (const i of range(4)) await node.propose(i)
+  }
+  await Promise.all(range(80).map(caller))
+  expect(await offer(cluster, 1, 8, 400)).not.toContain('overloaded')
+  const load = offer(cluster, 1, 8, 2000)
+  await cluster.sleep(1900)
+  expect(node.metrics().pendingProposals).toBeLessThan(32)
+  expect((await load).filter((outcome) => outcome === 'ok').length).toBeGreaterThan(0.9 * 400)
+})
+
 clusterTest('a leader that the other members overload accepts high priority at once', async (cluster) => {
   await cluster.bootstrap(5, options)
   slow(cluster, [1], 'apply', true)
@@ -169,13 +215,17 @@ clusterTest('a caller that retries at once lets the node work', async (cluster) 
   expect([refusals > 0, refusals < 100, await accepted]).toMatchObject([true, true, { length: 3 }])
 })
 
-clusterTest('one slow follower does not delay the cluster', async (cluster) => {
-  const leader = await cluster.bootstrap(3, options)
-  slow(cluster, [3], 'apply', true)
-  const start = cluster.time.now
-  for (const _ of range(30)) await fill(leader, 10)
-  expect(cluster.time.now - start).toBeLessThan(200)
-})
+clusterTest(
+  'one slow follower does not delay the cluster, and does not become its leader',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3, options)
+    slow(cluster, [3], 'apply', true)
+    const start = cluster.time.now
+    for (const _ of range(30)) await fill(leader, 10)
+    expect(cluster.time.now - start).toBeLessThan(200)
+    expect(await outcomeOf(leader.transferLeadership(3))).toBe('invalid-transferee')
+  },
+)
 
 hostTest('the overloaded groups of a host share its time for applying', async (cluster) => {
   let costMs = 0

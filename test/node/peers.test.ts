@@ -123,7 +123,7 @@ describe('forged input', () => {
         { type: 'propose', term },
         { type: 'changeMembership', change: { remove: 3 }, expectedConfIndex: null, timeoutMs: 1000 },
         { type: 'transferLeadership', target: 2, timeoutMs: 1000 },
-        { type: 'readyToLead', index: 1, elapsed: 0 },
+        { type: 'readyToLead', index: 1, confIndex: 0, elapsed: 0 },
         {
           type: 'snapshot',
           transfer: 1,

@@ -128,7 +128,7 @@ describe('fuzzing', () => {
     return [
       { type: 'propose', term },
       { type: 'applied', index: 1 },
-      { type: 'readyToLead', index: 1, elapsed: 0 },
+      { type: 'readyToLead', index: 1, confIndex: 0, elapsed: 0 },
       {
         type: 'changeMembership',
         change: { add: 9, as: 'learner', address: 'a' },

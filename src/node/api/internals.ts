@@ -20,6 +20,8 @@ export interface Limits {
   /** The small commands that a node may submit at once without a recent measurement, if they were cheap to apply before. */
   readonly minWindow: number
   readonly maxWindow: number
+  /** The small commands, or the queries, that may wait during an overload that is longer than a burst. */
+  readonly maxStandingQueue: number
   /** The small commands that may wait with high priority. Further ones are queued like any other. */
   readonly maxPriorityQueue: number
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
@@ -63,6 +65,7 @@ export const defaultLimits: Limits = {
   maxBacklogCommands: 65_536,
   minWindow: 128,
   maxWindow: 1024,
+  maxStandingQueue: 2048,
   maxPriorityQueue: 4096,
   maxApplyBatchOperations: 1024,
   maxAsyncBatchMs: 50,

@@ -54,6 +54,14 @@ export interface ProposeRequest {
   readonly priority?: 'high' | undefined
 }
 
+/** Responds once the recipient could take over from the sender, whose applied state and elapsed time these fields give. */
+export interface ReadyToLeadRequest {
+  readonly type: 'readyToLead'
+  readonly index: LogIndex
+  readonly confIndex: LogIndex
+  readonly elapsed: number
+}
+
 export type RpcRequest =
   | { readonly type: 'hello'; readonly kind: string; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
@@ -71,8 +79,7 @@ export type RpcRequest =
   /** Announces the removal of the recipient, and responds once it has run its stop hooks. */
   | { readonly type: 'prepareToStop'; readonly timeoutMs: number }
   | { readonly type: 'report'; readonly report: MemberReport }
-  /** Responds once the recipient has applied `index` and could take over as leader. `elapsed` is the sender's. */
-  | { readonly type: 'readyToLead'; readonly index: LogIndex; readonly elapsed: number }
+  | ReadyToLeadRequest
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
   | {
       readonly type: 'changeMembership'
@@ -129,7 +136,10 @@ export const nodeRequests: RequestTable<RpcRequest> = {
   applied: { request: ({ index }) => isUint(index), response: isNull },
   prepareToStop: { request: ({ timeoutMs }) => isTimeout(timeoutMs), response: isNull },
   report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
-  readyToLead: { request: ({ index, elapsed }) => isUint(index) && isUint(elapsed), response: isNull },
+  readyToLead: {
+    request: ({ index, confIndex, elapsed }) => [index, confIndex, elapsed].every(isUint),
+    response: isNull,
+  },
   transferLeadership: {
     request: ({ target, timeoutMs }) => (target === null || isNodeId(target)) && isTimeout(timeoutMs),
     response: isNodeId,

@@ -154,6 +154,7 @@ export function createParts(
     rpc,
     timekeeper,
     reads,
+    backlog,
   })
 
   const snapshots = new Snapshots(config, {

@@ -93,8 +93,7 @@ export class RpcServer {
     }
     if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)
     if (request.type === 'report') return reports.respond(peer, request.report)
-    if (request.type === 'readyToLead')
-      return succession.confirmReady(request.index, request.elapsed).then(() => null)
+    if (request.type === 'readyToLead') return succession.confirmReady(request).then(() => null)
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(
         'not-leader',

@@ -5,6 +5,9 @@
  * Only a saturated node shows its capacity. One client that waits for each response may complete 500 commands per second
  * on a cluster that can do 100,000, and that rate would refuse a harmless burst. There is therefore no estimate, and no
  * refusal by estimate, until requests have been waiting and the throughput has stopped growing.
+ *
+ * A long queue absorbs a burst, but is of no use under a lasting overload, which only keeps it full (CoDel, RFC 8289). On a
+ * fast node it then holds so many objects that garbage collection takes most of the time, so a standing queue is kept short.
  */
 
 import { overloadedError, type RefusedError } from '../api/errors.ts'
@@ -22,6 +25,8 @@ const intervals = 5
 const queueMargin = 1.2
 /** The margin for starting a request. One that starts and then times out wastes capacity, and has an unknown outcome. */
 const startMargin = 1.5
+/** Requests exceed the capacity if this many arrive per completed one. Callers that wait for their responses never do. */
+const excessFactor = 1.1
 /** Several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
 
@@ -29,15 +34,17 @@ export class Admission {
   readonly #options: Options
   readonly #tasks: Pick<Tasks, 'when'>
   /** The current interval, or `null` if the node is not overloaded. */
-  #interval: { readonly startedAt: number; work: number } | null = null
+  #interval: { readonly startedAt: number; work: number; arrivals: number } | null = null
   #samples: readonly { readonly work: number; readonly ms: number }[] = []
   /** The work per millisecond, or `Infinity` while there is no estimate. */
   #rate = Infinity
   #saturatedAt = 0
+  /** The number of consecutive intervals in which the requests have exceeded the capacity. */
+  #excessIntervals = 0
   /** The rejection that is about to be delivered, and the number of requests that share it. */
   #refusal: Promise<never> | null = null
   #refused = 0
-  /** The error for the requests that are too late by the current estimate. */
+  /** The error for the requests that are refused until the next estimate. */
   #error: RefusedError | null = null
 
   constructor(options: Options, tasks: Pick<Tasks, 'when'>) {
@@ -48,7 +55,7 @@ export class Admission {
   /** Records that a request has to wait for capacity. */
   saturated(): void {
     this.#saturatedAt = this.#options.clock.now()
-    this.#interval ??= { startedAt: this.#saturatedAt, work: 0 }
+    this.#interval ??= { startedAt: this.#saturatedAt, work: 0, arrivals: 0 }
   }
 
   /** Records completed work. Returns whether there is a new estimate. */
@@ -59,7 +66,8 @@ export class Admission {
     const ms = now - interval.startedAt
     interval.work += work
     if (ms < this.#intervalMs) return false
-    this.#interval = { startedAt: now, work: 0 }
+    this.#interval = { startedAt: now, work: 0, arrivals: 0 }
+    this.#excessIntervals = interval.arrivals > excessFactor * interval.work ? this.#excessIntervals + 1 : 0
     if (interval.startedAt - this.#saturatedAt > 2 * this.#intervalMs) this.reset()
     else this.#sample(interval.work, ms)
     return this.#rate < Infinity
@@ -70,13 +78,18 @@ export class Admission {
     this.#interval = null
     this.#samples = []
     this.#rate = Infinity
+    this.#excessIntervals = 0
   }
 
-  /** Returns the rejection for a new request that cannot complete in time after the work `ahead` of it, or else `null`. */
-  check(context: RequestContext, ahead: number): Promise<never> | null {
+  /**
+   * Returns the rejection for a new request that should not wait for the work `ahead` of it, or else `null`.
+   * @param queued - the part of `ahead` that counts toward `maxStandingQueue`
+   */
+  check(context: RequestContext, ahead: number, queued = 0): Promise<never> | null {
     if (this.#interval === null) return null
+    this.#interval.arrivals++
     if (ahead === 0 && this.#options.clock.now() - this.#saturatedAt > 2 * this.#intervalMs) this.reset()
-    const error = this.errorIfLate(context, queueMargin * ahead)
+    const error = this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, queueMargin * ahead)
     return error === null ? null : this.refuse(error)
   }
 
@@ -103,22 +116,39 @@ export class Admission {
    * Returns a promise that rejects a few milliseconds later, with the error of the first request refused by then.
    *
    * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would be served, so
-   * the overload would never end and the node would lose its leadership. The delay grows with the number of refused
-   * requests, so that thousands of such callers still leave most of the time to the others.
+   * the overload would never end and the node would lose its leadership. The delay grows with the number of requests
+   * refused at its start, so that thousands of such callers still leave most of the time to the others. Later ones are not
+   * retries. If they counted, a high rate of them would always cause the longest delay, and keep their callers in memory.
    */
   refuse(refusal: RefusedError): Promise<never> {
     const { clock, tickMs } = this.#options
     this.#refused++
     if (this.#refusal !== null) return this.#refusal
     const startedAt = clock.now()
-    const delayMs = (): number => Math.min(tickMs / 2 + this.#refused * delayPerRefusalMs, this.#intervalMs)
-    return (this.#refusal = this.#tasks
-      .when(() => clock.now() - startedAt >= delayMs())
-      .then(() => {
-        this.#refusal = null
-        this.#refused = 0
-        throw refusal
-      }))
+    let delayMs: number | null = null
+    const isDue = (): boolean => {
+      const waitedMs = clock.now() - startedAt
+      if (waitedMs < tickMs / 2) return false
+      delayMs ??= Math.min(tickMs / 2 + this.#refused * delayPerRefusalMs, this.#intervalMs)
+      return waitedMs >= delayMs
+    }
+    return (this.#refusal = this.#tasks.when(isDue).then(() => {
+      this.#refusal = null
+      this.#refused = 0
+      throw refusal
+    }))
+  }
+
+  /** An overload counts as a burst for half of a request's timeout, so that a caller can choose to wait through a long one. */
+  #errorIfStanding({ timeoutMs }: RequestContext, queued: number): RefusedError | null {
+    const { maxStandingQueue, maxBacklogMs } = this.#options.limits
+    const excessMs = this.#excessIntervals * this.#intervalMs
+    const isBurst = this.#rate === Infinity || excessMs < Math.max(maxBacklogMs, timeoutMs / 2)
+    if (isBurst || queued < maxStandingQueue) return null
+    return (this.#error ??= overloadedError(
+      `Cannot accept the request, because requests have been arriving faster than they complete for ${excessMs} ms`,
+      maxBacklogMs,
+    ))
   }
 
   #sample(work: number, ms: number): void {

@@ -10,7 +10,7 @@ import { entryOverheadBytes, type WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { operationCount } from '../state/envelope.ts'
 
-type Options = Config<'maxPendingBytes' | 'limits' | 'buffered'>
+type Options = Config<'clock' | 'electionTimeoutMs' | 'maxPendingBytes' | 'limits' | 'buffered'>
 
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'hasStopped'>
@@ -28,6 +28,8 @@ interface Parts {
 
 /** A follower with a backlog applies this many commands for each one that it accepts, so that the backlog shrinks. */
 const drainRatio = 1.1
+/** A follower may take over as leader with this multiple of `maxBacklogMs` to apply. Proposals then wait for that long. */
+const maxTakeoverBacklog = 4
 
 export class Backlog {
   readonly #options: Options
@@ -36,6 +38,8 @@ export class Backlog {
   #msPerCommand: number | null = null
   /** A follower with a backlog accepts further entries once it has reached this revision. */
   #resumeRevision = 0
+  /** The time until which this follower expects to become the leader. */
+  #takeoverUntil = -Infinity
   /** This node's share of `buffered.unappliedBytes`. */
   #heldBytes = 0
 
@@ -68,6 +72,18 @@ export class Backlog {
     return Math.max(this.#msPerCommand ?? 0, this.#parts.applier.msPerCommandInProgress)
   }
 
+  /** Whether this node knows that `index` is committed, and has so little left to apply that it could take over as leader. */
+  allowsTakeover(index: LogIndex): boolean {
+    const maxMs = maxTakeoverBacklog * this.#options.limits.maxBacklogMs
+    return this.isMeasured && this.#commitIndex >= index && this.#durationMs() <= maxMs
+  }
+
+  /** Accepts a larger backlog for a while. A transfer is abandoned unless its target gets the whole log in an election timeout. */
+  expectTakeover(): void {
+    const { clock, electionTimeoutMs } = this.#options
+    this.#takeoverUntil = clock.now() + electionTimeoutMs
+  }
+
   committed(index: LogIndex): void {
     this.#commitIndex = index
   }
@@ -90,7 +106,7 @@ export class Backlog {
    */
   admit(message: MsgApp): MsgApp | null {
     const { entries, commit } = message
-    const { maxPendingBytes, limits } = this.#options
+    const { clock, maxPendingBytes, limits } = this.#options
     const { writes, applier } = this.#parts
     const unapplied = this.#unapplied
     const { backlog } = writes
@@ -103,7 +119,9 @@ export class Backlog {
     // The cluster stays writable if it depends on a follower whose state machine hangs.
     if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
     const isWaiting =
-      applier.revisionInProgress < this.#resumeRevision && this.#durationMs() > limits.maxBacklogMs / 2
+      applier.revisionInProgress < this.#resumeRevision &&
+      this.#durationMs() >
+        (clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5) * limits.maxBacklogMs
     const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
     let count = 0
     let commands = 0

@@ -424,11 +424,14 @@ export class Proposals {
     const { ticker } = this.#parts
     const lane = this.#laneOf(context, 1)
     if (lane === 'high') return null
-    if (this.#memoryError !== null) return this.#admission.refuse(this.#memoryError)
     const queued = this.#queue.workAhead(lane, waiting)
     const error = this.#share?.errorIfLate(context.deadline, queued + 1) ?? null
     if (error !== null) return (this.#share as WindowShare).refuse(error)
-    return ticker.refusal(context, 'proposal') ?? this.#admission.check(context, this.#unappliedWork + queued)
+    return (
+      ticker.refusal(context, 'proposal') ??
+      this.#admission.check(context, this.#unappliedWork + queued, queued) ??
+      (this.#memoryError === null ? null : this.#admission.refuse(this.#memoryError))
+    )
   }
 
   #laneOf({ timeoutMs, isHighPriority }: RequestContext, work: number): Lane {
@@ -460,7 +463,7 @@ export class Proposals {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
     const minimum = this.#minWindow()
-    const size = Math.max(minimum, this.#window.size())
+    const size = Math.max(minimum, this.#window.validatedSize())
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
     const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.

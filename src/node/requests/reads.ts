@@ -102,8 +102,9 @@ export class Reads {
     const { timeoutMs } = this.#options
     // Queries run in order, so a backlog of queries with long timeouts would keep the others out for just as long.
     const limit = context.timeoutMs > timeoutMs ? this.#parts.tasks.context(timeoutMs) : context
-    const ahead = this.#runnable.size + this.#window.used
-    return this.#admission.check(limit, ahead) ?? this.#add('query', target, context, query)
+    const queued = this.#runnable.size
+    const refusal = this.#admission.check(limit, this.#window.used + queued, queued)
+    return refusal ?? this.#add('query', target, context, query)
   }
 
   /**

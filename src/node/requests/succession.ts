@@ -3,19 +3,28 @@
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import type { Peers } from '../cluster/peers.ts'
-import type { RpcClient } from '../cluster/rpc.ts'
+import type { ReadyToLeadRequest, RpcClient } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Ticker } from '../runtime/ticker.ts'
+import { refusalError } from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
+import type { Backlog } from './backlog.ts'
 import type { Reads } from './reads.ts'
 
 type Options = Config<
-  'id' | 'log' | 'electionTimeoutMs' | 'diskStallTimeoutMs' | 'assertCanLead' | 'environmentHealth'
+  | 'id'
+  | 'clock'
+  | 'limits'
+  | 'log'
+  | 'electionTimeoutMs'
+  | 'diskStallTimeoutMs'
+  | 'assertCanLead'
+  | 'environmentHealth'
 >
 
 interface Parts {
@@ -24,7 +33,8 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
   readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
-  readonly applier: Pick<Applier, 'index' | 'stalledMs'>
+  readonly applier: Pick<Applier, 'index' | 'membership' | 'isInitialized' | 'hasBacklog' | 'stalledMs'>
+  readonly backlog: Pick<Backlog, 'allowsTakeover' | 'expectTakeover'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
   readonly timekeeper: Pick<Timekeeper, 'elapsed' | 'learn'>
@@ -54,7 +64,7 @@ export class Succession {
   }
 
   /**
-   * Returns the first voter that confirms that it has applied as much as this leader and could take over, or `null`.
+   * Returns the first voter that confirms that it could take over, or `null`.
    *
    * The core only requires a matching log. A voter that has one may still be restoring a snapshot or shutting down, and
    * the cluster would be unavailable for as long as that voter leads it.
@@ -67,7 +77,13 @@ export class Succession {
     const candidates = progress
       .filter(({ id }) => id !== self && (targets?.includes(id) ?? true) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
-    const request = { type: 'readyToLead', index: applier.index, elapsed: timekeeper.elapsed() } as const
+    const { confIndex } = applier.membership
+    const request = {
+      type: 'readyToLead',
+      index: applier.index,
+      confIndex,
+      elapsed: timekeeper.elapsed(),
+    } as const
     const responses = candidates.map(({ id }) =>
       rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
     )
@@ -84,16 +100,30 @@ export class Succession {
   }
 
   /**
-   * Resolves once this node has applied `index` and could take over.
+   * Resolves once this node could take over from a leader that has applied `index`.
+   *
+   * Under overload, a follower that applies more slowly than the leader is always seconds behind. It is therefore enough that
+   * it makes progress and has a bounded backlog. It first waits a moment, so that a voter without a backlog is preferred. It
+   * must have applied the configuration in any case, because the core does not campaign before that.
    * @throws RefusedError if it cannot
    */
-  async confirmReady(index: LogIndex, elapsed: number): Promise<void> {
-    const { id, electionTimeoutMs, assertCanLead } = this.#options
-    const { lifecycle, writes, applier, peers, timekeeper } = this.#parts
-    await this.confirmApplied(index)
+  async confirmReady({ index, confIndex, elapsed }: ReadyToLeadRequest): Promise<void> {
+    const { id, clock, limits, electionTimeoutMs, assertCanLead } = this.#options
+    const { lifecycle, tasks, writes, applier, backlog, peers, timekeeper } = this.#parts
+    const startedAt = clock.now()
+    const waitMs = Math.min(limits.maxBacklogMs, electionTimeoutMs) / 4
+    const isReady = (): boolean => {
+      lifecycle.assertServing()
+      if (!applier.isInitialized || applier.index < confIndex) return false
+      if (applier.index >= index) return true
+      const isProgressing = applier.hasBacklog && applier.stalledMs < waitMs
+      return clock.now() - startedAt >= waitMs && isProgressing && backlog.allowsTakeover(index)
+    }
+    await tasks.until(isReady, tasks.context(2 * electionTimeoutMs), (cancellation) =>
+      refusalError(`Node ${peers.nameOf(id)} has not applied index ${index}`, cancellation),
+    )
     timekeeper.learn(index, elapsed)
     assertCanLead()
-    lifecycle.assertServing()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('invalid-transferee', `Node ${peers.nameOf(id)} is waiting for its storage`)
     // If the same command stalls every member, they would otherwise pass leadership around.
@@ -102,6 +132,7 @@ export class Succession {
         'invalid-transferee',
         `Node ${peers.nameOf(id)} is waiting for its state machine`,
       )
+    backlog.expectTakeover()
   }
 
   /** A leader that applies nothing still replicates, but soon appends no further proposals. */

@@ -21,6 +21,8 @@ export class Window {
   #measuredAt = 0
   #minLatencyMs = Infinity
   #growth = maxGrowth
+  /** The moving average of the work in progress over about `targetMs`, including idle time. */
+  #meanUsed = 0
 
   constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
     this.#options = options
@@ -34,6 +36,16 @@ export class Window {
   }
 
   /**
+   * Like {@link Window.size}, but limited by the use over time, as in TCP's congestion window validation (RFC 7661).
+   *
+   * A burst of cheap commands opens the window within milliseconds. If the next ones were slow, a whole window of them would
+   * be in the log, although the load never needed it. This size reaches the maximum only after about `targetMs` of full use.
+   */
+  validatedSize(): number {
+    return Math.min(this.size(), maxGrowth * this.#meanUsed)
+  }
+
+  /**
    * Records that some work took `latencyMs`, and that `used` was in progress when it started.
    *
    * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next ones were a
@@ -42,7 +54,10 @@ export class Window {
    */
   record(used: number, latencyMs: number): void {
     const { clock, limits } = this.#options
-    this.#measuredAt = clock.now()
+    const sinceMs = clock.now() - this.#measuredAt
+    const decay = (ms: number): number => Math.exp(-ms / this.#targetMs)
+    this.#meanUsed = this.#meanUsed * decay(sinceMs) + used * (1 - decay(Math.min(sinceMs, latencyMs)))
+    this.#measuredAt += sinceMs
     this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
     const ratio = this.#targetMs / latencyMs
     if (ratio < 1) this.#growth = congestedGrowth

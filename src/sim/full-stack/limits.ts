@@ -16,6 +16,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxBacklogCommands: [2, 4, 32],
   minWindow: [1, 4],
   maxWindow: [2, 8],
+  maxStandingQueue: [16, 64],
   maxPriorityQueue: [1, 2],
   maxApplyBatchOperations: [1, 2, 5],
   maxAsyncBatchMs: [0, 8],
