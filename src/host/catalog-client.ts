@@ -58,11 +58,18 @@ export class CatalogClient {
   }
 }
 
-/**
- * Returns the name of the catalog's log, or of the one that is `ahead` repairs later. A repair of the catalog keeps the
- * corrupt log, and the logs of the replicas with it.
- */
+/** Returns the names of the catalog's logs, oldest first. Each repair of the catalog starts a new one in the same storage. */
+export function catalogLogs(storage: SharedStorage): readonly string[] {
+  const names = storage.logs().filter((name) => name === catalogLog || name.startsWith(`${catalogLog}.`))
+  return names.sort((a, b) => repairsBefore(a) - repairsBefore(b))
+}
+
+function repairsBefore(name: string): number {
+  return Number(name.slice(catalogLog.length + 1))
+}
+
+/** Returns the name of the catalog's log, or of the one that is `ahead` repairs later. */
 export function catalogLogName(storage: SharedStorage, ahead = 0): string {
-  const repairs = storage.logs().filter((name) => name.startsWith(`${catalogLog}.`)).length + ahead
+  const repairs = repairsBefore(catalogLogs(storage).at(-1) ?? catalogLog) + ahead
   return repairs === 0 ? catalogLog : `${catalogLog}.${repairs}`
 }

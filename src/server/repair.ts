@@ -9,7 +9,7 @@
  */
 
 import { basename, dirname } from 'node:path'
-import { catalogLogName } from '../host/catalog-client.ts'
+import { catalogLogName, catalogLogs } from '../host/catalog-client.ts'
 import { RaftHost } from '../host/raft-host.ts'
 import type { RaftHostOptions } from '../host/options.ts'
 import { isCorruption, JoinError, withoutFix } from '../node/api/errors.ts'
@@ -64,13 +64,17 @@ export function hostKind<Command, Result, Query, QueryResult>(
   return {
     membershipLog: (storage) => storage.log(catalogLogName(storage)),
     nextMembershipLog: (storage) => storage.log(catalogLogName(storage, 1)),
-    start(current, embedding) {
+    async start(current, embedding) {
       const storage: SharedStorage = {
         logs: () => current().logs(),
         log: (name) => current().log(name),
         deleteLog: (name) => current().deleteLog(name),
       }
-      return RaftHost.embed({ ...options, storage }, embedding)
+      const host = await RaftHost.embed({ ...options, storage }, embedding)
+      // A corrupt log would keep its segments forever. It is not the only copy of the catalog, because a quorum of the
+      // other hosts has admitted this one since. If the deletion fails, the next start tries again.
+      for (const name of catalogLogs(storage).slice(0, -1)) storage.deleteLog(name).catch(() => {})
+      return host
     },
   }
 }

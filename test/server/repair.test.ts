@@ -306,10 +306,11 @@ describe('a host', () => {
   )
 
   rigTest(
-    'with a corrupt segment header sets its log aside, and replaces the replicas of the groups that have a quorum',
+    'with a missing segment sets its log aside, and replaces the replicas of the groups that have a quorum',
     async (rig) => {
       const { a, c: old } = await bootstrap(rig)
-      rig.corrupt('c', /\.wal$/)
+      rig.kill('c')
+      rig.disk('c').callSync({ op: 'remove', path: Object.keys(rig.files('c', /\.wal$/))[0]! })
       const corrupt = Object.values(rig.files('c'))
       await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
       expect(Object.values(rig.files('c', /corrupt-1/))).toEqual(corrupt)
@@ -357,7 +358,7 @@ describe('a host', () => {
     expect(c.hosts().find((host) => host.name === 'c')?.id).not.toBe(3)
     expect(c.replicas().map(({ id }) => id)).toEqual(old.replicas().map(({ id }) => id))
     for (const group of ['shared', 'pair', 'solo']) expect(await read(c, group)).toEqual([value])
-    expect(Object.keys(rig.files('c', isCatalog))).toHaveLength(1)
+    expect(rig.files('c', isCatalog)).toEqual({})
     await a.moveReplica('solo', { from: 'c', to: 'b' })
   })
 

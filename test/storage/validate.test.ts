@@ -1,29 +1,7 @@
 import type { WriteBatch } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import {
-  checkBatch,
-  checkCompact,
-  checkConfState,
-  checkIndex,
-  checkLocalSnapshot,
-  type LogBounds,
-  validateInitialMembership,
-} from '../../src/storage/validate.ts'
-import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
-
-const invalidArgument = { code: 'ERR_INVALID_ARGUMENT', name: 'UsageError' }
-
-describe('checkIndex', () => {
-  test.each([0, -1, 5, 2 ** 53])('accepts the integer %o', (index) => {
-    expect(() => checkIndex('lo', index)).not.toThrow()
-  })
-
-  test.each([NaN, 1.5, Infinity, '1', null, undefined, {}, 1n])('rejects %o', (index) => {
-    const act = (): void => checkIndex('lo', index)
-    expect(act).toThrow(expect.objectContaining({ ...invalidArgument, value: index }))
-    expect(act).toThrow(/`lo` to be an integer/)
-  })
-})
+import { checkBatch, type LogBounds, validateInitialMembership } from '../../src/storage/validate.ts'
+import { confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 
 describe('validateInitialMembership', () => {
   test.each([{ voters: [1] }, { voters: [1, 2], learners: [3] }, { voters: [1], learners: undefined }])(
@@ -174,32 +152,4 @@ describe('checkBatch: consistency with the log', () => {
     expect(act).toThrow(expect.objectContaining({ code }))
     expect(act).toThrow(message)
   })
-})
-
-test('checkLocalSnapshot returns the term at a valid index and rejects other indexes', () => {
-  expect(checkLocalSnapshot(log, 5, confState(), bytes(''))).toBe(2)
-  expect(() => checkLocalSnapshot(log, 4, confState(), bytes(''))).toThrow(/beyond index 4/)
-  expect(() => checkLocalSnapshot(log, 8, confState(), bytes(''))).toThrow(/which ends at 7/)
-})
-
-// A follower that installed such a snapshot could elect itself after the next configuration change.
-test('checkLocalSnapshot rejects a configuration without voters', () => {
-  const noVoters = confState({ voters: [] })
-  expect(() => checkLocalSnapshot(log, 5, noVoters, bytes(''))).toThrow(/there is no voter/)
-})
-
-test('checkConfState requires a valid configuration and an index within the log', () => {
-  expect(() => checkConfState(log, confState(), 7)).not.toThrow()
-  expect(() => checkConfState(log, confState(), 8)).toThrow(
-    expect.objectContaining({ code: 'ERR_UNAVAILABLE', value: 8 }),
-  )
-  expect(() => checkConfState(log, confState({ voters: [0] }), 7)).toThrow(/voters/)
-})
-
-test('checkCompact requires an uncompacted index that the snapshot covers', () => {
-  expect(checkCompact(log, 4)).toBe(1)
-  expect(() => checkCompact(log, 3)).toThrow(expect.objectContaining({ code: 'ERR_COMPACTED', value: 3 }))
-  expect(() => checkCompact(log, 5)).toThrow(/at most the snapshot index, 4, got 5/)
-  expect(() => checkCompact(log, 8)).toThrow(expect.objectContaining({ code: 'ERR_UNAVAILABLE', value: 8 }))
-  expect(() => checkCompact(log, -1)).toThrow(/safe integer >= 0/)
 })

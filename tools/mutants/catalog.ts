@@ -1343,6 +1343,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: walSuites,
   },
   {
+    id: 'W70',
+    description: 'the last record is taken for a torn write, although the same damage has hit the one before',
+    file: `${wal}recovery.ts`,
+    find: "previous.salvaged !== null && tail !== 'clean'",
+    replace: 'false',
+    suites: walSuites,
+  },
+  {
+    id: 'W71',
+    description: 'the copy of a table is written only to the block of the original',
+    file: `${wal}table-copies.ts`,
+    find: 'const inBlock = this.#countBefore(offset, blockSize)',
+    replace: 'const inBlock = 0',
+    suites: walSuites,
+  },
+  {
     id: 'W44b',
     description: 'a segment is not verified against the manifest',
     file: `${wal}recovery.ts`,

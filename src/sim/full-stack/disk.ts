@@ -34,6 +34,8 @@ interface Wal {
 }
 
 const sectorSize = 512
+/** The numbers of consecutive bytes that `corruptLog` damages. */
+export const damageSizes: readonly number[] = [1, 1, sectorSize, 8 * sectorSize]
 export const directory = '/data/raft'
 
 export abstract class Disk<W extends Wal = Wal> {
@@ -48,11 +50,13 @@ export abstract class Disk<W extends Wal = Wal> {
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
   protected storage: W | null = null
   #stalledUntil = 0
+  /** The number of calls in progress that `slowDisk` or `stalledDisk` delays. */
+  #delays = 0
   #noDescriptorsUntil = 0
   /** The path of each descriptor that has been read from and is still open. */
   readonly #readers = new Map<number, string>()
-  /** The flipped bit of each corrupt file, and its value before. */
-  readonly #corrupted = new Map<string, { readonly bit: number; readonly value: number }>()
+  /** The flipped bits of each corrupt file, and their values before. */
+  readonly #corrupted = new Map<string, ReadonlyMap<number, number>>()
   /** The new path of the directory, from the time at which a repair renames it until the next open. */
   #setAsideAs: string | null = null
   /** Called when a repair is about to rename the directory. */
@@ -82,6 +86,11 @@ export abstract class Disk<W extends Wal = Wal> {
 
   get isCorrupt(): boolean {
     return this.#corrupted.size > 0 && this.files.paths().some((path) => this.#corrupted.has(path))
+  }
+
+  /** Whether an injected fault is delaying a call, or would delay the next one. */
+  get isDelayed(): boolean {
+    return this.#delays > 0 || this.world.time.scheduler.now < this.#stalledUntil
   }
 
   /** Starts a node or a host in the same way as `openNode` and `openHost`. A node without a name cannot repair itself. */
@@ -176,6 +185,7 @@ export abstract class Disk<W extends Wal = Wal> {
   /** Ends the use by a process. */
   release(how: 'crash' | 'powerLoss'): void {
     this.#user = null
+    this.#delays = 0
     this.#readers.clear()
     this.files[how]()
     if (how === 'powerLoss') for (const database of this.allDatabases()) database.powerLoss(this.#rng)
@@ -237,31 +247,35 @@ export abstract class Disk<W extends Wal = Wal> {
     for (const path of this.snapshotFiles) if (!path.endsWith('.tmp')) this.corrupt(path, rng)
   }
 
-  /** Flips a bit in the durable part of a segment. Returns whether the bit is in a record, rather than the segment's header. */
-  corruptLog(rng: Rng): boolean {
-    const target = pickLogBit(this.files.durableCopy(), rng)
+  /**
+   * Flips a bit in the durable part of a segment, or one in each byte of an aligned range of `size` bytes. Returns whether
+   * the damage is in records, rather than the segment's header.
+   */
+  corruptLog(rng: Rng, size = 1): boolean {
+    const target = pickLogBits(this.files.durableCopy(), rng, size)
     if (target === null || !this.files.paths().includes(target.path)) return false
-    this.corrupt(target.path, rng, target.bit)
-    return target.bit >= 8 * sectorSize
+    this.corrupt(target.path, rng, target.bits)
+    return target.offset >= sectorSize
   }
 
-  corrupt(path: string, rng: Rng, position?: number): void {
-    const size = this.files.callSync({ op: 'size', path }) as number
-    if (size === 0 || this.#corrupted.has(path)) return
-    const bit = position ?? rng.below(8 * size)
-    this.#corrupted.set(path, { bit, value: this.#readBit(path, bit) })
-    this.files.flipBit(path, bit)
+  corrupt(path: string, rng: Rng, positions?: readonly number[]): void {
+    const bytes = this.read(path)
+    if (bytes.length === 0 || this.#corrupted.has(path)) return
+    const bits = positions ?? [rng.below(8 * bytes.length)]
+    this.#corrupted.set(path, new Map(bits.map((bit) => [bit, bitAt(bytes, bit)])))
+    for (const bit of bits) this.files.flipBit(path, bit)
     this.exposedTo.add('corruption')
   }
 
   /** Undoes corruption, as if the operator had a copy of the files. */
   restoreFiles(paths: readonly string[] = this.files.paths()): void {
     for (const path of paths) {
-      const { bit, value } = this.#corrupted.get(path) ?? {}
+      const bits = this.#corrupted.get(path)
+      if (bits === undefined) continue
       this.#corrupted.delete(path)
+      const bytes = this.read(path)
       // A file that is being deleted may have been truncated, and the end of a segment may have been written again.
-      if (bit !== undefined && this.#readBit(path, bit) === 1 - (value as number))
-        this.files.flipBit(path, bit)
+      for (const [bit, value] of bits) if (bitAt(bytes, bit) === 1 - value) this.files.flipBit(path, bit)
     }
   }
 
@@ -274,20 +288,14 @@ export abstract class Disk<W extends Wal = Wal> {
     return bytes
   }
 
-  /** Returns -1 beyond the end of the file. */
-  #readBit(path: string, bit: number): number {
-    const byte = this.read(path)[bit >> 3]
-    return byte === undefined ? -1 : (byte >> (bit % 8)) & 1
-  }
-
-  /** Flips a bit in a copy of the log, which must then either report the damage or have every acknowledged write. */
+  /** Damages a bit or a sector in a copy of the log, which must then report that or have every acknowledged write. */
   async checkCorruptedLog(rng: Rng): Promise<void> {
     if (this.isCorrupt || this.#setAsideAs !== null) return
     const copy = this.files.durableCopy()
-    const target = pickLogBit(copy, rng)
+    const target = pickLogBits(copy, rng, rng.pick(damageSizes))
     if (target === null) return
-    const { path, bit } = target
-    copy.flipBit(path, bit)
+    const { path, offset, bits } = target
+    for (const bit of bits) copy.flipBit(path, bit)
     let storage: W
     try {
       storage = await this.openWal(this.#walOptions(copy))
@@ -295,7 +303,7 @@ export abstract class Disk<W extends Wal = Wal> {
       if (isRaftError(error) && error.code.startsWith('ERR_WAL_')) return
       throw error
     }
-    this.#checkRecovered(storage, `a bit flip at byte ${bit >> 3} of ${path}`)
+    this.#checkRecovered(storage, `damage to ${bits.length} bytes at ${offset} of ${path}`)
   }
 
   /** Checks that a log retains every entry that its database may lose. An empty snapshot only marks a compaction. */
@@ -351,7 +359,8 @@ export abstract class Disk<W extends Wal = Wal> {
     const rng = this.#rng
     const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'
     let delay = rng.exponential(isSync ? config.syncMs * 1000 : 50)
-    if (isSync && faults.shouldInject('slowDisk', rng, this.computer)) delay *= 50
+    const isSlow = isSync && faults.shouldInject('slowDisk', rng, this.computer)
+    if (isSlow) delay *= 50
     if (faults.shouldInject('powerLossInIo', rng, this.computer))
       user.killSoon('powerLoss', 'loses power during I/O')
     if (
@@ -368,7 +377,13 @@ export abstract class Disk<W extends Wal = Wal> {
       user.clock.schedule(rng.exponential(2 * config.syncMs * 1000), () =>
         user.killSoon('powerLoss', 'loses power during reclamation'),
       )
-    user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
+    const stall = this.#stalledUntil - time.scheduler.now
+    const delays = isSlow || stall > 0 ? 1 : 0
+    this.#delays += delays
+    user.clock.schedule(Math.max(delay, stall), () => {
+      this.#delays -= delays
+      run()
+    })
   }
 
   #checkReaders(call: FileCall, path: string): void {
@@ -404,7 +419,17 @@ export abstract class Disk<W extends Wal = Wal> {
   }
 }
 
-function pickLogBit(files: SimulatedFileSystem, rng: Rng): { path: string; bit: number } | null {
+/** Returns -1 beyond the end of the file. */
+function bitAt(bytes: Uint8Array, bit: number): number {
+  const byte = bytes[bit >> 3]
+  return byte === undefined ? -1 : (byte >> (bit % 8)) & 1
+}
+
+function pickLogBits(
+  files: SimulatedFileSystem,
+  rng: Rng,
+  size: number,
+): { path: string; offset: number; bits: number[] } | null {
   const segments = files.paths().filter((path) => path.startsWith(`${directory}/`) && path.endsWith('.wal'))
   if (segments.length === 0) return null
   const path = rng.below(2) === 0 ? (segments.at(-1) as string) : rng.pick(segments)
@@ -412,8 +437,13 @@ function pickLogBit(files: SimulatedFileSystem, rng: Rng): { path: string; bit: 
     (files.callSync({ op: 'readFile', path }) as Uint8Array).findLastIndex((byte) => byte !== 0) + 1
   if (used === 0) return null
   // Damage to the last record is the hardest to tell from a torn write.
-  const offset = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
-  return { path, bit: 8 * offset + rng.below(8) }
+  const byte = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
+  const offset = byte - (byte % size)
+  const bits = Array.from(
+    { length: Math.min(size, used - offset) },
+    (_, i) => 8 * (offset + i) + rng.below(8),
+  )
+  return { path, offset, bits }
 }
 
 /** Returns whether a call opens a segment in order to relocate its entries, replaces the manifest or deletes a segment. */

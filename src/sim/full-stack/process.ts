@@ -116,9 +116,9 @@ export abstract class Process implements DiskUser {
     const { disk } = this.#computer
     if (service === null || this.isStopping) return
     this.isStopping = true
-    // An injected delay can outlast the fault phase by several seconds. The service cannot interrupt a call to the state
-    // machine, so it is right to report a timeout if it is stopped during such a delay.
-    const mayStall = this.world.faults.isActive || this.machines.some(({ isDelayed }) => isDelayed)
+    // An injected delay can outlast the fault phase by several seconds. The service cannot interrupt a call to the disk
+    // or the state machine, so it is right to report a timeout if it is stopped during such a delay.
+    const mayStall = this.world.faults.isActive || [disk, ...this.machines].some(({ isDelayed }) => isDelayed)
     try {
       await this.call('stop()', this.stopLimitMs, () =>
         service.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),

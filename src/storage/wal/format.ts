@@ -3,15 +3,15 @@
  *
  * Records are aligned to 8 bytes. Integers are little-endian.
  *
- *      0  u32  length of the payload and the table
- *      4  u32  XOR mask applied to both, low byte first; 0 for none
+ *      0  u32  length of the payload and the trailer
+ *      4  u32  XOR mask applied to the payload, low byte first; 0 for none
  *      8  u32  record number modulo 2^32, starting at 1 and continuing across segments
- *     12  u32  length of the table (operation-table.ts); 0 unless the logs are named
+ *     12  u32  length of the trailer (operation-table.ts, table-copies.ts); 0 unless the logs are named
  *     16  u32  offset of this record in its file
  *     20  u32  checksum of the previous record; 0 for record 1
  *     24  u32  CRC-32 of the masked payload
  *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
- *     32       payload, table, then 1 to 8 padding bytes (0xA5)
+ *     32       payload, trailer, then 1 to 8 padding bytes (0xA5)
  *
  * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment are zeros, so a
  * zero sector within a record indicates a torn write rather than corruption.
@@ -25,15 +25,17 @@ import { WalError } from '../fs/wal-error.ts'
 
 export const recordHeaderSize = 32
 /** The unit that the disk is assumed to write atomically. */
-const sectorSize = 512
+export const sectorSize = 512
+/** The largest aligned unit whose loss a shared WAL can attribute to particular logs: a physical sector, or a page. */
+export const blockSize = 4096
 export const maxPayloadSize: number = 2 ** 30
 
 const padding = 0xa5
 
 export interface RecordHeader {
-  /** Includes the table. */
+  /** Includes the trailer. */
   readonly length: number
-  readonly tableLength: number
+  readonly trailerLength: number
   readonly mask: number
   readonly number: number
   readonly prevChecksum: number
@@ -60,12 +62,12 @@ export function recordSize(payloadLength: number): number {
 }
 
 /**
- * Fills in the header and padding around a payload and its table, and masks them if necessary.
+ * Fills in the header and padding around a payload and its trailer, and masks the payload if necessary.
  * @param known - ranges of the payload whose checksums are known
  */
 export function finishRecord(
   bytes: Uint8Array,
-  { length, tableLength }: Pick<RecordHeader, 'length' | 'tableLength'>,
+  { length, trailerLength }: Pick<RecordHeader, 'length' | 'trailerLength'>,
   position: RecordPosition,
   known: readonly ChecksummedRange[],
 ): Pick<RecordHeader, 'checksum' | 'mask'> {
@@ -74,11 +76,11 @@ export function finishRecord(
   view.setUint32(0, length, true)
   view.setUint32(4, 0, true)
   view.setUint32(8, position.number >>> 0, true)
-  view.setUint32(12, tableLength, true)
+  view.setUint32(12, trailerLength, true)
   view.setUint32(16, position.offset, true)
   view.setUint32(20, position.prevChecksum, true)
-  maskZeros(bytes, view, length, position.offset)
-  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length - tableLength)
+  maskZeros(bytes, view, length - trailerLength, position.offset)
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length - trailerLength)
   const mask = view.getUint32(4, true)
   view.setUint32(24, combinedChecksum(payload, mask === 0 ? known : []), true)
   const checksum = crc32(bytes.subarray(0, 28), position.seed)
@@ -86,7 +88,7 @@ export function finishRecord(
   return { checksum, mask }
 }
 
-/** Masks the payload if the record would otherwise contain a zero sector. */
+/** Masks the payload if the record would otherwise contain a zero sector. A trailer never has that many zeros in a row. */
 function maskZeros(bytes: Uint8Array, view: DataView, length: number, offset: number): void {
   if (!hasZeroSector(bytes, 0, bytes.length, offset)) return
   const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
@@ -179,7 +181,7 @@ export function readRecordHeader(
     length: view.getUint32(start, true),
     mask: view.getUint32(start + 4, true),
     number: view.getUint32(start + 8, true),
-    tableLength: view.getUint32(start + 12, true),
+    trailerLength: view.getUint32(start + 12, true),
     prevChecksum: view.getUint32(start + 20, true),
     payloadChecksum: view.getUint32(start + 24, true),
     checksum,
@@ -205,7 +207,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   if (offset + recordSize(header.length) > bytes.length) return null
   for (let i = start + header.length; i < offset + recordSize(header.length); i++)
     if (bytes[i] !== padding) return null
-  const payload = bytes.subarray(start, start + header.length - header.tableLength)
+  const payload = bytes.subarray(start, start + header.length - header.trailerLength)
   if (crc32(payload) !== header.payloadChecksum) return null
   applyMask(payload, header.mask)
   return payload
@@ -290,6 +292,14 @@ function finishHeader(bytes: Uint8Array): Uint8Array {
   return bytes
 }
 
+function isIntact(header: Uint8Array, magic: string): boolean {
+  const end = header.length - 4
+  if (end < 12 || new TextDecoder().decode(header.subarray(0, magic.length)) !== magic) return false
+  return (
+    new DataView(header.buffer, header.byteOffset).getUint32(end, true) === crc32(header.subarray(0, end))
+  )
+}
+
 /** Verifies a header's magic, checksum and version, then decodes its fields with `read`. */
 function readHeader<Content>(
   bytes: Uint8Array,
@@ -297,15 +307,12 @@ function readHeader<Content>(
   file: string,
   read: (reader: ByteReader) => Content,
 ): Content {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const end = bytes.length - 4
-  const found = end < 12 ? '' : new TextDecoder().decode(bytes.subarray(0, magic.length))
-  if (found !== magic || view.getUint32(end, true) !== crc32(bytes.subarray(0, end)))
+  if (!isIntact(bytes, magic))
     throw new WalError('ERR_WAL_CORRUPT', `The ${magic} file header is damaged`, {
       file,
       offset: 0,
     })
-  const version = view.getUint32(8, true)
+  const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
   if (version !== formatVersion)
     throw new WalError('ERR_WAL_VERSION', `Expected format version ${formatVersion}, got ${version}`, {
       file,
@@ -335,8 +342,12 @@ export interface ListedSegment {
   readonly sequence: number
   /** The checksum of the segment header. */
   readonly seed: number
+  /** The position of the first record. With `seed`, it stands in for a damaged segment header. */
+  readonly start: ChainPosition
   /** The position after the last record that counts, or `null` for the newest segment. */
   readonly end: ChainPosition | null
+  /** The copies of tables that the segment does not hold itself (table-copies.ts). `null` unless the logs are named. */
+  readonly copies: Uint8Array | null
 }
 
 /**
@@ -369,26 +380,34 @@ function encodeManifest({ identity, kind, segments, tombstones }: Manifest): Uin
   writeIdentity(writer, identity)
   writer.byte(kind === 'named' ? 1 : 0)
   writer.uvarint(segments.length)
-  for (const { sequence, seed, end } of segments) {
-    writer.uvarint(sequence).uvarint(seed)
+  for (const { sequence, seed, start, end, copies } of segments) {
+    writer.uvarint(sequence).uvarint(seed).uvarint(start.number).uvarint(start.prevChecksum)
     if (end !== null) writer.uvarint(end.number).uvarint(end.prevChecksum)
+    if (copies !== null) writer.bytes(copies)
   }
   writer.uvarint(tombstones.length)
   for (const log of tombstones) writer.uvarint(log)
   writer.reserve(4)
-  return finishHeader(writer.view())
+  if (kind === 'single') return finishHeader(writer.view())
+  // No log can be opened without the manifest, so a host keeps two copies that share no block.
+  writer.reserve(-writer.length & (blockSize - 1))
+  const copy = finishHeader(writer.view())
+  return Buffer.concat([copy, copy])
 }
 
 /** @throws WalError if the manifest is damaged or its version is unsupported */
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
-  return readHeader(bytes, manifestMagic, file, (reader) => {
+  const half = bytes.length >> 1
+  const copy = [bytes.subarray(0, half), bytes.subarray(half)].find((part) => isIntact(part, manifestMagic))
+  return readHeader(copy ?? bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)
     const kind = reader.bool() ? 'named' : 'single'
     const segments: ListedSegment[] = []
     for (let count = reader.uvarint(); count > 0; count--) {
       const [sequence, seed] = [reader.uvarint(), reader.uvarint()]
+      const start = { number: reader.uvarint(), prevChecksum: reader.uvarint() }
       const end = count === 1 ? null : { number: reader.uvarint(), prevChecksum: reader.uvarint() }
-      segments.push({ sequence, seed, end })
+      segments.push({ sequence, seed, start, end, copies: kind === 'named' ? reader.bytes() : null })
     }
     const tombstones = Array.from({ length: reader.uvarint() }, () => reader.uvarint())
     return { identity, kind, segments, tombstones }

@@ -1,6 +1,7 @@
 /**
  * The table that follows the payload in the records of a shared WAL. It lists the log and the checksum of each operation,
- * and is read only if the record is damaged, to find the logs that the damage affects.
+ * and is read only if the record is damaged, to find the logs that the damage affects. Its rows are
+ * preceded by their length and followed by a checksum, both u32.
  */
 
 import { crc32 } from 'node:zlib'
@@ -21,6 +22,7 @@ export function writeTable(
   placed: readonly PlacedOperation[],
   seed: number,
 ): void {
+  table.reserve(4)
   for (const { log, operation, offset, length, checksum } of placed) {
     table.byte(opcodes[operation.type]).uvarint(log).uvarint(length)
     table.uvarint(isEntryRun(operation) ? checksum : crc32(payload.subarray(offset, offset + length)))
@@ -29,16 +31,31 @@ export function writeTable(
     if (operation.type === 'state') table.text(operation.name)
     else if (operation.type === 'drop') table.uvarint(operation.sequence)
   }
-  const checksum = crc32(table.view(), seed)
-  for (let shift = 0; shift < 32; shift += 8) table.byte((checksum >>> shift) & 0xff)
+  table.reserve(4)
+  const bytes = table.view()
+  const end = bytes.length - 4
+  viewOf(bytes).setUint32(0, end - 4, true)
+  viewOf(bytes).setUint32(end, crc32(bytes.subarray(0, end), seed), true)
 }
 
-/** Verifies each operation of a damaged payload. Returns `null` if the table is absent or damaged too. */
-export function salvageOperations(payload: Uint8Array, table: Uint8Array, seed: number): Salvaged | null {
-  if (table.length < 4) return null
-  const rows = table.subarray(0, -4)
-  if (crc32(rows, seed) !== new DataView(table.buffer, table.byteOffset).getUint32(rows.length, true))
-    return null
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
+/** Returns the table at the start of `trailer`, without verifying it. */
+export function tableAt(trailer: Uint8Array): Uint8Array {
+  return trailer.length < 8 ? trailer : trailer.subarray(0, 8 + viewOf(trailer).getUint32(0, true))
+}
+
+export function isIntactTable(trailer: Uint8Array, seed: number): boolean {
+  const table = tableAt(trailer)
+  const end = table.length - 4
+  return end >= 4 && crc32(table.subarray(0, end), seed) === viewOf(table).getUint32(end, true)
+}
+
+/** Verifies each operation of a damaged payload. `trailer` must start with an intact table. */
+export function salvageOperations(payload: Uint8Array, trailer: Uint8Array): Salvaged {
+  const rows = tableAt(trailer).subarray(4, -4)
   const operations: PlacedOperation[] = []
   const lost: Salvaged['lost'][number][] = []
   for (let reader = new ByteReader(rows), offset = 0; !reader.isAtEnd;) {

@@ -8,7 +8,7 @@ import { ByteWriter } from '../../codec/bytes.ts'
 import type { ByteCount } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
 import { listDirectory, readFile, type FileSteps, withFile } from '../fs/steps.ts'
-import { WalError } from '../fs/wal-error.ts'
+import { errorCode, WalError } from '../fs/wal-error.ts'
 import {
   type ChainPosition,
   decodeManifest,
@@ -18,6 +18,7 @@ import {
   manifestFile,
   parseSequence,
   segmentFileName,
+  segmentHeaderSize,
   type WalIdentity,
   type WalKind,
 } from './format.ts'
@@ -26,10 +27,12 @@ import { wrapReadError } from './segment-reader.ts'
 import {
   readOutline,
   type RecordSpan,
+  type SegmentOutline,
   SegmentScanner,
   type TailState,
   type ValidRecord,
 } from './segment-scanner.ts'
+import { PendingCopies } from './table-copies.ts'
 import { type IndexedLog, Segment, WalIndex } from './wal-index.ts'
 
 export interface RecoveryOptions {
@@ -65,6 +68,8 @@ export interface Recovered {
     readonly offset: number
     readonly payload: Uint8Array
   }
+  /** The copies that the newest segment may lack. `null` unless the logs are named. */
+  readonly copies: PendingCopies | null
   /** The sequence numbers of the segments that a record has dropped. */
   readonly dropped: ReadonlySet<number>
   /** Unreferenced files, left by interrupted writes or deletions. */
@@ -86,7 +91,7 @@ export function* recover(options: RecoveryOptions): FileSteps<Recovered> {
     const name = segmentFileName(listed.sequence)
     if (!names.has(name)) continue
     const path = `${directory}/${name}`
-    const span = yield* checkSegment(path, manifest, listed)
+    const span = yield* wrapReadError(path, checkSegment(path, manifest, listed))
     yield* wrapReadError(
       path,
       withFile(path, (file) => recovery.replaySegment(file, listed, span)),
@@ -102,6 +107,7 @@ class Recovery {
   readonly #index: WalIndex
   readonly #dropped = new Set<number>()
   readonly #rewriter: TailRewriter
+  readonly #copies: PendingCopies | null
   /** The segments in which each log has lost operations, oldest first, and the offset of the last such record. */
   readonly #losses = new Map<IndexedLog, { readonly segments: readonly Segment[]; readonly offset: number }>()
   /** The position after the last record. */
@@ -112,6 +118,7 @@ class Recovery {
     this.#options = options
     this.#manifest = manifest
     this.#index = new WalIndex(manifest.tombstones)
+    this.#copies = manifest.kind === 'named' ? new PendingCopies() : null
     this.#rewriter = new TailRewriter(options.maxMergeBytes)
   }
 
@@ -122,16 +129,27 @@ class Recovery {
     segment.end = end
     this.#index.addSegment(segment)
     let tail: TailState = 'corrupt'
+    let previous: ValidRecord | null = null
     while (scanner.next.number < (end?.number ?? Infinity)) {
       let record = yield* scanner.read()
-      if (record === null && end === null && scanner.next.number > span.number)
+      if (record === null && end === null && previous !== null) {
         tail = yield* scanner.classifyTail()
+        // A zeroed sector may hold the end of one record and the start of the last. The last one then looks torn,
+        // although it may have been acknowledged.
+        if (previous.salvaged !== null && tail !== 'clean') tail = 'corrupt'
+      }
       // A torn write was never acknowledged, so it must not cost any log its identity.
       if (tail === 'corrupt' || (tail === 'ambiguous' && this.#options.tornTail === 'strict'))
         record ??= yield* scanner.salvage()
       if (record === null) break
       this.#apply(segment, record)
       this.#next = scanner.next
+      if (end === null) {
+        // The copies in the last record do not count, because that record is moved to a new segment.
+        this.#copies?.markWritten(previous?.span.offset ?? 0)
+        this.#copies?.add(record.span.end, record.outline)
+      }
+      previous = record
     }
     // The first record was durable before the manifest listed the segment, so it cannot be torn.
     if (scanner.next.number === span.number)
@@ -162,7 +180,8 @@ class Recovery {
       return !index.segments.has(sequence) || dropped.has(sequence)
     }
     const leftovers = [...names].filter(isLeftover)
-    return { manifest, index, rewritten: this.#rewritten(), dropped, leftovers, torn: this.#torn }
+    const rewritten = this.#rewritten()
+    return { manifest, index, rewritten, copies: this.#copies, dropped, leftovers, torn: this.#torn }
   }
 
   /** Marks a log as damaged if it may need an operation that it has lost. Throws if it is incomplete for another reason. */
@@ -213,7 +232,7 @@ class Recovery {
 
   #apply(segment: Segment, record: ValidRecord): void {
     const { number, offset, end } = record.span
-    const location = { segment, offset, mask: record.mask }
+    const location = { segment, offset, mask: record.outline.header.mask }
     try {
       for (const placed of record.salvaged?.operations ?? readOperations(record.payload)) {
         if (placed.operation.type === 'drop') this.#dropped.add(placed.operation.sequence)
@@ -302,7 +321,19 @@ function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): Fi
 
 /** Verifies a segment's header and size, and returns the span of its records. */
 function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment): FileSteps<RecordSpan> {
-  const { header, span } = yield* wrapReadError(file, readOutline(file))
+  const { seed, start, copies } = listed
+  const segment = { path: file, seed, copies }
+  let outline: SegmentOutline
+  try {
+    outline = yield* wrapReadError(file, readOutline(file))
+  } catch (error) {
+    if (manifest.kind !== 'named' || errorCode(error) !== 'ERR_WAL_CORRUPT') throw error
+    // The records of another segment fail their checksums, which depend on the seed.
+    const end = (yield { op: 'size', path: file }) as number
+    if (end < segmentHeaderSize) throw error
+    return { segment, offset: segmentHeaderSize, end, ...start }
+  }
+  const { header, span } = outline
   if (!isSameWal(header.identity, manifest.identity) || span.segment.seed !== listed.seed)
     throw new WalError('ERR_WAL_CORRUPT', 'The segment was renamed or belongs to another log', {
       file,
@@ -312,7 +343,7 @@ function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment):
     throw new WalError('ERR_WAL_CORRUPT', `Expected a segment of ${header.size} bytes, got ${span.end}`, {
       file,
     })
-  return span
+  return { ...span, segment }
 }
 
 /**

@@ -40,6 +40,7 @@ import { writeTable } from './operation-table.ts'
 import { type PlacedOperation, readOperations } from './operations.ts'
 import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
+import { PendingCopies } from './table-copies.ts'
 import { type RecordLocation, Segment, type WalIndex } from './wal-index.ts'
 import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
@@ -68,6 +69,9 @@ export interface PendingRecord {
 interface FinishedRecord extends RecordLocation {
   readonly end: number
   readonly checksum: number
+  /** The file offset of the trailer. */
+  readonly trailerOffset: number
+  readonly headerBytes: Uint8Array
 }
 
 interface ActiveSegment {
@@ -97,6 +101,8 @@ export class SegmentWriter {
   readonly #onWarning: (warning: WalError) => void
   /** The table of the record that is being written. It stays empty unless the logs are named. */
   readonly #table = new ByteWriter()
+  /** The copies that the newest segment lacks. `null` unless the logs are named. */
+  #copies: PendingCopies | null
   /** The number of records written since opening. */
   recordCount = 0
 
@@ -114,6 +120,7 @@ export class SegmentWriter {
     this.#layout = layout
     this.#manifest = recovered.manifest
     this.#index = recovered.index
+    this.#copies = recovered.copies
     // The rewritten record takes the chain position of the original.
     this.#next = recovered.rewritten.position
   }
@@ -170,10 +177,13 @@ export class SegmentWriter {
     // Room for one more header always remains. A segment that has grown is larger than its header says, so the size
     // does not reveal a truncation. Without the margin, a file that was cut at the end of a record would look like a
     // full segment, and the later records would be lost silently.
-    const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
+    const margin = (): number => (pending.mayUseReserve ? recordHeaderSize : this.#reserveAfterTable())
     const { segment, size } = this.#activeSegment()
-    const end = (): number =>
-      segment.size + recordSize(pending.bytes.length - recordHeaderSize + this.#table.length) + margin
+    const end = (): number => {
+      let length = pending.bytes.length - recordHeaderSize + this.#table.length
+      for (const copy of this.#copies?.due(segment.size + pending.bytes.length) ?? []) length += copy.length
+      return segment.size + recordSize(length) + margin()
+    }
     this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
     if (end() > size) {
       pending.prepareForNewSegment()
@@ -184,10 +194,15 @@ export class SegmentWriter {
     return yield* this.#append(pending, end())
   }
 
+  /** Adds room for the copies of the table. A vote on a full disk may have to carry them, and they may exceed the reserve. */
+  #reserveAfterTable(): number {
+    return this.#reserve + 2 * this.#table.length
+  }
+
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
   *#append({ bytes, placed }: PendingRecord, minAllocated: number): FileSteps<RecordLocation> {
     const active = this.#activeSegment()
-    const record = this.#finishRecord(bytes, active.segment, placed)
+    const record = this.#finishRecord(bytes, active.segment, this.#copies, placed)
     if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), record.offset)
     else {
       try {
@@ -206,12 +221,15 @@ export class SegmentWriter {
   *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): FileSteps {
     const { file, size } = target
     const offset = target.segment.size
-    bytes.reserve(Math.min(this.#reserve + this.#zerosAhead, size - offset - bytes.length))
+    const end = Math.max(minAllocated, offset + bytes.length + this.#reserve + this.#zerosAhead)
+    bytes.reserve(Math.min(end, size) - offset - bytes.length)
     target.allocated = offset + (yield* writeAll(file, bytes.view(), offset, minAllocated - offset))
   }
 
   #advance(record: FinishedRecord): RecordLocation {
     this.#index.resize(record.segment, record.end)
+    this.#copies?.markWritten(record.trailerOffset)
+    this.#copies?.add(record.end, { headerBytes: record.headerBytes, trailer: this.#table.view() })
     this.#next = { number: this.#next.number + 1, prevChecksum: record.checksum }
     this.recordCount++
     return record
@@ -286,19 +304,25 @@ export class SegmentWriter {
   #finishRecord(
     bytes: ByteWriter,
     segment: Segment,
+    copies: PendingCopies | null,
     placed: readonly PlacedOperation[] = [],
   ): FinishedRecord {
-    const length = bytes.raw(this.#table.view()).length - recordHeaderSize
-    bytes.reserve(recordSize(length) - bytes.length)
     const { size: offset, seed } = segment
+    const trailerOffset = offset + bytes.length
+    bytes.raw(this.#table.view())
+    for (const copy of copies?.due(trailerOffset) ?? []) bytes.raw(copy)
+    const length = bytes.length - recordHeaderSize
+    const trailerLength = offset + bytes.length - trailerOffset
+    bytes.reserve(recordSize(length) - bytes.length)
     const { number, prevChecksum } = this.#next
     const { checksum, mask } = finishRecord(
       bytes.view(),
-      { length, tableLength: this.#table.length },
+      { length, trailerLength },
       { number, offset, prevChecksum, seed },
       placed,
     )
-    return { segment, offset, end: offset + bytes.length, mask, checksum }
+    const headerBytes = bytes.view().subarray(0, recordHeaderSize)
+    return { segment, offset, end: offset + bytes.length, mask, checksum, trailerOffset, headerBytes }
   }
 
   /** Atomically creates a segment with its first record and adds it to the manifest. */
@@ -308,9 +332,10 @@ export class SegmentWriter {
     targetSize: number,
   ): FileSteps<RecordLocation> {
     const { directory } = this.#layout
+    const copies = this.#copies && new PendingCopies()
     const firstSize = recordSize(payload.length + this.#table.length)
     const bytes = newRecordBuffer(firstSize).raw(payload)
-    const minAllocated = segmentHeaderSize + firstSize + this.#reserve
+    const minAllocated = segmentHeaderSize + firstSize + this.#reserveAfterTable()
     const size = Math.max(targetSize, alignToPage(minAllocated))
     const sequence = (this.#index.active?.sequence ?? 0) + 1
     const start = this.#next
@@ -323,9 +348,14 @@ export class SegmentWriter {
     })
     const path = `${directory}/${segmentFileName(sequence)}`
     const tempPath = `${directory}/segment.tmp`
-    const segment = new Segment(sequence, { path, seed: checksumSeed(header) }, start)
+    const segment = new Segment(
+      sequence,
+      { path, seed: checksumSeed(header), copies: copies?.all() ?? null },
+      start,
+    )
     const draft = { file: yield* openFile(tempPath, 'create'), segment, size, allocated: 0 }
-    const record = this.#finishRecord(bytes, segment)
+    const record = this.#finishRecord(bytes, segment, copies)
+    const seal = { end: start, copies: this.#copies?.all() ?? null }
     let file: FileHandle
     try {
       yield { op: 'truncate', file: draft.file, size }
@@ -342,7 +372,9 @@ export class SegmentWriter {
     try {
       yield { op: 'rename', from: tempPath, to: path }
       yield* syncDirectory(directory)
-      const sealed = kept.map((old) => ({ sequence: old.sequence, seed: old.seed, end: old.end ?? start }))
+      const sealed = kept.map((old) =>
+        old.end === null ? { sequence: old.sequence, seed: old.seed, start: old.start, ...seal } : old,
+      )
       yield* this.#writeManifest([...sealed, segment])
     } catch (error) {
       yield* ignoreFailure({ op: 'close', file })
@@ -352,7 +384,8 @@ export class SegmentWriter {
       throw error
     }
     this.#active = { ...draft, file }
-    for (const old of kept) old.end ??= start
+    this.#copies = copies
+    for (const old of kept) if (old.end === null) Object.assign(old, seal)
     this.#index.addSegment(segment)
     yield* this.#reader.addActive(path, file)
     return this.#advance(record)

@@ -27,6 +27,7 @@ export class Segment implements SegmentFile, ListedSegment {
   /** The position of the first record. */
   readonly start: ChainPosition
   end: ChainPosition | null = null
+  copies: Uint8Array | null
   /** The offset after the last record. */
   size: ByteCount = segmentHeaderSize
   /** The size of the states, snapshots and extents that the logs need. */
@@ -40,10 +41,11 @@ export class Segment implements SegmentFile, ListedSegment {
   /** The numbers of the damaged logs for which this segment is neither deleted, relocated nor rewritten. */
   readonly keptFor: Set<number> = new Set()
 
-  constructor(sequence: number, { path, seed }: SegmentFile, start: ChainPosition) {
+  constructor(sequence: number, { path, seed, copies }: SegmentFile, start: ChainPosition) {
     this.sequence = sequence
     this.path = path
     this.seed = seed
+    this.copies = copies
     this.start = start
   }
 }
@@ -171,7 +173,9 @@ export class WalIndex {
     switch (operation.type) {
       case 'state':
         log.name = operation.name
-        log.statePlacement = this.#move(log.statePlacement, { segment, length })
+        // The table and its copies repeat the name. If all counted as garbage, a segment of idle logs with long names
+        // would be less than half live, and would be relocated again and again.
+        log.statePlacement = this.#move(log.statePlacement, { segment, length: length + log.name.length })
         log.extents.dropBefore(log.state.compacted.index + 1)
         log.extents.dropFrom(log.state.lastIndex + 1)
         return

@@ -1,7 +1,7 @@
 /** Damage to a shared WAL must affect only the logs whose operations it touches, and must not cost them any data. */
 
 import type { SharedWal } from 'quorate/wal'
-import { expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import {
@@ -91,6 +91,103 @@ test('a flipped byte in a record damages only the log of its operation, or none'
   }
   const none = new Set([''])
   expect(outcomes).toEqual({ header: none, payload: new Set(['', 'a', 'b']), table: none, padding: none })
+})
+
+describe('a damaged sector', () => {
+  const options = { segmentSize: 16_384 }
+  /** The model: the location of each record, and the logs that it may concern. */
+  const records: { file: string; start: number; end: number; logs: readonly string[] }[] = []
+  let files = new Map<string, Uint8Array>()
+  let intact: Record<string, unknown> = {}
+
+  function addRecords(disk: SimulatedFileSystem, logs: readonly string[]): void {
+    files = filesOf(disk)
+    for (const [file, content] of files) {
+      const bytes = Buffer.from(content)
+      let start = records.findLast((record) => record.file === file)?.end ?? 512
+      while (bytes.readUInt32LE(start + 16) === start) {
+        const end = start + ((40 + bytes.readUInt32LE(start)) & ~7)
+        records.push({ file, start, end, logs })
+        start = end
+      }
+    }
+  }
+
+  // Segments end at a rotation and at a restart. The logs vote, append, truncate and are deleted.
+  beforeAll(async () => {
+    const disk = new SimulatedFileSystem()
+    let wal = await openSharedOn(disk, options)
+    addRecords(disk, [])
+    for (let term = 1; term <= 100; term++) {
+      const names = [`a${term % 17}`, `b${term % 13}`, `c${term % 7}`].slice(0, term % 2 === 0 ? 1 : 3)
+      const write = (name: string, i: number): Promise<void> => {
+        if (term % 20 === 0) return wal.deleteLog(name)
+        const index = Math.max(1, wal.log(name).lastIndex() + (term % 3 === 0 ? 0 : 1))
+        const entries = [entryOf(index, term, term % 40 === 9 && i === 1 ? 5000 : 20)]
+        return wal.log(name).write((term + i) % 4 === 0 ? vote(term) : batchOf({ entries }))
+      }
+      await Promise.all(names.map(write))
+      addRecords(disk, names)
+      if (term !== 53) continue
+      const sealed = segmentsOf(disk)
+      await wal.close()
+      wal = await openSharedOn(disk, options)
+      expect(segmentsOf(disk).slice(0, -1)).toEqual(sealed)
+      addRecords(disk, names)
+    }
+    intact = logsOf(wal)
+  })
+
+  function damagedDisk(kind: string, file: string, start: number, end: number): SimulatedFileSystem {
+    const bytes = Uint8Array.from(files.get(file) as Uint8Array)
+    if (kind !== 'unreadable') bytes.fill(kind === 'zeroed' ? 0 : 0x5a, start, end)
+    const disk = diskWith(new Map(files).set(file, bytes))
+    disk.fault = (call, path) => {
+      if (kind !== 'unreadable' || call.op !== 'read' || path !== `/wal/${file}`) return undefined
+      return call.position < end && call.position + call.buffer.length > start ? 'EIO' : undefined
+    }
+    return disk
+  }
+
+  test.each([
+    ['zeroed', 512],
+    ['zeroed', 4096],
+    ['overwritten', 4096],
+    ['unreadable', 4096],
+  ])('that is %s and has %i bytes affects only the logs of its records', async (kind, size) => {
+    const last = records.at(-1)!
+    const marked = new Set<string>()
+    for (const [file, { length }] of files)
+      for (let start = 0; start < length; start += size) {
+        const hit = records.filter((one) => one.file === file && one.start < start + size && one.end > start)
+        const disk = damagedDisk(kind, file, start, start + size)
+        // Zeros over the last record cannot be told from a write that was never completed.
+        if (kind === 'zeroed' && hit.includes(last)) continue
+        // The records that end in the last sector have no copy yet.
+        const mayFail = hit.some(({ end }) => file === last.file && end > last.start - (last.start % size))
+        const wal = await openSharedOn(disk, options).catch((error: unknown) => {
+          if (!mayFail || (error as { code: unknown }).code !== 'ERR_WAL_CORRUPT') throw error
+        })
+        if (wal === undefined) continue
+        const logs = logsOf(wal)
+        const damaged = hit.flatMap((one) => one.logs).filter((name) => logs[name] === 'ERR_WAL_CORRUPT')
+        const expected = { ...intact, ...Object.fromEntries(damaged.map((name) => [name, logs[name]])) }
+        expect(logs, `${file} at ${start}`).toEqual(expected)
+        if (size === 4096 && kind !== 'unreadable')
+          expect(logsOf(await openSharedOn(afterKill(disk), options))).toEqual(expected)
+        for (const name of damaged) marked.add(name)
+      }
+    expect(marked.size).toBeGreaterThan(30)
+  })
+
+  test('that holds the end of one record and the start of the last is not taken for a torn write', async () => {
+    const disk = new SimulatedFileSystem()
+    const wal = await openSharedOn(disk, options)
+    for (const size of [100, 5000]) await wal.log(`${size}`).writeMetadata(new Uint8Array(size).fill(1))
+    const zeroed = filesOf(disk)
+    zeroed.get(first)!.fill(0, 512, 1024)
+    await expect(openSharedOn(diskWith(zeroed), options)).rejects.toThrow(/durable record is damaged/)
+  })
 })
 
 test.each(['at open', 'by relocation'])(

@@ -136,7 +136,8 @@ describe('group commit', () => {
     // The first write starts at once, and the others share the second record.
     expect(calls.map(({ op }) => op)).toEqual(['write', 'write'])
     expect(wal.stats().fsyncs - before.fsyncs).toBe(2)
-    expect(wal.stats().diskBytes - before.diskBytes).toBeLessThan(500 * 120)
+    // This includes the copy of the previous table, which has the names.
+    expect(wal.stats().diskBytes - before.diskBytes).toBeLessThan(500 * 150)
   })
 
   test('an invalid write affects no other log', async () => {
@@ -253,12 +254,22 @@ describe('full disk', () => {
     for (const name of wal.logs()) expect(contentsOf(reopened.log(name))).toBe(contentsOf(wal.log(name)))
   })
 
+  test('accepts a vote that must carry the copy of a table larger than the reserve', async () => {
+    const disk = new SimulatedFileSystem()
+    const wal = await openSharedOn(disk, { segmentSize: 2 ** 17 })
+    await Promise.all(Array.from({ length: 100 }, (_, i) => append(wal.log(`${i}`.padEnd(200, '-')))))
+    disk.capacity = disk.usedBytes
+    for (let term = 2; term < 60; term++)
+      await wal.log('voter').write(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
+    expect(wal.log('voter').hardState()?.term).toBe(59)
+  })
+
   test('deleteLog frees space for other logs', async () => {
     const { wal } = await fullWal()
     const rejected = errorCodeOf(append(wal.log('large'), 500))
     await wal.deleteLog('large')
     expect(await rejected).toBe('ERR_WAL_FULL')
-    for (let i = 0; i < 90; i++) await append(wal.log('small'), 500)
+    for (let i = 0; i < 70; i++) await append(wal.log('small'), 500)
   })
 
   test('a deletion that does not fit in the reserve precedes the next write', async () => {

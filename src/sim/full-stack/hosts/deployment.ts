@@ -310,6 +310,7 @@ export class HostProcess extends Process {
   async #deleteLog(wal: SharedWal, name: string): Promise<void> {
     const { group, id } = parseLogName(name)
     const { disk } = this.computer
+    if (name.startsWith(catalogLog)) return disk.deleteLog(name)
     const log = wal.log(name)
     if (disk.databases.has(id))
       this.world.violated('GroupLifecycle', `host ${this.number} deleted the log ${name} before its database`)

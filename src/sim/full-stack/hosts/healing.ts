@@ -1,8 +1,9 @@
 /** The checks of a cluster of hosts that follow the fault phase. */
 
 import { isJoint } from '../../../core/conf-state.ts'
-import { catalogLog } from '../../../host/catalog-client.ts'
+import { catalogLogs } from '../../../host/catalog-client.ts'
 import { readMetadata } from '../../../node/cluster/metadata.ts'
+import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { Target } from '../clients.ts'
 import { describe, describeStatus } from '../describe.ts'
@@ -137,7 +138,8 @@ export class Healing {
       return groups.active.includes(groups.of(parseLogName(log).group, storage) as Group) ? [log] : []
     })
     if (setAside.length > 0) this.#world.cover('corrupt replica replaced')
-    const catalogs = [...disk.logs.keys()].filter((log) => log.startsWith(catalogLog))
+    const catalogs = catalogLogs(disk.wal as SharedWal)
+    if (catalogs.length > 1) return `host ${number} keeps a corrupt log of the catalog`
     if (!haveSameItems([...disk.logs.keys()], [...catalogs, ...current, ...setAside]))
       return `host ${number} keeps the logs ${[...disk.logs.keys()].join(', ')}`
     const damaged = disk.damagedLogs.filter((log) => log.includes('@')).map(parseLogName)

@@ -5,6 +5,7 @@ import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import { concatChunks } from '../../../node/util/chunks.ts'
 import type { Rng } from '../../env/rng.ts'
 import { limitMs } from '../world.ts'
+import { damageSizes } from '../disk.ts'
 import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
 import { logName } from './disk.ts'
 
@@ -16,8 +17,11 @@ export function corruptHost({ world }: HostDeployment, computer: HostComputer, r
     world.note(`a bit flips in the snapshot of the catalog on host ${number}`)
     disk.corrupt(catalogSnapshot, rng)
   } else {
-    world.note(`a bit flips in the log of host ${number}`)
-    disk.corruptLog(rng)
+    const size = rng.pick(damageSizes)
+    world.note(
+      `${size === 1 ? 'a bit' : `a sector of ${size} bytes`} is damaged in the log of host ${number}`,
+    )
+    disk.corruptLog(rng, size)
   }
   if (rng.below(3) > 0) computer.kill('crash')
 }
