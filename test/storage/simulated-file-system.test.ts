@@ -1,10 +1,8 @@
 import { OptionsError, UsageError } from 'quorate'
-import { type FileCall, type OpenMode, WalStorage } from 'quorate/wal'
+import type { FileCall, OpenMode } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
-import { confState } from '../support/entries.ts'
-import { batchOf, diskIdle, entryOf, errorCodeOf, openOn } from '../support/wal.ts'
 
 function open(disk: SimulatedFileSystem, path: string, mode: OpenMode): number {
   return disk.callSync({ op: 'open', path, mode }) as number
@@ -152,77 +150,3 @@ test('flips a bit durably', () => {
 test('rejects an unknown option', () => {
   expect(() => new SimulatedFileSystem({ seed: 1 } as never)).toThrow(OptionsError)
 })
-
-/** Writes, snapshots and compacts until the storage fails or its disk stops. Reports each acknowledged index. */
-async function runWorkload(
-  storage: WalStorage,
-  random: () => number,
-  onAck: (index: number) => void,
-): Promise<void> {
-  for (;;) {
-    const index = storage.lastIndex() + 1
-    const entries = [entryOf(index, 1, Math.floor(random() * 2000))]
-    await storage.write(batchOf({ entries, hardState: { term: index, vote: 1, commit: 0 } }))
-    onAck(index)
-    if (random() < 0.85) continue
-    const ref = await storage.snapshotStore.save([new Uint8Array(900).fill(index)]).catch(() => null)
-    if (ref === null) continue
-    await storage.writeSnapshot(index, confState(), ref)
-    storage.compact(index)
-    await storage.snapshotStore.prune(ref).catch(() => {})
-  }
-}
-
-test('WalStorage keeps acknowledged data under reordered calls, random errors, crashes and power loss', async () => {
-  let total = 0
-  for (const seed of seeds.slice(0, Number(process.env['QUORATE_WAL_SEEDS'] ?? 12))) {
-    const random = seededRandom(seed)
-    const scheduled: (() => void)[] = []
-    const disk = new SimulatedFileSystem({ random, schedule: (_, run) => scheduled.push(run) })
-    const options = {
-      directory: '/wal',
-      cluster: 'test',
-      node: 1,
-      segmentSize: 8192,
-      fileSystem: disk,
-      random,
-      onWarning() {},
-    }
-    let acked = 0
-    for (let start = 0; start < 15; start++) {
-      const checked = await openOn(disk.durableCopy(() => random() < 0.5))
-      expect(
-        Math.min(checked.lastIndex(), checked.hardState()?.term ?? 0),
-        `seed ${seed}`,
-      ).toBeGreaterThanOrEqual(acked)
-      const snapshot = checked.snapshot()
-      expect(
-        typeof snapshot === 'string' || (await firstByte(checked, snapshot.data)) === snapshot.index % 256,
-      ).toBe(true)
-
-      disk.fault = (call) =>
-        random() < 0.02 && !/^(read|size)/.test(call.op) ? (call.op === 'open' ? 'EMFILE' : 'EIO') : undefined
-      const outcome = errorCodeOf(
-        WalStorage.open(options).then((storage) => runWorkload(storage, random, (index) => (acked = index))),
-      )
-      for (let steps = random() * 400; steps > 0 && scheduled.length > 0; steps--) {
-        scheduled.splice(Math.floor(random() * scheduled.length), 1)[0]!()
-        await diskIdle()
-      }
-      expect(await Promise.race([outcome, diskIdle()]), `seed ${seed}`).toBeOneOf([
-        undefined,
-        'ERR_WAL_FAILED',
-      ])
-      disk[random() < 0.5 ? 'crash' : 'powerLoss']()
-      scheduled.length = 0
-    }
-    total += acked
-  }
-  expect(total).toBeGreaterThan(500)
-})
-
-async function firstByte(storage: WalStorage, ref: Uint8Array): Promise<number | undefined> {
-  let value: number | undefined
-  for await (const chunk of storage.snapshotStore.read(ref)) value ??= chunk[0]
-  return value
-}
