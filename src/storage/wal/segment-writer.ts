@@ -180,9 +180,9 @@ export class SegmentWriter {
     const margin = (): number => (pending.mayUseReserve ? recordHeaderSize : this.#reserveAfterTable())
     const { segment, size } = this.#activeSegment()
     const end = (): number => {
-      let length = pending.bytes.length - recordHeaderSize + this.#table.length
-      for (const copy of this.#copies?.due(segment.size + pending.bytes.length) ?? []) length += copy.length
-      return segment.size + recordSize(length) + margin()
+      let total = pending.bytes.length - recordHeaderSize + this.#table.length
+      for (const copy of this.#copies?.due(segment.size + pending.bytes.length) ?? []) total += copy.length
+      return segment.size + recordSize(total) + margin()
     }
     this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
     if (end() > size) {
