@@ -51,9 +51,9 @@ const defaultSteps: Record<string, () => unknown> = {
     const expectedPath = /^(dist\/[\w-]+\.(c?js|d\.c?ts)|docs\/.+\.(md|svg)|examples\/.+)$/
     const others = project.files.filter((path) => !expectedPath.test(path))
     assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
-    // `files` in package.json must list whatever these pages link to.
-    const guides = project.files.filter((path) => /^(README|docs\/(guide|recipes)\/)/.test(path))
-    assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), guides), [])
+    // `files` in package.json must list whatever a page links to. Name any other file without a link.
+    const pages = project.files.filter((path) => path.endsWith('.md'))
+    assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), pages), [])
     assert.ok(
       project.unpackedSize < 3.3e6,
       `the package is ${project.unpackedSize} bytes unpacked; the limit is 3.3 MB`,

@@ -1,6 +1,6 @@
 /** Converts the files of the repository to pages, so that a link works on the site as it does in a clone. */
 
-import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, posix } from 'node:path'
 import { pageAddress } from '../../examples/visualizer/url.ts'
 
@@ -55,8 +55,10 @@ function convert(file: string, linked: Set<string>): string {
     if (link?.startsWith(pageAddress) === true) return `](${visualizer}${new URL(link).hash}){target=_self}`
     if (link === undefined || /^(#|[a-z]+:)/.test(link)) return match
     const [path = '', anchor = ''] = link.split(/(?=#)/)
-    linked.add(resolve(path))
-    return `](${pathOf(resolve(path))}${anchor})`
+    const readme = resolve(`${path}/README.md`)
+    const target = existsSync(readme) ? readme : resolve(path)
+    linked.add(target)
+    return `](${pathOf(target)}${anchor})`
   })
 }
 
