@@ -156,7 +156,7 @@ test('saves, verifies and restores a backup, and recovers a directory only once 
   const run = at(member)
   const file = join(folder, 'app.backup')
   expect((await run(`backup ${file}`)).out).toContain('16.0 MiB')
-  expect(statSync(file).mode & 0o777).toBe(0o600)
+  if (process.platform !== 'win32') expect(statSync(file).mode & 0o777).toBe(0o600)
   expect(await run(`backup ${file}`)).toMatchObject({
     code: 2,
     error: expect.stringContaining('will be replaced') as string,

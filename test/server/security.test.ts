@@ -141,7 +141,8 @@ describe('expiry', () => {
   })
 })
 
-test('replicas with identical options bootstrap through one DNS name, over TLS', async () => {
+test('replicas with identical options bootstrap through one DNS name, over TLS', async ({ skip }) => {
+  skip(process.platform === 'darwin', 'requires the loopback addresses 127.0.0.2 and 127.0.0.3')
   const port = (await freeAddress()).split(':')[1]
   const records = [1, 2, 3].map((last) => ({ address: `127.0.0.${last}`, family: 4 }))
   const real = dns.lookup as (...args: unknown[]) => void
@@ -184,7 +185,8 @@ describe('reloading', () => {
     return until(() => messages.some((message) => pattern.test(message)), String(pattern))
   }
 
-  test('follows a swapped symbolic link, and then dials with the new certificate', async () => {
+  test('follows a swapped symbolic link, and then dials with the new certificate', async ({ skip }) => {
+    skip(process.platform === 'win32', 'requires a rename over a link to a directory')
     const mount = temporaryDirectory()
     const untrusted = { ...foreignCa.issue('URI:quorate://quorate/a'), ca: forA.ca }
     writeFiles(untrusted, join(mount, 'old'))

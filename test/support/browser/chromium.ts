@@ -8,6 +8,7 @@ const defaultPaths = [
   '/usr/bin/chromium-browser',
   '/usr/bin/google-chrome',
   '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
+  'C:/Program Files/Google/Chrome/Application/chrome.exe',
 ]
 
 /** Returns the path of Chromium, or `null` if it is not installed. `CHROMIUM_PATH` overrides the search. */

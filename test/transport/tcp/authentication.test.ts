@@ -333,7 +333,8 @@ test('a TLS listener reports a plaintext dialer', async () => {
   expect(node.errors[0]?.message).toMatch(/^127\.0\.0\.1 connected without TLS/)
 })
 
-test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
+test('the openssl commands in docs/reference/transport.md produce working certificates', async ({ skip }) => {
+  skip(process.platform === 'win32', 'requires a POSIX shell')
   const page = readFileSync(new URL('../../../docs/reference/transport.md', import.meta.url), 'utf8')
   const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
   expect(commands).toContain('subjectAltName=URI:quorate://orders/')

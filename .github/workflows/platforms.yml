@@ -1,0 +1,28 @@
+# macOS and Windows are supported only for development, so the release workflow does not wait for this one.
+name: platforms
+
+on:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: '24'
+      # The other suites need Linux tools, such as network namespaces.
+      - run: npm ci && npm run demo -- --data .data/demo && npm test
+        shell: bash
