@@ -5,7 +5,7 @@
  *   npm run docs -- --serve           also serves it
  *   npm run docs -- --base /quorate/  builds it for that path of a web server
  *
- * Exits with 1 after a warning or a broken link, and with 2 if the dependencies of the site cannot be installed.
+ * Exits with 1 after a warning or a broken link, and with 2 for an unknown option or if its dependencies cannot be installed.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -13,10 +13,21 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 
-const { values } = parseArgs({
-  options: { serve: { type: 'boolean' }, base: { type: 'string', default: '/' } },
-})
+function cannotRun(message: string): never {
+  console.error(message)
+  process.exit(2)
+}
 
+function parseOptions(): { serve?: boolean; base: string } {
+  try {
+    return parseArgs({ options: { serve: { type: 'boolean' }, base: { type: 'string', default: '/' } } })
+      .values
+  } catch (error) {
+    return cannotRun((error as Error).message)
+  }
+}
+
+const values = parseOptions()
 const cwd = import.meta.dirname
 const run = (command: string): boolean =>
   spawnSync(command, { cwd, shell: true, stdio: 'inherit' }).status === 0
@@ -24,10 +35,8 @@ const modifiedAt = (file: string): number =>
   existsSync(join(cwd, file)) ? statSync(join(cwd, file)).mtimeMs : 0
 
 const isInstalled = modifiedAt('node_modules/.package-lock.json') >= modifiedAt('package-lock.json')
-if (!isInstalled && !run('npm ci --ignore-scripts --no-audit --no-fund --loglevel=error')) {
-  console.error('Cannot install the dependencies of the site in tools/docs')
-  process.exit(2)
-}
+if (!isInstalled && !run('npm ci --ignore-scripts --no-audit --no-fund --loglevel=error'))
+  cannotRun('Cannot install the dependencies of the site in tools/docs')
 // `npm run check` cannot check the types of this folder, because it may run before that installation.
 if (!run('node ../../node_modules/ts7/bin/tsc')) process.exit(1)
 
