@@ -18,10 +18,10 @@ import type { TcpOptions } from '../transport/tcp/options.ts'
 import type { Transport } from '../transport/transport.ts'
 import type { TlsFiles } from './tls-files.ts'
 
-/** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7000` or `[::1]:7000`. */
+/** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or `[::1]:7100`. */
 export interface NetworkOptions {
   /**
-   * The address to listen on. Use `0.0.0.0:7000` for all interfaces.
+   * The address to listen on. Use `0.0.0.0:7100` for all interfaces.
    * @defaultValue the advertised address, or a free port on 127.0.0.1 for a node without `members` and `join`
    */
   readonly listen?: string | undefined
@@ -174,7 +174,7 @@ async function sourceAddress(wildcard: string, peer: string): Promise<string | n
 function parse(option: string, text: unknown, allowAnyPort: boolean): Setting {
   const address = parseAddress(typeof text === 'string' ? text : '')
   if (isAddress(address, allowAnyPort)) return { ...address, option, text }
-  throw new OptionsError(option, '"host:port"', text, 'Use a form like "10.0.0.1:7000" or "[::1]:7000"')
+  throw new OptionsError(option, '"host:port"', text, 'Use a form like "10.0.0.1:7100" or "[::1]:7100"')
 }
 
 function parseReachable(option: string, text: unknown): Setting {

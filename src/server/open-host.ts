@@ -32,7 +32,7 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
  * const host = await openHost({
  *   name: 'app-0',
  *   directory: './data',
- *   members: { 'app-0': '10.0.0.1:7000', 'app-1': '10.0.0.2:7000', 'app-2': '10.0.0.3:7000' },
+ *   members: { 'app-0': '10.0.0.1:7100', 'app-1': '10.0.0.2:7100', 'app-2': '10.0.0.3:7100' },
  *   secret: process.env['CLUSTER_SECRET'],
  *   stateMachine: createTenant,
  * })

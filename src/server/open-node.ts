@@ -38,7 +38,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * const node = await openNode({
  *   name: 'app-0',
  *   directory: './data',
- *   members: { 'app-0': '10.0.0.1:7000', 'app-1': '10.0.0.2:7000', 'app-2': '10.0.0.3:7000' },
+ *   members: { 'app-0': '10.0.0.1:7100', 'app-1': '10.0.0.2:7100', 'app-2': '10.0.0.3:7100' },
  *   secret: process.env['CLUSTER_SECRET'],
  *   stateMachine: {
  *     apply: (amount: number) => (total += amount),

@@ -88,8 +88,12 @@ function condense(page: string, paths: ReadonlyMap<string, string>): string {
     .replace(/^# [\w ]+: (\w+).*/m, '# $1')
     .replaceAll(/^(\*\*\*|#+ (Call|Get) Signature)\n\n/gm, '')
     .replaceAll(/^#+ (Type )?Parameters\n\n(?!.*Description)(\|.*\n)+\n/gm, '')
-    .replaceAll(/^#+ (Returns|Overrides|Implementation of)\n\n.*\n\n(?=[#>]|- |$(?![^]))/gm, '')
+    .replaceAll(
+      /^#+ (Returns|Overrides|Implementation of|Inherited from)\n\n.*\n\n(?=[#>]|- |$(?![^]))/gm,
+      '',
+    )
     .replaceAll(/^#+ Returns\n\n[[`].*\n\n(?=\w)/gm, '**Returns** ')
+    .replaceAll('\\<`ArrayBufferLike`\\>', '')
     .replaceAll(/^> (`(readonly|optional)` )+/gm, '> ')
     .replaceAll(/^#+ Default Value\n\n/gm, '**Default:** ')
     .replaceAll(/^#+ Throws\n\n(\w*)/gm, (_, error: string) => `- **Throws** ${link(error)}`)

@@ -8,7 +8,8 @@ import { leaderOf } from '../../examples/visualizer/trace/view.ts'
 
 const style = `
   body > :not(#main), #side { display: none }
-  body #main { grid-template: minmax(0, 1fr) auto / minmax(0, 1fr); overflow: hidden }`
+  body #main { grid-template: minmax(0, 1fr) auto / minmax(0, 1fr); overflow: hidden }
+  #stage:not(.wide) #client { width: min(200px, 100% - 165px) }`
 document.head.append(h('style', {}, style))
 restoreTheme()
 addEventListener('storage', restoreTheme)

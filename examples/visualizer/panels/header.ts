@@ -20,7 +20,7 @@ export class Header implements Panel {
     this.#share = iconButton('link', 'Share this run', () => void shareDialog(app))
     const figure = (name: string, value: HTMLElement): HTMLElement => h('div', {}, h('dt', {}, name), value)
     byId('bar').append(
-      h('h1', {}, logo(), h('span', {}, 'quorate')),
+      h('h1', {}, docsLink({ 'aria-label': 'Docs' }, logo()) ?? logo(), h('span', {}, 'quorate')),
       h('h2', { id: 'lesson-title', class: 'in-lesson' }),
       h(
         'dl',
@@ -35,7 +35,7 @@ export class Header implements Panel {
         h('span', { class: 'in-play' }, this.#source),
         h('button', { class: 'plain', onclick: lessonsDialog }, 'Lessons'),
         h('a', { href: freePlayLink, class: 'in-lesson' }, 'Free play'),
-        docsLink(),
+        docsLink({ id: 'docs' }, 'Docs'),
         h('span', { class: 'in-play' }, this.#share, iconButton('help', 'Help', helpDialog)),
         iconButton('theme', 'Toggle dark mode', switchTheme),
       ),
@@ -54,10 +54,10 @@ export class Header implements Panel {
   }
 }
 
-/** Returns a link to the documentation site if the page is part of it. See tools/docs/main.ts. */
-function docsLink(): HTMLElement | null {
+/** Returns a link to the documentation site if the page is part of it. See tools/docs/visualizer.ts. */
+function docsLink(attributes: Record<string, string>, content: string | Element): HTMLElement | null {
   const link = document.querySelector<HTMLLinkElement>('link[rel=help]')
-  return link === null ? null : h('a', { href: link.href, id: 'docs' }, 'Docs')
+  return link === null ? null : h('a', { href: link.href, ...attributes }, content)
 }
 
 function logo(): SVGElement {
