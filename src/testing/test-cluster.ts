@@ -221,14 +221,17 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     },
     async leader() {
       const deadline = clock.now() + timeoutMs
+      // An isolated leader must not be waited for long, but on a busy machine a confirmation can take several election timeouts.
+      let confirmMs = electionTimeoutMs
       do {
         for (const node of cluster.nodes) {
           if (node.leader !== node.id) continue
-          const isConfirmed = await node.barrier({ timeoutMs: electionTimeoutMs }).then(
+          const isConfirmed = await node.barrier({ timeoutMs: confirmMs }).then(
             () => true,
             () => false,
           )
           if (isConfirmed && node.leader === node.id) return node
+          confirmMs = Math.min(2 * confirmMs, timeoutMs)
         }
         await new Promise<void>((resolve) => clock.setTimer(heartbeatIntervalMs, resolve))
       } while (clock.now() < deadline)

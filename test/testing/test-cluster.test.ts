@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises'
 import type { StateMachine } from 'quorate'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
@@ -34,6 +35,20 @@ test('does not return an isolated leader', async () => {
   const successor = await cluster.leader()
   expect(successor.name).not.toBe(leader.name)
   expect(await successor.read(null)).toBe(5)
+})
+
+test('finds a leader that takes longer than an election timeout to confirm it', async () => {
+  const stateMachine = () => ({ ...counter(), apply: (ms: number) => setTimeout(ms, 0) })
+  await using cluster = await startTestCluster({ stateMachine })
+  const leader = await cluster.leader()
+  const progress = { isDone: false }
+  const client = async (): Promise<void> => {
+    while (!progress.isDone) await leader.propose(120).catch(() => setTimeout(10))
+  }
+  const clients = Promise.all([client(), client()])
+  await setTimeout(50)
+  await expect(cluster.leader().finally(() => (progress.isDone = true))).resolves.toBeDefined()
+  await clients
 })
 
 test('restarts a node on its storage with a new state machine', async () => {
