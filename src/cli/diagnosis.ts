@@ -44,7 +44,7 @@ const healthFindings: Readonly<Partial<Record<Health, Finding>>> = {
     nextStep: 'Check its outbound connections.',
   },
   lagging: { problem: 'is far behind the others', nextStep: 'Check its CPU, disk and network.' },
-  stopped: { problem: 'is stopping', nextStep: 'Start it again.' },
+  stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
 
 const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated']>, Finding>> = {
@@ -244,7 +244,7 @@ function ofVersions({ version, blockedBy, members }: Reached): Finding[] {
   return [
     {
       problem: `Version ${newest} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
-      nextStep: 'Upgrade, start or remove them.',
+      nextStep: 'Upgrade them one at a time. Remove any that is gone for good.',
     },
   ]
 }

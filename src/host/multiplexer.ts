@@ -35,7 +35,7 @@ const requests = { ...nodeRequests, ...hostRequests }
 const maxHeaderBytes = 160
 
 type Answer = (query: HostQuery) => unknown
-type CatalogNode = Pick<StartedNode, 'applier' | 'identity' | 'incarnations' | 'formation'>
+type CatalogNode = Pick<StartedNode, 'applier' | 'identity' | 'incarnations' | 'formation' | 'reports'>
 
 /** A started replica. */
 interface Endpoint {
@@ -241,7 +241,10 @@ export class Multiplexer {
       onInterrupted: () => {
         // A host that has just joined is refused until the others have learned of it.
         const isLost = link?.isUp === false && link.hasResponded
-        if (isLost !== isReportedLost)
+        const id = this.#hostIds().get(host)
+        if (isLost && !isReportedLost && id !== undefined && this.#catalog?.reports.hasStopped(id) === true)
+          log('info', `host ${host} has stopped`, { peer: host })
+        else if (isLost !== isReportedLost)
           log(isLost ? 'warn' : 'info', `${isLost ? 'lost' : 'regained'} contact with host ${host}`, {
             peer: host,
           })

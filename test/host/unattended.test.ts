@@ -424,3 +424,13 @@ describe('health', () => {
     expect(cluster.sentMessages()).toBe(sent)
   })
 })
+
+hostTest('a graceful stop is not logged as a lost host', async (cluster) => {
+  const [, , c] = await cluster.bootstrap(['g'])
+  await cluster.sleep(1000)
+  await c.stop()
+  await cluster.sleep(1000)
+  expect(cluster.machine('b').logs.join()).not.toContain('lost contact')
+  cluster.crash('a')
+  await cluster.until(() => cluster.machine('b').logs.includes('lost contact with host a'))
+})

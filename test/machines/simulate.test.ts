@@ -37,5 +37,6 @@ test.each([
     check: (states) => states.counter.value % 2 === 0,
   })
   await expect(run).rejects.toMatchObject({ invariant })
+  await expect(run).rejects.toThrow(/^Seed \d+ failed after/)
   await expect(run).rejects.not.toHaveProperty('replay.machine')
 })

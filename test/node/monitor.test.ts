@@ -37,6 +37,20 @@ clusterTest('a node is starting until it has caught up', async (cluster) => {
   expect(cluster.node(2).health()).toBe('starting')
 })
 
+clusterTest('a graceful stop causes no warning, and does not hide a later crash', async (cluster) => {
+  await cluster.bootstrap(3)
+  const logged = () => cluster.host(1).logs.filter(({ fields }) => fields['peer'] === '2')
+  await cluster.sleep(1000)
+  await cluster.node(2).stop()
+  await cluster.stop(2)
+  await cluster.sleep(1000)
+  await cluster.start(2)
+  await cluster.sleep(1000)
+  cluster.crash(2)
+  await cluster.sleep(1000)
+  expect(logged().map(({ level }) => level)).toEqual(['info', 'info', 'warn'])
+})
+
 clusterTest('a learner without a leader has no quorum', async (cluster) => {
   await cluster.bootstrap(1)
   const learner = await cluster.join(2, 'learner')

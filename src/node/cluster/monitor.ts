@@ -9,6 +9,7 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { type Membership, membersOf } from '../state/membership.ts'
 import { noQuorumTimeouts, type Peers } from './peers.ts'
+import type { Reports } from './reports.ts'
 
 type Options = Config<
   'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs' | 'watchesPeers'
@@ -20,6 +21,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly applier: Pick<Applier, 'membership'>
   readonly peers: Peers
+  readonly reports: Pick<Reports, 'hasStopped'>
 }
 
 export class Monitor {
@@ -86,7 +88,7 @@ export class Monitor {
   /** Reports a lost or restored quorum and, on a leader, lost and regained peers. */
   onTimer(): void {
     const { id, clock, log, electionTimeoutMs, watchesPeers } = this.#options
-    const { lifecycle, applier, peers } = this.#parts
+    const { lifecycle, applier, peers, reports } = this.#parts
     if (!lifecycle.isActive || lifecycle.isRemoved) return
     if (watchesPeers) this.#reportBlockedLoop()
     const { activeLeader: leader, hasNoQuorum } = peers
@@ -105,7 +107,8 @@ export class Monitor {
       const fields = { peer: peers.nameOf(peer), address: membership.addresses.get(peer) }
       if (isLost) this.#lost.add(peer)
       else this.#lost.delete(peer)
-      if (isLost) log('warn', `lost contact with node ${fields.peer}`, fields)
+      if (isLost && reports.hasStopped(peer)) log('info', `node ${fields.peer} has stopped`, fields)
+      else if (isLost) log('warn', `lost contact with node ${fields.peer}`, fields)
       else log('info', `regained contact with node ${fields.peer}`, fields)
     }
   }

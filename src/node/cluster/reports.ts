@@ -101,6 +101,18 @@ export class Reports {
     }
   }
 
+  /** Sends a last report, whose health is `stopped`, so that the others can tell a graceful stop from a failure. */
+  async announceStop(): Promise<void> {
+    const { lifecycle } = this.#parts
+    if (lifecycle.hasStopped() || lifecycle.isRemoved || lifecycle.shutOut !== null) return
+    const peers = [...this.#known.keys()].filter((id) => this.isAlive(id) && !this.hasStopped(id))
+    await Promise.all(peers.map((id) => this.#exchange(id)))
+  }
+
+  hasStopped(id: NodeId): boolean {
+    return this.latest(id)?.health === 'stopped'
+  }
+
   onTimer(): void {
     if (this.#options.clock.now() >= this.#dueAt) this.refresh()
   }

@@ -114,7 +114,7 @@ export function createParts(
     peers,
     reports,
   })
-  const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
+  const monitor = new Monitor(config, { lifecycle, events, core, applier, peers, reports })
   const agreedTime = config.agreedTime ?? new AgreedClock(config, { events, applier, reports })
   const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
 

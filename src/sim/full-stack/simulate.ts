@@ -171,7 +171,9 @@ export class SimulationError extends RaftError {
       ...(omitted > 0 ? [`(${omitted} earlier events)`] : []),
       ...timeline.slice(-maxTimelineLines),
     ]
-    const summary = `Seed ${seed} violated ${invariant} after ${(atMs / 1000).toFixed(3)} s of simulated time`
+    // These two name no property of the cluster, and the message says what failed.
+    const isGeneric = invariant === 'UnexpectedError' || invariant === 'ApplicationCheck'
+    const summary = `Seed ${seed} ${isGeneric ? 'failed' : `violated ${invariant}`} after ${(atMs / 1000).toFixed(3)} s of simulated time`
     const fix = `To replay it, add these options (\`log: console.log\` shows details): ${JSON.stringify(replay)}`
     super('ERR_SIMULATION', summary, fix, replay, cause)
     const timelineReport =

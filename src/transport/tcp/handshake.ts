@@ -329,7 +329,7 @@ export function validateHello(
   if (hello.cluster !== options.cluster)
     return rejection(
       'cluster',
-      `${hello.name === '' ? 'The dialer expects' : `Node ${hello.name} is in`} cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
+      `${hello.name === '' ? 'The connecting process expects' : `Node ${hello.name} is in`} cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
       'Correct the address or the `cluster` option',
     )
   const misrouted = hasNoId ? null : validateRoute(context, hello)
