@@ -26,7 +26,7 @@ test('needs the secret and the name of the cluster', async () => {
   for (const [env, expected] of [
     [{}, 'requires a `secret`'],
     [{ QUORATE_SECRET: `${secret}!` }, 'a different `secret`'],
-    [{ QUORATE_SECRET: secret }, 'expects cluster "quorate", but node a is in "orders"'],
+    [{ QUORATE_SECRET: secret }, 'process expects cluster "quorate", but node a is in "orders"'],
     [{ QUORATE_SECRET_FILE: file, QUORATE_CLUSTER: 'orders' }, null],
   ] as const) {
     const { code, error } = await runCommand(['member', 'list', '--endpoints', member.address], { env })

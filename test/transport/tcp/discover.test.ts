@@ -64,12 +64,7 @@ test.each([
 describe('fails permanently, and both sides report the cause', () => {
   const foreign = authority.issue('URI:quorate://other/*')
   test.each<[string, Partial<TcpOptions>, Partial<TcpOptions>, RegExp, RegExp?]>([
-    [
-      'another cluster',
-      {},
-      { cluster: 'other' },
-      /process expects cluster "other", but node app-0 .* "test"/,
-    ],
+    ['another cluster', {}, { cluster: 'other' }, /expects cluster "other", but node app-0 is in "test"/],
     ['a wrong secret', { secret }, { secret: otherSecret }, /has a different `secret`/],
     ['a dialer without a secret', { secret }, {}, /without TLS, but the listening node requires a `secret`/],
     ['a listener without a secret', {}, { secret }, /has neither `secret` nor `tls`/],
