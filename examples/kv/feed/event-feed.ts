@@ -4,20 +4,10 @@
  */
 
 import type { Entry, NodeEvent, NodeId, NodeStatus } from 'quorate'
-import {
-  eventLine,
-  type FeedHeader,
-  type FeedHello,
-  type FeedState,
-  type FeedSummary,
-  feedVersion,
-  type JsonLimits,
-  toJson,
-} from './format.ts'
-import { EventBuffer, FeedReader, type FeedSink, type MissedEvents } from './feed-reader.ts'
+import { feedVersion, toJson } from './format.ts'
 
 /** The part of `RaftNode` that the feed uses. */
-export interface FeedSource {
+interface FeedSource {
   readonly id: NodeId
   /** Returns the current status. Throws if the storage has failed. */
   status(): NodeStatus
@@ -25,161 +15,190 @@ export interface FeedSource {
   events(options: { readonly buffer: number; readonly signal: AbortSignal }): AsyncIterable<NodeEvent>
 }
 
-/** The position from which a reconnecting reader resumes. */
-export interface FeedCursor {
-  /** The `incarnation` of the previous `hello` line. */
-  readonly incarnation: string
-  /** The `sequence` of the last event or state received, or the `to` of the last summary. */
-  readonly sequence: number
+/** The connection to a reader. Its methods must not throw. */
+interface FeedSink {
+  /** Sends a line, which has no trailing newline. Must call `written` later, once the line has been flushed. */
+  write(line: string, written: () => void): void
+  /** Called when the feed closes. */
+  end(): void
 }
 
 /** Options of {@link EventFeed.open}. */
 export interface FeedRequest {
   /** The event types to send; by default all. Unknown types are ignored. */
-  readonly types?: readonly string[] | null | undefined
-  /** Resumes after this position. By default the reader receives only new events. */
-  readonly after?: FeedCursor | null | undefined
+  readonly types?: readonly string[] | undefined
+  /** Resumes after the last `sequence` received in an `incarnation`. By default the reader receives only new events. */
+  readonly after?: { readonly incarnation: string; readonly sequence: number } | undefined
 }
 
-/** A line without the common header fields. */
-type LineBody = WithoutHeader<FeedHello> | WithoutHeader<FeedState> | WithoutHeader<FeedSummary>
-type WithoutHeader<Line extends FeedHeader> = Omit<Line, 'v' | 'node'>
+interface Reader {
+  readonly sink: FeedSink
+  readonly types: FeedRequest['types']
+  /** The sequence number of the next event to send, or `null` until the first event arrives. */
+  next: number | null
+  /** Whether a `state` line follows the buffered events. */
+  needsState: boolean
+  unflushedChars: number
+}
+
+const defaults = {
+  /** Limits of the events that are buffered for slow or reconnecting readers. */
+  maxBufferedEvents: 8192,
+  maxBufferedChars: 4 * 2 ** 20,
+  /** Number of unflushed characters at which the feed stops writing to a reader. */
+  highWaterMark: 256 * 2 ** 10,
+  /** Time for which events are still buffered after the last reader disconnects. */
+  lingerMs: 60_000,
+  /** Returns the `entries` of a `state` line. See `trackRecentEntries`. */
+  recentEntries: (): readonly Entry[] => [],
+  /** Returns monotonic time in milliseconds. Must match the node's clock. */
+  now: () => performance.now(),
+}
 
 /**
  * Publishes the events of one node to any number of readers. It subscribes to the node only while it has readers, and
  * for `lingerMs` afterwards.
  */
 export class EventFeed {
+  /** Identifies this run of the node. */
+  readonly incarnation = crypto.randomUUID()
   readonly #source: FeedSource
-  readonly #options: FeedOptions
-  readonly #limits: JsonLimits
-  readonly #buffer: EventBuffer
-  readonly #readers = new Set<FeedReader>()
+  readonly #options: typeof defaults
+  readonly #readers = new Set<Reader>()
+  /** The latest events by sequence number, without gaps. All readers share them. */
+  readonly #buffer = new Map<number, { readonly type: string; readonly text: string }>()
+  #bufferedChars = 0
+  /** The sequence number of the latest event, or `null` if the subscription has delivered none. */
+  #latest: number | null = null
   #subscription: AbortController | null = null
-  #lingerTimer: ReturnType<typeof setTimeout> | null = null
+  #lingerTimer: ReturnType<typeof setTimeout> | undefined
   #isClosed = false
   /** Whether a `state` line has shown the node as `starting`, and no later state was requested. */
   #wasStarting = false
 
-  constructor(source: FeedSource, options: Partial<FeedOptions> = {}) {
+  constructor(source: FeedSource, options: Partial<typeof defaults> = {}) {
     this.#source = source
-    this.#options = { ...defaults(), ...options }
-    const { maxBytes, maxEntries, maxBufferedEvents, maxBufferedChars } = this.#options
-    this.#limits = { maxBytes, maxEntries }
-    this.#buffer = new EventBuffer(maxBufferedEvents, maxBufferedChars)
+    this.#options = { ...defaults, ...options }
   }
 
   /**
    * Adds a reader and sends it `hello`, followed by events.
    * @returns a function that removes the reader; call it when the connection closes
    */
-  open(sink: FeedSink, { types = null, after = null }: FeedRequest = {}): () => void {
+  open(sink: FeedSink, { types, after }: FeedRequest = {}): () => void {
     if (this.#isClosed) {
-      sink.end?.()
+      sink.end()
       return () => {}
     }
-    const start = this.#startPosition(after)
-    const typeFilter = types === null ? null : new Set(types)
-    const { highWaterMark } = this.#options
-    const formatter = { summary: (missed: MissedEvents) => this.#summary(missed), state: () => this.#state() }
-    const reader = new FeedReader(this.#buffer, formatter, sink, start, { types: typeFilter, highWaterMark })
+    const { incarnation } = this
+    // Ignore a cursor that is from another incarnation or ahead of the feed.
+    const hasCursor = after?.incarnation === incarnation && after.sequence <= (this.#latest ?? -1)
+    const position = hasCursor ? after.sequence : this.#latest
+    const resumed = hasCursor && (position === this.#latest || this.#buffer.has(after.sequence + 1))
+    const next = position === null ? null : position + 1
+    const reader: Reader = { sink, types, next, needsState: !resumed, unflushedChars: 0 }
     this.#readers.add(reader)
-    this.#subscribe()
-    reader.send(this.#hello(!start.needsState))
-    reader.flush()
-    this.#removeClosedReaders()
+    clearTimeout(this.#lingerTimer)
+    if (this.#subscription === null) void this.#subscribe()
+    this.#send(
+      reader,
+      this.#line('hello', { incarnation, resumed, at: this.#options.now(), time: Date.now() }),
+    )
+    this.#flush(reader)
     return () => {
-      reader.close()
-      this.#removeClosedReaders()
+      if (this.#readers.delete(reader) && this.#readers.size === 0)
+        this.#lingerTimer = setTimeout(() => this.#unsubscribe(), this.#options.lingerMs).unref()
     }
   }
 
   /** Closes the feed and all its readers. */
   close(): void {
     this.#isClosed = true
-    for (const reader of this.#readers) reader.close()
-    this.#removeClosedReaders()
+    for (const { sink } of this.#readers) sink.end()
+    this.#readers.clear()
     this.#unsubscribe()
   }
 
-  /** Returns a reader's start position. Ignores a cursor that is from another incarnation or ahead of the feed. */
-  #startPosition(after: FeedCursor | null): { readonly next: number | null; readonly needsState: boolean } {
-    const newest = this.#buffer.newest?.sequence
-    const nextSequence = newest === undefined ? null : newest + 1
-    if (after === null || after.incarnation !== this.#options.incarnation)
-      return { next: nextSequence, needsState: true }
-    const next = after.sequence + 1
-    if (nextSequence !== null && next > nextSequence) return { next: nextSequence, needsState: true }
-    const oldest = this.#buffer.oldest?.sequence ?? Infinity
-    return { next, needsState: next < oldest }
-  }
-
-  #subscribe(): void {
-    if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer)
-    this.#lingerTimer = null
-    if (this.#subscription !== null) return
-    const subscription = new AbortController()
-    this.#subscription = subscription
-    void this.#consume(subscription)
-  }
-
-  async #consume(subscription: AbortController): Promise<void> {
+  async #subscribe(): Promise<void> {
+    this.#subscription = new AbortController()
+    const { signal } = this.#subscription
     try {
-      for await (const event of this.#source.events({ buffer: 8192, signal: subscription.signal })) {
-        if (subscription.signal.aborted) return
-        this.#add(event)
-      }
+      for await (const event of this.#source.events({ buffer: 8192, signal }))
+        if (!signal.aborted) this.#add(event)
     } finally {
       // The node has stopped.
-      if (!subscription.signal.aborted) this.close()
+      if (!signal.aborted) this.close()
     }
+  }
+
+  #unsubscribe(): void {
+    this.#subscription?.abort()
+    this.#subscription = null
+    // Later events are not recorded, so a reader could not resume from these.
+    this.#clearBuffer()
+  }
+
+  #clearBuffer(): void {
+    this.#buffer.clear()
+    this.#bufferedChars = 0
+    this.#latest = null
   }
 
   #add(event: NodeEvent): void {
     const { sequence, type } = event
-    const text = JSON.stringify(eventLine(event, this.#limits))
-    this.#buffer.push({ sequence, type, text })
-    for (const reader of this.#readers)
-      // A cursor that is ahead of the feed must not cause new events to be skipped.
-      if (reader.next === null || reader.next > sequence) reader.next = sequence
+    // The node has dropped events. The readers find their next event missing, and receive a summary.
+    if (this.#latest !== sequence - 1) this.#clearBuffer()
+    const text = JSON.stringify({ v: feedVersion, ...toJson(event) })
+    this.#buffer.set(sequence, { type, text })
+    this.#bufferedChars += text.length
+    this.#latest = sequence
     // No event carries the cluster id or the initial configuration.
-    if (this.#wasStarting && this.#status()?.state !== 'starting') {
-      this.#wasStarting = false
-      for (const reader of this.#readers) reader.requestState()
+    const hasStarted = this.#wasStarting && this.#status()?.state !== 'starting'
+    if (hasStarted) this.#wasStarting = false
+    for (const reader of this.#readers) {
+      reader.next ??= sequence
+      reader.needsState ||= hasStarted
+      this.#flush(reader)
     }
-    // Flush before evicting, so that only slow readers miss events.
-    if (this.#buffer.isOverCapacity) for (const reader of this.#readers) reader.flush()
-    for (; this.#buffer.isOverCapacity; this.#buffer.dropOldest()) {
-      const oldest = this.#buffer.oldest?.sequence ?? 0
-      for (const reader of this.#readers) if ((reader.next ?? Infinity) <= oldest) reader.skip()
+    const { maxBufferedEvents, maxBufferedChars } = this.#options
+    while (
+      this.#buffer.size > 1 &&
+      (this.#buffer.size > maxBufferedEvents || this.#bufferedChars > maxBufferedChars)
+    ) {
+      const oldest = sequence - this.#buffer.size + 1
+      this.#bufferedChars -= this.#buffer.get(oldest)?.text.length ?? 0
+      this.#buffer.delete(oldest)
     }
-    for (const reader of this.#readers) reader.flush()
-    this.#removeClosedReaders()
   }
 
-  /** Removes closed readers and starts the linger timer if none remain. */
-  #removeClosedReaders(): void {
-    for (const reader of this.#readers) if (reader.isClosed) this.#readers.delete(reader)
-    if (this.#readers.size > 0 || this.#subscription === null || this.#lingerTimer !== null) return
-    this.#lingerTimer = setTimeout(() => this.#unsubscribe(), this.#options.lingerMs).unref()
+  /** Sends lines until the reader is up to date or its sink is full. */
+  #flush(reader: Reader): void {
+    while (this.#readers.has(reader) && reader.unflushedChars < this.#options.highWaterMark) {
+      const [{ next, types }, latest] = [reader, this.#latest]
+      if (next === null || latest === null || next > latest) {
+        if (reader.needsState) this.#send(reader, this.#state())
+        reader.needsState = false
+        return
+      }
+      const event = this.#buffer.get(next)
+      if (event === undefined) {
+        // The reader continues with the latest event, which may be `fatal`.
+        reader.next = latest
+        reader.needsState = true
+        this.#send(reader, this.#line('summary', { from: next, to: latest - 1 }))
+      } else {
+        reader.next = next + 1
+        if (types?.includes(event.type) ?? true) this.#send(reader, event.text)
+      }
+    }
   }
 
-  #unsubscribe(): void {
-    if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer)
-    this.#lingerTimer = null
-    this.#subscription?.abort()
-    this.#subscription = null
-    // Later events are not recorded, so a reader could not resume from these.
-    this.#buffer.clear()
-  }
-
-  #hello(resumed: boolean): string {
-    const { incarnation, now, time } = this.#options
-    return this.#line({ type: 'hello', incarnation, resumed, at: now(), time: time() })
-  }
-
-  #summary({ from, to, counts, unseen }: MissedEvents): string {
-    return this.#line({ type: 'summary', from, to, missed: Object.fromEntries(counts), unseen })
+  #send(reader: Reader, line: string): void {
+    reader.unflushedChars += line.length
+    reader.sink.write(line, () => {
+      reader.unflushedChars -= line.length
+      this.#flush(reader)
+    })
   }
 
   /** A storage failure must not end the feed before the `fatal` event. */
@@ -192,55 +211,14 @@ export class EventFeed {
   }
 
   #state(): string {
+    const { now, recentEntries } = this.#options
     const status = this.#status()
     if (status?.state === 'starting') this.#wasStarting = true
-    return this.#line({
-      type: 'state',
-      sequence: this.#buffer.newest?.sequence ?? null,
-      at: this.#options.now(),
-      status: toJson(status, this.#limits),
-      entries: toJson(this.#options.recentEntries(), this.#limits),
-    })
+    const entries = toJson(recentEntries())
+    return this.#line('state', { sequence: this.#latest, at: now(), status: toJson(status), entries })
   }
 
-  #line({ type, ...body }: LineBody): string {
+  #line(type: 'hello' | 'state' | 'summary', body: object): string {
     return JSON.stringify({ v: feedVersion, type, node: this.#source.id, ...body })
   }
 }
-
-/** Options of {@link EventFeed}. */
-export interface FeedOptions {
-  /** Maximum number of events buffered for slow or reconnecting readers. */
-  readonly maxBufferedEvents: number
-  /** Maximum total length of the buffered events, in characters. */
-  readonly maxBufferedChars: number
-  /** Number of unflushed characters at which the feed stops writing to a reader. */
-  readonly highWaterMark: number
-  /** Payloads are truncated to this many bytes. */
-  readonly maxBytes: number
-  /** The entry lists of events are truncated to this many entries. */
-  readonly maxEntries: number
-  /** Time in milliseconds for which events are still buffered after the last reader disconnects. */
-  readonly lingerMs: number
-  /** Returns the `entries` of a `state` line. See `trackRecentEntries`. */
-  readonly recentEntries: () => readonly Entry[]
-  /** Identifies this run of the node. Must differ after each restart. */
-  readonly incarnation: string
-  /** Returns monotonic time in milliseconds. Must match the node's clock. */
-  readonly now: () => number
-  /** Returns Unix time in milliseconds. */
-  readonly time: () => number
-}
-
-const defaults = (): FeedOptions => ({
-  maxBufferedEvents: 8192,
-  maxBufferedChars: 4 * 2 ** 20,
-  highWaterMark: 256 * 2 ** 10,
-  maxBytes: 256,
-  maxEntries: 64,
-  lingerMs: 60_000,
-  recentEntries: () => [],
-  incarnation: crypto.randomUUID(),
-  now: () => performance.now(),
-  time: () => Date.now(),
-})

@@ -34,16 +34,16 @@ export type FeedJson<T> = T extends string | number | boolean | null | undefined
             : unknown)
 
 /** The fields common to all lines. */
-export interface FeedHeader {
+interface FeedHeader {
   readonly v: typeof feedVersion
   readonly node: NodeId
 }
 
 /** One event of a node: {@link NodeEvent} in JSON. */
-export type FeedEvent = FeedHeader & FeedJson<NodeEvent>
+type FeedEvent = FeedHeader & FeedJson<NodeEvent>
 
 /** The first line sent to a reader. */
-export interface FeedHello extends FeedHeader {
+interface FeedHello extends FeedHeader {
   readonly type: 'hello'
   /** Identifies this run of the node. Sequence numbers restart with each incarnation. */
   readonly incarnation: string
@@ -71,54 +71,41 @@ export interface FeedState extends FeedHeader {
 }
 
 /** Summarizes events that a slow or reconnecting reader missed. */
-export interface FeedSummary extends FeedHeader {
+interface FeedSummary extends FeedHeader {
   readonly type: 'summary'
   /** The sequence number of the first missed event. */
   readonly from: number
   /** The sequence number of the last missed event. */
   readonly to: number
-  /** The number of missed events by type. */
-  readonly missed: Readonly<Record<string, number>>
-  /** The number of additional missed events whose type is unknown. */
-  readonly unseen: number
 }
 
 /** One line of the feed. */
 export type FeedLine = FeedHello | FeedState | FeedSummary | FeedEvent
 
-/** Truncation limits. */
-export interface JsonLimits {
-  /** Maximum bytes per payload. */
-  readonly maxBytes: number
-  /** Maximum entries per list. */
-  readonly maxEntries: number
-}
-
-export function eventLine(event: NodeEvent, limits: JsonLimits): FeedEvent {
-  return { v: feedVersion, ...toJson(event, limits) }
-}
+/** Payloads are truncated to this many bytes, and entry lists to this many entries. */
+const [maxBytes, maxEntries] = [256, 64]
 
 /** Converts bytes and errors to plain objects, and truncates payloads and entry lists. */
-export function toJson<T>(value: T, limits: JsonLimits): FeedJson<T> {
-  return convert(value, limits) as FeedJson<T>
+export function toJson<T>(value: T): FeedJson<T> {
+  return convert(value) as FeedJson<T>
 }
 
-function convert(value: unknown, limits: JsonLimits): unknown {
+function convert(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Uint8Array) return bytesJson(value, limits.maxBytes)
+  if (value instanceof Uint8Array) return bytesJson(value)
   if (value instanceof Error) return errorJson(value)
-  if (Array.isArray(value)) return value.map((item) => convert(item, limits))
+  if (Array.isArray(value)) return value.map(convert)
   const json: Record<string, unknown> = {}
   for (const [key, item] of Object.entries(value)) {
     if (key === 'entries' && Array.isArray(item)) {
-      json['entries'] = item.slice(0, limits.maxEntries).map((entry) => convert(entry, limits))
+      json['entries'] = item.slice(0, maxEntries).map(convert)
       json['entryCount'] = item.length
-    } else json[key] = convert(item, limits)
+    } else json[key] = convert(item)
   }
   return json
 }
 
-function bytesJson(bytes: Uint8Array, maxBytes: number): BytesJson {
+function bytesJson(bytes: Uint8Array): BytesJson {
   let text = ''
   for (const byte of bytes.subarray(0, maxBytes)) text += String.fromCharCode(byte)
   return { length: bytes.length, base64: btoa(text) }

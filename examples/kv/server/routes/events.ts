@@ -35,8 +35,8 @@ export const eventRoutes: FastifyPluginCallback<{ feed: EventFeed }> = (app, { f
           end: () => client.close(1001, 'feed closed'),
         },
         {
-          types: types?.split(',') ?? null,
-          after: after === undefined ? null : { incarnation, sequence: Number(after) },
+          types: types?.split(','),
+          after: after === undefined ? undefined : { incarnation, sequence: Number(after) },
         },
       )
       client.on('close', unsubscribe)

@@ -1,312 +1,155 @@
-import { EventEmitter } from 'node:events'
+import { EventEmitter, on } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import type { NodeEvent, NodeStatus } from 'quorate'
 import { startTestCluster } from 'quorate/testing'
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { EventFeed, type FeedOptions, type FeedRequest } from '../../feed/event-feed.ts'
-import { type FeedLine, parseFeedLine } from '../../feed/format.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { EventFeed, type FeedRequest } from '../../feed/event-feed.ts'
+import { type FeedLine, parseFeedLine, toJson } from '../../feed/format.ts'
 import { trackRecentEntries } from '../../feed/recent-entries.ts'
 
 /** A node whose events the test emits. */
 class Source {
   readonly id = 7
+  readonly emitter = new EventEmitter()
   sequence = 0
-  isSubscribed = false
   isBroken = false
-  #push: (event: NodeEvent | null) => void = () => {}
 
   status(): NodeStatus {
     if (this.isBroken) throw new Error('the disk is gone')
-    return { role: 'follower', commit: this.sequence } as NodeStatus
+    return { role: 'follower' } as NodeStatus
   }
 
   async *events({ signal }: { readonly signal: AbortSignal }): AsyncGenerator<NodeEvent> {
-    const queue: (NodeEvent | null)[] = []
-    let wake = (): void => {}
-    this.isSubscribed = true
-    this.#push = (event) => {
-      queue.push(event)
-      wake()
-    }
-    signal.addEventListener('abort', () => {
-      this.#push(null)
-    })
-    for (;;) {
-      while (queue.length === 0) await new Promise<void>((resolve) => (wake = resolve))
-      const event = queue.shift() ?? null
-      if (event === null) break
-      yield event
-    }
-    this.isSubscribed = false
+    signal.addEventListener('abort', () => this.emitter.emit('close'))
+    for await (const [event] of on(this.emitter, 'event', { close: ['close'] })) yield event as NodeEvent
   }
 
-  async emit(count: number, type: 'applied' | 'logCommitted' = 'applied'): Promise<void> {
-    for (let i = 0; i < count; i++) {
-      const sequence = ++this.sequence
-      if (this.isSubscribed)
-        this.#push({ type, node: 7, sequence, at: sequence, index: sequence, revision: sequence, term: 1 })
-    }
-    await settle()
-  }
-
-  async emitEvent(event: NodeEvent): Promise<void> {
-    this.#push(event)
-    await settle()
-  }
-
-  async end(): Promise<void> {
-    this.#push(null)
-    await settle()
+  async emit(count: number, type = 'applied'): Promise<void> {
+    for (let i = 0; i < count; i++) this.emitter.emit('event', { type, node: 7, sequence: ++this.sequence })
+    await setImmediate()
   }
 }
 
-const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
-
-/** A reader that applies backpressure while `isReading` is false. */
+/** A reader that flushes its lines only in `read`. */
 class Reader {
   readonly lines: FeedLine[] = []
   isEnded = false
-  isReading = true
-  readonly #written: (() => void)[] = []
   readonly close: () => void
+  readonly #written: (() => void)[] = []
 
   constructor(feed: EventFeed, request?: FeedRequest) {
-    const sink = {
-      write: (line: string, written: () => void) => {
-        this.lines.push(JSON.parse(line) as FeedLine)
-        if (this.isReading) written()
-        else this.#written.push(written)
-      },
-      end: () => {
-        this.isEnded = true
-      },
+    const write = (line: string, written: () => void): void => {
+      this.lines.push(JSON.parse(line) as FeedLine)
+      this.#written.push(written)
     }
-    this.close = feed.open(sink, request)
+    this.close = feed.open({ write, end: () => (this.isEnded = true) }, request)
   }
 
-  /** Resumes reading. */
-  read(): void {
-    this.isReading = true
-    for (const written of this.#written.splice(0)) written()
-  }
-
-  /** The received lines in short form. */
-  get summary(): string {
+  /** Reads until the feed has nothing more to send. Returns all lines in short form. */
+  read(): string {
+    while (this.#written.length > 0) this.#written.shift()?.()
     const words = this.lines.map((line) => {
+      if (line.type === 'hello') return line.resumed ? 'resumed' : 'hello'
       if (line.type === 'summary') return `missed ${line.from}-${line.to}`
-      return 'sequence' in line ? `${line.type === 'state' ? 'state ' : ''}${line.sequence}` : line.type
+      return `${line.type === 'state' ? 'state ' : ''}${line.sequence}`
     })
     return words.join(', ')
   }
 }
 
-const options: Partial<FeedOptions> = {
-  incarnation: 'a',
-  now: () => 5,
-  time: () => 1000,
-  maxBufferedEvents: 10,
-}
-
-afterEach(() => {
-  vi.useRealTimers()
-})
-
-async function started(
-  more: Partial<FeedOptions> = {},
-): Promise<{ source: Source; feed: EventFeed; first: Reader }> {
+/** Starts a feed whose first reader has received the events 1 to 4. */
+async function start(options: ConstructorParameters<typeof EventFeed>[1] = {}) {
   const source = new Source()
-  const feed = new EventFeed(source, { ...options, ...more })
+  const feed = new EventFeed(source, { maxBufferedEvents: 4, ...options })
   const first = new Reader(feed)
-  await settle()
-  return { source, feed, first }
+  await source.emit(4)
+  expect(first.read()).toBe('hello, state null, 1, 2, 3, 4')
+  first.lines.length = 0
+  const resume = (sequence: number, incarnation: string = feed.incarnation) =>
+    new Reader(feed, { after: { incarnation, sequence } })
+  return { source, feed, first, resume }
 }
 
-test('a reader receives a hello, the state, and then each event in order', async () => {
-  const { source, first } = await started()
-  await source.emit(3)
-  expect(first.summary).toBe('hello, state null, 1, 2, 3')
-  expect(first.lines[0]).toEqual({
-    v: 1,
-    type: 'hello',
-    node: 7,
-    incarnation: 'a',
-    resumed: false,
-    at: 5,
-    time: 1000,
-  })
-})
-
-test.each([{ maxBufferedEvents: 0 }, { maxBufferedChars: 0 }])(
-  'a feed without a buffer (%o) serves readers that keep up',
-  async (more) => {
-    const { source, first } = await started(more)
-    await source.emit(3)
-    expect(first.summary).toBe('hello, state null, 1, 2, 3')
-  },
-)
-
-test('a new reader starts at the latest event', async () => {
-  const { source, feed } = await started()
-  await source.emit(3)
-  const second = new Reader(feed)
-  await source.emit(1)
-  expect(second.summary).toBe('hello, state 3, 4')
-  expect(second.lines[1]).toMatchObject({ status: { role: 'follower', commit: 3 } })
-})
-
-test('a reader that resumes within the buffer misses nothing', async () => {
-  const { source, feed, first } = await started()
-  await source.emit(4)
+test.each([
+  ['the latest event', 8, undefined, 'resumed, 9'],
+  ['a buffered event', 4, undefined, 'resumed, 5, 6, 7, 8, 9'],
+  ['a dropped event', 3, undefined, 'hello, missed 4-7, 8, state 8, 9'],
+  ['a future event', Number.MAX_SAFE_INTEGER, undefined, 'hello, state 8, 9'],
+  ['an event of another incarnation', 6, 'other', 'hello, state 8, 9'],
+])('a reader resumes after %s', async (_, sequence, incarnation, expected) => {
+  const { source, first, resume } = await start()
   first.close()
   await source.emit(4)
-  const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
+  const reader = resume(sequence, incarnation)
   await source.emit(1)
-  expect(back.summary).toBe('hello, 5, 6, 7, 8, 9')
-  expect(back.lines[0]).toMatchObject({ resumed: true })
+  expect(reader.read()).toBe(expected)
 })
 
-test('a reader that resumes too late receives a summary, the buffered events and the state', async () => {
-  const { source, feed, first } = await started()
-  await source.emit(4)
-  first.close()
-  await source.emit(20)
-  const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
-  await source.emit(1)
-  expect(back.summary).toBe('hello, missed 5-14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, state 24, 25')
-  expect(back.lines[0]).toMatchObject({ resumed: false })
-  expect(back.lines[1]).toMatchObject({ missed: {}, unseen: 10 })
-})
-
-test('a cursor from another incarnation does not resume', async () => {
-  const { source, feed } = await started()
-  await source.emit(4)
-  const back = new Reader(feed, { after: { incarnation: 'b', sequence: 2 } })
-  expect(back.summary).toBe('hello, state 4')
-  expect(back.lines[0]).toMatchObject({ resumed: false, incarnation: 'a' })
-})
-
-test('a cursor beyond the latest event does not resume', async () => {
-  const { source, feed } = await started()
-  const early = new Reader(feed, { after: { incarnation: 'a', sequence: 1_000_000 } })
-  await source.emit(4)
-  const late = new Reader(feed, { after: { incarnation: 'a', sequence: Number.MAX_SAFE_INTEGER } })
-  await source.emit(1)
-  expect(early.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
-  expect(late.summary).toBe('hello, state 4, 5')
-})
-
-test('a slow reader receives the buffered events', async () => {
-  const { source, first } = await started({ highWaterMark: 1 })
-  first.isReading = false
-  await source.emit(5)
-  expect(first.summary).toBe('hello, state null, 1')
-  first.read()
-  expect(first.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
-})
-
-test('a reader that falls behind the buffer receives a summary and the state', async () => {
-  const { source, first } = await started({ highWaterMark: 1 })
-  first.isReading = false
-  await source.emit(8)
-  await source.emit(4, 'logCommitted')
-  await source.emit(8)
-  first.read()
-  await source.emit(1)
-  expect(first.summary).toBe('hello, state null, 1, missed 2-20, state 20, 21')
-  expect(first.lines[3]).toMatchObject({ missed: { applied: 15, logCommitted: 4 }, unseen: 0 })
-})
-
-test('a slow reader does not delay other readers', async () => {
-  const { source, feed, first } = await started({ highWaterMark: 1 })
-  const stuck = new Reader(feed)
-  stuck.isReading = false
-  await source.emit(30)
-  expect(first.lines.length).toBe(2 + 30)
-  expect(stuck.lines.length).toBe(3)
+test.each([
+  [{}, 5, '5, 6, 7, 8, 9'],
+  [{}, 6, '5, missed 6-9, 10, state 10'],
+  [{ maxBufferedEvents: 100, maxBufferedChars: 200 }, 6, '5, missed 6-9, 10, state 10'],
+])('with %o, a reader stalls for %i events and does not delay another', async (limits, count, expected) => {
+  const { source, feed, first } = await start({ highWaterMark: 1, ...limits })
+  const other = new Reader(feed)
+  for (let i = 0; i < count; i++) {
+    other.read()
+    await source.emit(1)
+  }
+  expect([first.lines.length, other.lines.length]).toEqual([1, 2 + count])
+  expect(first.read()).toBe(expected)
 })
 
 test('filters by type without reporting gaps, and ignores unknown types', async () => {
-  const { source, feed } = await started()
-  const some = new Reader(feed, { types: ['logCommitted', 'tea'] })
-  await source.emit(2)
-  await source.emit(1, 'logCommitted')
-  await source.emit(1)
-  expect(some.summary).toBe('hello, state null, 3')
+  const { source, feed } = await start()
+  const reader = new Reader(feed, { types: ['logCommitted', 'tea'] })
+  for (const type of ['applied', 'logCommitted', 'applied']) await source.emit(1, type)
+  expect(reader.read()).toBe('hello, state 4, 6')
 })
 
-test('events that the node dropped are reported as unseen', async () => {
-  const { source, first } = await started()
-  await source.emit(1)
+test('reports the events that the node dropped', async () => {
+  const { source, first } = await start()
   source.sequence += 5
   await source.emit(1)
-  expect(first.summary).toBe('hello, state null, 1, missed 2-6, 7, state 7')
-  expect(first.lines[3]).toMatchObject({ missed: {}, unseen: 5 })
+  expect(first.read()).toBe('missed 5-9, 10, state 10')
 })
 
 test('unsubscribes lingerMs after the last reader has closed', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-  const { source, feed, first } = await started({ lingerMs: 1000 })
-  await source.emit(3)
+  onTestFinished(() => void vi.useRealTimers())
+  const { source, first, resume } = await start({ lingerMs: 1000 })
   first.close()
   vi.advanceTimersByTime(900)
-  const second = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
-  second.close()
-  expect(second.lines[0]).toMatchObject({ resumed: true })
-  vi.advanceTimersByTime(1000)
-  await settle()
-  expect(source.isSubscribed).toBe(false)
+  resume(4).close()
+  vi.advanceTimersByTime(900)
+  expect(source.emitter.listenerCount('event')).toBe(1)
+  vi.advanceTimersByTime(100)
+  expect(source.emitter.listenerCount('event')).toBe(0)
   await source.emit(10)
-  // The next event reveals the gap.
-  const third = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
-  await settle()
+  const late = resume(4)
   await source.emit(1)
-  expect(third.summary).toBe('hello, state null, missed 4-13, 14, state 14')
+  expect(late.read()).toBe('hello, state null, 15')
 })
 
-test('delivers the last event and ends when the node stops', async () => {
-  const { source, feed, first } = await started()
+test('delivers the last event after a storage failure, and ends when the node stops', async () => {
+  const { source, feed } = await start()
+  source.isBroken = true
+  const reader = new Reader(feed)
+  await source.emit(1, 'fatal')
+  source.emitter.emit('close')
+  await setImmediate()
+  expect(reader).toMatchObject({ isEnded: true, lines: [{}, { status: null }, { type: 'fatal' }] })
+  expect(new Reader(feed)).toMatchObject({ isEnded: true, lines: [] })
+})
+
+test('truncates payloads, entry lists and error messages', () => {
+  const entries = Array.from({ length: 65 }, () => ({ data: Buffer.alloc(257, 0xff) }))
   const error = Object.assign(new Error('x'.repeat(5000)), { code: 'ERR_STORAGE' })
-  source.isBroken = true
-  await source.emitEvent({ type: 'fatal', node: 7, sequence: 1, at: 1, error })
-  await source.end()
-  expect(first.lines.at(-1)).toMatchObject({
-    type: 'fatal',
+  const data = { length: 257, base64: Buffer.alloc(256, 0xff).toString('base64') }
+  expect(toJson({ entries, error })).toMatchObject({
+    entries: { length: 64, 0: { data } },
+    entryCount: 65,
     error: { name: 'Error', message: 'x'.repeat(1000), code: 'ERR_STORAGE' },
-  })
-  expect(first.isEnded).toBe(true)
-  const late = new Reader(feed)
-  expect(late).toMatchObject({ isEnded: true, lines: [] })
-})
-
-test('the state is null if the storage has failed', async () => {
-  const { source, feed } = await started()
-  source.isBroken = true
-  expect(new Reader(feed).lines[1]).toMatchObject({ type: 'state', status: null })
-})
-
-test('truncates payloads and entry lists, and reports their length', async () => {
-  const { source, first } = await started({ maxBytes: 4, maxEntries: 2 })
-  const entries = [1, 2, 3].map((index) => ({
-    type: 'EntryNormal' as const,
-    term: 1,
-    index,
-    data: new Uint8Array([255, 0, 128, 7, 9]),
-  }))
-  const message = {
-    type: 'MsgApp' as const,
-    from: 7,
-    to: 2,
-    term: 1,
-    session: null,
-    prevLogIndex: 0,
-    prevLogTerm: 0,
-    commit: 0,
-    entries,
-  }
-  await source.emitEvent({ type: 'messageSent', node: 7, sequence: 1, at: 1, message })
-  const entry = { type: 'EntryNormal', term: 1, index: 1, data: { length: 5, base64: '/wCABw==' } }
-  expect(first.lines.at(-1)).toMatchObject({
-    v: 1,
-    message: { type: 'MsgApp', entryCount: 3, entries: [entry, { ...entry, index: 2 }] },
   })
 })
 
@@ -321,7 +164,7 @@ test('streams the state and the events of a RaftNode', async () => {
   const node = await (await startCluster(1)).leader()
   const feed = new EventFeed(node, { recentEntries: trackRecentEntries(node, 2) })
   for (const command of ['a', 'b', 'c']) await node.propose(command)
-  await settle()
+  await setImmediate()
   const reader = new Reader(feed)
   await node.propose('d')
   const index = node.status().applied

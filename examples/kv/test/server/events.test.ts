@@ -46,21 +46,16 @@ test('drops events for a slow client and accounts for them in a summary', async 
   const { emit, connect } = await serve()
   const socket = await connect()
   socket.pause()
-  const totals = { received: 0, missed: 0, unseen: 0 }
+  const totals = { received: 0, missed: 0 }
   let hasStateAfterSummary = false
   socket.on('message', (text: Buffer) => {
     const line = JSON.parse(text.toString()) as FeedLine
     if (line.type === 'logAppended') totals.received++
     if (line.type === 'state' && totals.missed > 0) hasStateAfterSummary = true
-    if (line.type === 'summary') {
-      totals.missed += line.missed['logAppended'] ?? 0
-      totals.unseen += line.unseen
-    }
+    if (line.type === 'summary') totals.missed += line.to - line.from + 1
   })
 
   for (let sequence = 1; sequence <= count; sequence++) {
-    // Ten events never reach the feed.
-    if (sequence === 1000) sequence += 10
     const entries = [{ type: 'EntryNormal' as const, term: 1, index: sequence, data }]
     emit({
       type: 'logAppended',
@@ -76,9 +71,8 @@ test('drops events for a slow client and accounts for them in a summary', async 
   }
   socket.resume()
 
-  await expect.poll(() => totals.received + totals.missed + totals.unseen, { timeout: 20_000 }).toBe(count)
+  await expect.poll(() => totals.received + totals.missed, { timeout: 20_000 }).toBe(count)
   expect(totals.missed).toBeGreaterThan(count / 4)
-  expect(totals.unseen).toBe(10)
   await expect.poll(() => hasStateAfterSummary).toBe(true)
 })
 
