@@ -1,6 +1,7 @@
 /** The command line of `npm run bench`. See docs/performance.md. */
 
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { Option } from 'commander'
+import { createProgram, integerArg } from '../examples/arguments.ts'
 import { UnavailableError } from '../test/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
 import { coreLibraryNames } from './core/libraries.ts'
@@ -11,9 +12,7 @@ import { libraryNames } from './node/libraries.ts'
 import { workloadNames } from './node/throughput.ts'
 import { type Benchmark, describeMachine, formatJson, formatTables, reportTargets } from './report.ts'
 
-const program = new Command('npm run bench --')
-  .option('--json', 'print one JSON object per result')
-  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+const program = createProgram('npm run bench --').option('--json', 'print one JSON object per result')
 
 async function run<Result extends object>(benchmark: Benchmark<Result>): Promise<void> {
   const { json } = program.opts<{ json?: true }>()
@@ -35,11 +34,6 @@ async function run<Result extends object>(benchmark: Benchmark<Result>): Promise
 
 function listOption(flags: string, description: string, choices: readonly string[]): Option {
   return new Option(flags, description).choices(choices).default(choices, 'all')
-}
-
-function positiveInteger(text: string): number {
-  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('Expected a positive integer.')
-  return Number(text)
 }
 
 const advisoryHelp = '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.'
@@ -64,16 +58,16 @@ program
   .addOption(
     listOption('--libraries <names...>', 'libraries in idle and throughput', ['quorate', 'dragonboat']),
   )
-  .option('--groups <count>', 'number of groups; scale also runs ten times as many', positiveInteger, 1000)
-  .option('--in-flight <count>', 'proposals in flight in throughput and failover', positiveInteger, 1024)
+  .option('--groups <count>', 'number of groups; scale also runs ten times as many', integerArg(1), 1000)
+  .option('--in-flight <count>', 'proposals in flight in throughput and failover', integerArg(1), 1024)
   .option(
     '--heartbeat-ms <ms>',
     'heartbeat interval in throughput; the election timeout is ten times as long',
-    positiveInteger,
+    integerArg(1),
     500,
   )
   .option('--baseline <git ref>', 'in scale, also compare quorate with its build at this commit')
-  .option('--dragonboat-shards <count>', 'log store and execution shards (default: 16)', positiveInteger)
+  .option('--dragonboat-shards <count>', 'log store and execution shards (default: 16)', integerArg(1))
   .option('--profile <directory>', 'write CPU profiles of the quorate processes')
   .option('--quick', 'use fewer and shorter turns')
   .addHelpText('after', advisoryHelp)

@@ -1,45 +1,36 @@
 /** Entry point of `npm run console`. */
 
 import { createInterface } from 'node:readline'
-
+import { createProgram, exitOnClosedPipe, integerArg, seedArg } from '../arguments.ts'
 import { pluralize } from '../scenarios/format.ts'
-import { parseOptions, usage } from './options.ts'
 import { runScript } from './script.ts'
 import { Session } from './session.ts'
 import { Prompt, runTerminal } from './terminal.ts'
 
-const { stdin, stdout, stderr } = process
+const { nodes, seed, tickMs } = createProgram('npm run console --')
+  .description(
+    'An interactive in-memory Raft cluster; type `help` in it for its commands. In a terminal it ticks in real time. With input from a file or pipe, it runs each line and then ticks until the cluster is idle.',
+  )
+  .option('--nodes <count>', 'cluster size, 1 to 9', integerArg(1, 9), 3)
+  .option('--seed <integer>', 'random seed; the same seed and script reproduce a session', seedArg, 9)
+  .option('--tick-ms <ms>', 'tick interval in a terminal', integerArg(1, 10_000), 100)
+  .addHelpText(
+    'after',
+    '\nExit code: 0 on success, 1 if a command in a script fails, 2 if the arguments are invalid.',
+  )
+  .parse()
+  .opts<{ nodes: number; seed: number; tickMs: number }>()
 
-// Exit quietly when the reader closes the pipe, as `head` does.
-stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error
-  process.exit()
-})
+exitOnClosedPipe()
+const { stdin, stdout } = process
+const isTerminal = stdin.isTTY && stdout.isTTY
+const prompt = new Prompt(stdout)
+const print = (line: string): void => (isTerminal ? prompt.print(line) : void stdout.write(`${line}\n`))
+const session = new Session(nodes, seed, print)
+print(`${pluralize(nodes, 'node')}, seed ${seed}; 'help' lists the commands`)
 
-async function run(nodes: number, seed: number, tickMs: number): Promise<number> {
-  const isTerminal = stdin.isTTY && stdout.isTTY
-  const prompt = new Prompt(stdout)
-  const print = (line: string): void => {
-    if (isTerminal) prompt.print(line)
-    else stdout.write(`${line}\n`)
-  }
-  const printError = (line: string): void => {
-    stderr.write(`${line}\n`)
-  }
-  const session = new Session(nodes, seed, print)
-  print(`${pluralize(nodes, 'node')}, seed ${seed}; 'help' lists the commands`)
-  if (!isTerminal) {
-    const lines = createInterface({ input: stdin, crlfDelay: Infinity })
-    return (await runScript(session, lines, { print, printError })) === 0 ? 0 : 1
-  }
-  await runTerminal(session, prompt, { input: stdin, output: stdout, tickMs })
-  return 0
+if (isTerminal) await runTerminal(session, prompt, { input: stdin, output: stdout, tickMs })
+else {
+  const lines = createInterface({ input: stdin, crlfDelay: Infinity })
+  if ((await runScript(session, lines, { print, printError: console.error })) > 0) process.exitCode = 1
 }
-
-const options = parseOptions(process.argv.slice(2))
-if (options.kind === 'help') {
-  for (const line of usage) stdout.write(`${line}\n`)
-} else if (options.kind === 'error') {
-  stderr.write(`error: ${options.message}\n`)
-  process.exitCode = 2
-} else process.exitCode = await run(options.nodes, options.seed, options.tickMs)

@@ -1,9 +1,10 @@
 /** Entry point of `npm run kv`. */
 
 import packageJson from '../../package.json' with { type: 'json' }
+import { createProgram } from '../arguments.ts'
 import { addKeyCommands } from './cli/keys.ts'
 import { addGlobalOptions } from './cli/options.ts'
-import { createProgram, runProgram } from './cli/program.ts'
+import { runProgram } from './cli/program.ts'
 import { addStartCommand } from './cli/start.ts'
 import { addStatusCommand } from './cli/status.ts'
 import { addUpCommand } from './cli/up.ts'

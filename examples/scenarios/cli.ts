@@ -1,13 +1,14 @@
 /** The demo command, independent of `process` so that tests can call it directly. */
 
+import { Argument, Command, CommanderError, Option } from 'commander'
 import { RaftError } from 'quorate'
-
+import { integerArg, seedArg } from '../arguments.ts'
+import { formatTable } from './format.ts'
 import { jsonOutput } from './output/json.ts'
-import { helpText, listText, parseOptions } from './options.ts'
-import { runInRealTime } from './real-time.ts'
-import { type Output, runScenario, type Scenario } from './scenario.ts'
 import { type Colorize, textOutput, type Write } from './output/text.ts'
 import { verboseOutput } from './output/verbose.ts'
+import { runInRealTime } from './real-time.ts'
+import { runScenario, type Scenario } from './scenario.ts'
 
 export interface Terminal {
   readonly out: Write
@@ -15,42 +16,89 @@ export interface Terminal {
   readonly colorize: Colorize
 }
 
-/** Runs the demo. Returns the exit code: 0 on success, 1 if the scenario fails, 2 for invalid arguments. */
-export function runCli(
+interface Options {
+  readonly nodes?: number
+  readonly seed: number
+  readonly verbose?: true
+  readonly json?: true
+  readonly realTime?: true
+  readonly data?: string
+  readonly list?: true
+}
+
+type Scenarios = readonly [Scenario, ...Scenario[]]
+
+/** With this seed and the default cluster sizes, only the split-vote scenario has a split vote. */
+const defaultSeed = 11
+
+const notes = `§5.2 cites "In Search of an Understandable Consensus Algorithm", extended version (raft.github.io).
+thesis §9.6 cites Ongaro’s dissertation.
+
+Exit code: 0 if all checks pass, 1 if a check fails, 2 if the arguments are invalid.`
+
+/** Runs the demo, and returns the exit code. */
+export async function runCli(
   args: readonly string[],
-  scenarios: readonly [Scenario, ...Scenario[]],
+  scenarios: Scenarios,
   terminal: Terminal,
-): 0 | 1 | 2 | Promise<0 | 1> {
-  const options = parseOptions(args, scenarios)
-  switch (options.kind) {
-    case 'error':
-      terminal.error(`error: ${options.message}`)
-      return 2
-    case 'help':
-      for (const line of helpText(scenarios)) terminal.out(line)
-      return 0
-    case 'list':
-      for (const line of listText(scenarios)) terminal.out(line)
-      return 0
-    case 'real-time':
-      return runInRealTime(options.nodes, options.directory, terminal.out).then(
-        () => 0,
-        (error: unknown) => {
-          if (!(error instanceof RaftError)) throw error
-          terminal.error(`error: ${error.message}`)
-          return 1
-        },
-      )
-    case 'run': {
-      const output = createOutput(options.output, terminal)
-      return runScenario(options.scenario, options.nodes, options.seed, output).passed ? 0 : 1
-    }
-    default:
-      return options satisfies never
+): Promise<0 | 1 | 2> {
+  const names = scenarios.map(({ name }) => name)
+  const program = new Command('npm run demo --')
+    .description('Runs a scenario on an in-memory Raft cluster.')
+    .addArgument(new Argument('[scenario]').choices(names).default(names[0]))
+    .option('--nodes <count>', 'cluster size; the allowed sizes depend on the scenario', integerArg(1, 9))
+    .option('--seed <integer>', 'random seed; the same seed reproduces a run', seedArg, defaultSeed)
+    .option('--verbose', 'log every state change, message, vote and commit')
+    .addOption(new Option('--json', 'print every event as a line of JSON').conflicts('verbose'))
+    .addOption(realTimeOption('--real-time', 'run the basic scenario with one task per node, on real timers'))
+    .addOption(
+      realTimeOption('--data <directory>', 'the same, with logs in files that the next run continues'),
+    )
+    .option('--list', 'list the scenarios')
+    .addHelpText('after', `\nScenarios:\n${formatScenarios(scenarios)}\n\n${notes}`)
+    .configureOutput({
+      writeOut: (text) => terminal.out(text.trimEnd()),
+      writeErr: (text) => terminal.error(text.trimEnd()),
+    })
+    .exitOverride()
+  try {
+    return await run(program.parse(args, { from: 'user' }), scenarios, terminal)
+  } catch (error) {
+    if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2
+    if (!(error instanceof RaftError)) throw error
+    terminal.error(`error: ${error.message}`)
+    return 1
   }
 }
 
-function createOutput(kind: 'text' | 'verbose' | 'json', { out, error, colorize }: Terminal): Output {
-  if (kind === 'json') return jsonOutput(out, error)
-  return kind === 'verbose' ? verboseOutput(out, colorize) : textOutput(out, colorize)
+async function run(
+  program: Command,
+  scenarios: Scenarios,
+  { out, error, colorize }: Terminal,
+): Promise<0 | 1> {
+  const scenario = scenarios.find(({ name }) => name === program.args[0]) ?? scenarios[0]
+  const { default: defaultNodes, allowed, reason } = scenario.nodes
+  const { nodes = defaultNodes, seed, verbose, json, realTime, data, list } = program.opts<Options>()
+  if (!allowed.includes(nodes))
+    program.error(
+      `error: --nodes of ${scenario.name} must be one of ${allowed.join(', ')} (${reason}), got ${nodes}`,
+    )
+  if (list) out(formatScenarios(scenarios))
+  else if (realTime || data !== undefined) {
+    if (scenario !== scenarios[0]) program.error('error: --real-time and --data run only the basic scenario')
+    await runInRealTime(nodes, data, out)
+  } else {
+    const output = json ? jsonOutput(out, error) : (verbose ? verboseOutput : textOutput)(out, colorize)
+    if (!runScenario(scenario, nodes, seed, output).passed) return 1
+  }
+  return 0
+}
+
+function realTimeOption(flags: string, description: string): Option {
+  return new Option(flags, description).conflicts(['seed', 'verbose', 'json'])
+}
+
+function formatScenarios(scenarios: Scenarios): string {
+  const rows = scenarios.map(({ name, summary }) => [name, summary])
+  return formatTable(rows, '  ').join('\n')
 }

@@ -2,17 +2,13 @@
 
 import { styleText } from 'node:util'
 
+import { exitOnClosedPipe } from '../arguments.ts'
 import { runCli } from './cli.ts'
 import { scenarios } from './scenarios/index.ts'
 
 const { stdout, stderr } = process
 
-// Exit quietly when the reader closes the pipe, as `head` does.
-stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error
-  process.exit()
-})
-
+exitOnClosedPipe()
 process.exitCode = await runCli(process.argv.slice(2), scenarios, {
   out: (line) => stdout.write(`${line}\n`),
   error: (line) => stderr.write(`${line}\n`),

@@ -3,16 +3,16 @@
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { Option } from 'commander'
+import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
 import {
   basePortOption,
   electionOption,
   heartbeatOption,
-  integerArg,
   positiveNumberArg,
   secretVariable,
   type TimingOptions,
 } from '../../examples/kv/cli/options.ts'
-import { createProgram, runProgram } from '../../examples/kv/cli/program.ts'
+import { runProgram } from '../../examples/kv/cli/program.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
@@ -65,7 +65,7 @@ await runProgram(
     .option(
       '--seed <integer>',
       'random seed; timing still varies between runs',
-      integerArg(0, 2 ** 32 - 1),
+      seedArg,
       Date.now() % 1_000_000,
     )
     .addOption(basePortOption(8400))

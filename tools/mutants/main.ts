@@ -6,7 +6,8 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { ArgumentError, parseFlags, parseInteger } from '../../examples/arguments.ts'
+import { Argument } from 'commander'
+import { createProgram, integerArg } from '../../examples/arguments.ts'
 import type { SimulatorName } from '../sim/simulators.ts'
 import { fullStackMutants, hostMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
 import { bundle, InvalidMutantError } from './inject.ts'
@@ -14,29 +15,19 @@ import type { Detection } from './search.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-const usage = `Usage: npm run mutants -- [MUTANT...] [--bases N] [--seeds N] [--seconds T] [--workers W] [--shrink]
-
-Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
+const description = `Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
 Mutants in the core run under the RawNode simulator, and those in RaftNode and the WAL (N*, W*) under the full-stack one.
 Mutants in RaftHost, quiescence and the shared WAL (H*) run under the full-stack simulator with hosts.
 Mutants in code that no simulator reaches, such as the TCP transport (T*), run once against the tests of that component.
 
-  --bases N     searches per mutant, each from a different base seed (default: 20, or 1 for the full stack)
-  --seeds N     maximum seeds per search (default: 2000, or 1000 for the full stack)
-  --seconds T   simulated seconds of fault injection per seed (default: 10)
-  --workers W   parallel processes (default: one per core)
-  --shrink      shrink each failing run and report its number of events
-
 Exit code: 0 if every search detected its mutant, 1 if a mutant survived, 2 for invalid arguments or an invalid mutant.`
 
 interface Options {
-  readonly help: boolean
-  readonly selected: typeof mutants
-  readonly bases: number | null
-  readonly seeds: number | null
+  readonly bases?: number
+  readonly seeds?: number
   readonly seconds: number
   readonly workers: number
-  readonly shrink: boolean
+  readonly shrink?: true
 }
 
 interface VitestReport {
@@ -51,25 +42,35 @@ interface VitestReport {
   }[]
 }
 
-process.exitCode = await main()
+const command = createProgram('npm run mutants --')
+  .description(description)
+  .addArgument(new Argument('[mutants...]').choices(mutants.map(({ id }) => id)))
+  .option('--bases <count>', 'searches per mutant (default: 20, or 1 for the full stack)', integerArg(1))
+  .option(
+    '--seeds <count>',
+    'maximum seeds per search (default: 2000, or 1000 for the full stack)',
+    integerArg(1),
+  )
+  .option('--seconds <count>', 'simulated seconds of fault injection per seed', integerArg(1), 10)
+  .option('--workers <count>', 'parallel processes', integerArg(1), availableParallelism())
+  .option('--shrink', 'shrink each failing run and report its number of events')
+  .parse()
 
-async function main(): Promise<0 | 1 | 2> {
+process.exitCode = await main(command.args, command.opts<Options>())
+
+async function main(ids: readonly string[], options: Options): Promise<0 | 1 | 2> {
+  const selected = mutants.filter(({ id }) => ids.length === 0 || ids.includes(id))
   const tempDir = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
   try {
-    const options = parseOptions(process.argv.slice(2))
-    if (options.help) {
-      print(usage)
-      return 0
-    }
     printRow('mutant', 'detected', 'median', 'max', 'events', 'detected by', 'description')
     let killed = 0
     const allEventCounts: number[] = []
-    for (const mutant of options.selected) {
+    for (const mutant of selected) {
       if ('suites' in mutant) {
         const failedTest = runSuites(mutant, tempDir)
         printRow(mutant.id, failedTest === null ? '0/1' : '1/1', '-', '-', '-', 'test', mutant.description)
         if (failedTest === null) continue
-        print(`        ${failedTest}`)
+        console.log(`        ${failedTest}`)
         killed++
       } else {
         const search = searchFor(mutant, options)
@@ -89,45 +90,16 @@ async function main(): Promise<0 | 1 | 2> {
         if (detections.length === search.bases) killed++
       }
     }
-    if (allEventCounts.length > 0) print(`shrunk to ${formatMedian(allEventCounts)} events (median)`)
-    print(`${killed} of ${options.selected.length} mutants detected in every search`)
-    return killed === options.selected.length ? 0 : 1
+    if (allEventCounts.length > 0) console.log(`shrunk to ${formatMedian(allEventCounts)} events (median)`)
+    console.log(`${killed} of ${selected.length} mutants detected in every search`)
+    return killed === selected.length ? 0 : 1
   } catch (error) {
-    if (!(error instanceof InvalidMutantError || error instanceof ArgumentError)) throw error
+    if (!(error instanceof InvalidMutantError)) throw error
     process.stderr.write(`error: ${error.message}\n`)
     return 2
   } finally {
     rmSync(tempDir, { recursive: true })
   }
-}
-
-function parseOptions(args: readonly string[]): Options {
-  const options = {
-    bases: { type: 'string' },
-    seeds: { type: 'string' },
-    seconds: { type: 'string', default: '10' },
-    workers: { type: 'string', default: `${availableParallelism()}` },
-    shrink: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  } as const
-  const { values, positionals } = parseFlags(args, options, { allowPositionals: true })
-  const ids = mutants.map(({ id }) => id)
-  const unknown = positionals.find((id) => !ids.includes(id))
-  if (unknown !== undefined)
-    throw new ArgumentError(`Unknown mutant '${unknown}'; the mutants are ${ids.join(' ')}`)
-  return {
-    help: values.help,
-    selected: positionals.length === 0 ? mutants : mutants.filter(({ id }) => positionals.includes(id)),
-    bases: values.bases === undefined ? null : parseCount('--bases', values.bases),
-    seeds: values.seeds === undefined ? null : parseCount('--seeds', values.seeds),
-    seconds: parseCount('--seconds', values.seconds),
-    workers: parseCount('--workers', values.workers),
-    shrink: values.shrink,
-  }
-}
-
-function parseCount(name: string, text: string): number {
-  return parseInteger(name, text, 1, 9_999_999)
 }
 
 interface Search {
@@ -206,9 +178,5 @@ function formatMedian(values: readonly number[]): string {
 
 function printRow(...cells: readonly string[]): void {
   const widths = [7, 9, 7, 6, 7, 28]
-  print(cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' '))
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`)
+  console.log(cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' '))
 }

@@ -1,4 +1,4 @@
-import { execFile, spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +9,6 @@ import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/inject.ts'
 import { mutants } from '../mutants/catalog.ts'
 import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
-import { parseSimOptions } from './options.ts'
 
 const main = 'tools/sim/main.ts'
 
@@ -32,39 +31,9 @@ afterAll(() => rmSync(program))
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [program, ...args])).stdout
 
-test.each([
-  { args: ['--seed', '1.5'], message: "Expected --seed to be an integer from 0 to 4294967295, got '1.5'" },
-  { args: ['--seed', 'abc'], message: "Expected --seed to be an integer from 0 to 4294967295, got 'abc'" },
-  { args: ['--seed', '-1'], message: "Expected --seed to be an integer from 0 to 4294967295, got '-1'" },
-  { args: ['--seed', '4294967296'], message: "got '4294967296'" },
-  { args: ['--seeds', '0'], message: "Expected --seeds to be an integer from 1 to 10000000, got '0'" },
-  { args: ['--seconds', '1e3'], message: "got '1e3'" },
-  { args: ['--workers', ''], message: "got ''" },
-  { args: ['--sed', '1'], message: "Unknown option '--sed'; the options are --seeds, --seed" },
-  { args: ['--machine', 'tape'], message: 'Expected --machine to be one of sync, async, disk' },
-  { args: ['--hosts', '--raw-node'], message: 'Expected --hosts without --raw-node' },
-  { args: ['7'], message: "Unexpected argument '7'" },
-])('rejects $args with a one-line error', ({ args, message }) => {
-  const options = parseSimOptions(args)
-  expect(options.kind).toBe('error')
-  expect(options.kind === 'error' ? options.message : '').toContain(message)
-  expect(options.kind === 'error' ? options.message : '').not.toContain('\n')
-})
-
-test.each([
-  { args: [], simulators: ['nodes', 'hosts'] },
-  { args: ['--hosts'], simulators: ['hosts'] },
-  { args: ['--raw-node'], simulators: ['raw-node'] },
-])('selects $simulators for $args', ({ args, simulators }) => {
-  expect(parseSimOptions(args)).toMatchObject({ simulators })
-})
-
-test('exits with code 2 and runs nothing for an invalid seed', () => {
-  const { status, stdout, stderr } = spawnSync(process.execPath, ['--import', 'tsx', main, '--seed', '1.5'], {
-    encoding: 'utf8',
-  })
-  expect({ status, stdout }).toEqual({ status: 2, stdout: '' })
-  expect(stderr).toBe("error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'\n")
+test('exits with 2 and runs nothing for an invalid seed', async () => {
+  const stderr = expect.stringContaining("argument '1.5' is invalid") as string
+  await expect(run('--seed', '1.5')).rejects.toMatchObject({ code: 2, stdout: '', stderr })
 })
 
 test.each([

@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { bundle } from '../mutants/inject.ts'
-import { addTotals, emptyTotals, type SeedOptions, type Totals } from './batch.ts'
-import type { SimOptions } from './options.ts'
+import { addTotals, emptyTotals, type Totals } from './batch.ts'
 import type { SeedChunk } from './worker.ts'
 
+export interface BatchOptions extends SeedChunk {
+  readonly workers: number
+}
+
 /** Runs the seeds on worker processes. The totals do not depend on the number of workers. */
-export async function runAll(
-  options: SimOptions & SeedOptions,
-  onProgress: (totals: Totals) => void,
-): Promise<Totals> {
+export async function runAll(options: BatchOptions, onProgress: (totals: Totals) => void): Promise<Totals> {
   const { first, count, workers, simulator, seconds, machine, twice } = options
   const size = Math.max(1, Math.min(20, Math.ceil(count / workers / 4)))
   const chunks: SeedChunk[] = []
@@ -25,7 +25,7 @@ export async function runAll(
   await bundle(null, worker, 'tools/sim/worker.ts')
   // A run creates many errors and short-lived objects. The replay of a failure in this process has stack traces.
   const execArgv = ['--stack-trace-limit=0', '--max-semi-space-size=64']
-  const children = Array.from({ length: workers }, () => fork(worker, { execArgv }))
+  const children = Array.from({ length: Math.min(workers, count) }, () => fork(worker, { execArgv }))
   try {
     await Promise.all(
       children.map(async (child) => {

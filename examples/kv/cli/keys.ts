@@ -3,9 +3,10 @@ import { readFileSync } from 'node:fs'
 import { isatty } from 'node:tty'
 import { type Command, Option } from 'commander'
 import type { Consistency } from 'quorate'
+import { integerArg } from '../../arguments.ts'
 import type { KeyPage } from '../api.ts'
 import { keyPath, parseResponse } from '../client.ts'
-import { consistencyOption, integerArg } from './options.ts'
+import { consistencyOption } from './options.ts'
 import { clientCommand, type ClientOptions, send } from './request.ts'
 
 interface WriteOptions extends ClientOptions {

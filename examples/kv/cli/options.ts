@@ -2,16 +2,9 @@
 
 import { readFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { integerArg } from '../../arguments.ts'
 import { type Address, formatAddress, parseAddress } from '../address.ts'
 import { tokenVariable } from '../token.ts'
-
-export function integerArg(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
-  return (text) => {
-    const value = Number(text)
-    if (/^\d+$/.test(text) && value >= min && value <= max) return value
-    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`)
-  }
-}
 
 export function positiveNumberArg(text: string): number {
   const value = Number(text)

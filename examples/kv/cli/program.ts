@@ -1,6 +1,7 @@
 /** Process-level behavior of the command-line programs: signals, error output and exit codes. */
 
-import { Command } from 'commander'
+import type { Command } from 'commander'
+import { exitOnClosedPipe } from '../../arguments.ts'
 import { UnreachableError } from '../client.ts'
 
 /** Thrown when a command ran and failed (exit code 1). Any other error means it could not run (exit code 2). */
@@ -20,22 +21,10 @@ export function requestShutdown(): void {
   shutdown.abort(new Error('Interrupted'))
 }
 
-export function createProgram(name: string): Command {
-  return new Command(name)
-    .addHelpText('afterAll', '\nExit codes: 0 success, 1 failure, 2 the command could not run.')
-    .exitOverride(({ code, exitCode }) => {
-      const isUsageError = exitCode !== 0 && code !== 'commander.executeSubCommandAsync'
-      process.exit(isUsageError ? 2 : exitCode)
-    })
-}
-
 export async function runProgram(program: Command): Promise<void> {
   handleSignals()
-  // A reader such as `head` may close the pipe early.
-  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EPIPE') throw error
-    process.exit()
-  })
+  exitOnClosedPipe()
+  program.addHelpText('afterAll', '\nExit codes: 0 success, 1 failure, 2 the command could not run.')
   try {
     await program.parseAsync()
   } catch (error) {

@@ -1,9 +1,10 @@
 /** Support for commands that send a request to a running cluster. */
 
 import type { Command } from 'commander'
+import { integerArg } from '../../arguments.ts'
 import type { Address } from '../address.ts'
 import { ClusterClient, errorMessage, type KvRequest, type KvResponse, responseError } from '../client.ts'
-import { endpointsOption, integerArg, tokenFileOption } from './options.ts'
+import { endpointsOption, tokenFileOption } from './options.ts'
 import { CommandFailure, shutdownRequested, shutdownSignal } from './program.ts'
 
 export interface ClientOptions {

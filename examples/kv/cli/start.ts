@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
+import { integerArg } from '../../arguments.ts'
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../address.ts'
 import type { HttpServer } from '../server/http.ts'
 import { noFaults } from '../server/faults/injector.ts'
@@ -12,7 +13,6 @@ import {
   defaultBasePort,
   defaultCluster,
   faultsOption,
-  integerArg,
   membersArg,
   secretVariable,
   tokenFileOption,

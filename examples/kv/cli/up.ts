@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
+import { integerArg } from '../../arguments.ts'
 import { formatAddress } from '../address.ts'
 import {
   dataDirectory,
@@ -21,7 +22,6 @@ import {
   electionOption,
   faultsOption,
   heartbeatOption,
-  integerArg,
   transportOption,
 } from './options.ts'
 import { requestShutdown, shutdownRequested } from './program.ts'

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { integerArg } from '../../arguments.ts'
 import type { Address } from '../address.ts'
 import { discoverNodes, findLeader, mergeEndpoints, reachableStatuses } from './cluster-status.ts'
 import { formatDashboard, formatLogLine } from './dashboard.ts'
-import { endpointsOption, integerArg, tokenFileOption } from './options.ts'
+import { endpointsOption, tokenFileOption } from './options.ts'
 import { requestShutdown, shutdownRequested, shutdownSignal } from './program.ts'
 import { Sampler } from './sampler.ts'
 

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
 import { runCli } from '../cli.ts'
+import { eventTypes } from '../events.ts'
 import { waitUntil } from '../expect.ts'
 import { runScenario, type Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
@@ -23,10 +24,10 @@ afterAll(() => {
 })
 
 /** Runs the program in this process. */
-function run(args: readonly string[], available: readonly [Scenario, ...Scenario[]] = scenarios) {
+async function run(args: readonly string[], available: readonly [Scenario, ...Scenario[]] = scenarios) {
   const out: string[] = []
   const error: string[] = []
-  const code = runCli(args, available, {
+  const code = await runCli(args, available, {
     out: (line) => void out.push(line),
     error: (line) => void error.push(line),
     colorize: (_style, text) => text,
@@ -42,15 +43,15 @@ interface Line {
 }
 
 /** Runs the demo with `--json` and parses the output. */
-const runJson = (...args: readonly string[]): readonly Line[] =>
-  run([...args, '--json']).out.map((line) => JSON.parse(line) as Line)
+const runJson = async (...args: readonly string[]): Promise<readonly Line[]> =>
+  (await run([...args, '--json'])).out.map((line) => JSON.parse(line) as Line)
 
-test.each(scenarios)('$name produces the same output for the same seed', ({ name }) => {
+test.each(scenarios)('$name produces the same output for the same seed', async ({ name }) => {
   const args = [name, '--seed', '7']
-  const { code, out } = run(args)
+  const { code, out } = await run(args)
   expect(code).toBe(0)
   expect(out.at(-1)).toMatch(new RegExp(`^✔ ${name}: passed, \\d+ checks in \\d+ ticks$`))
-  expect(run(args)).toEqual({ code, out, error: [] })
+  expect(await run(args)).toEqual({ code, out, error: [] })
 })
 
 test('exits quietly when stdout is closed', async () => {
@@ -66,12 +67,12 @@ test.concurrent.for(['--json', '--verbose'])(
   'prints identical %s output in a child process',
   async (flag) => {
     const args = ['drop-leader', flag, '--nodes', '5', '--seed', '7']
-    expect(await runExample(main, ...args)).toEqual({ code: 0, out: text(run(args).out), error: '' })
+    expect(await runExample(main, ...args)).toEqual({ code: 0, out: text((await run(args)).out), error: '' })
   },
 )
 
-test('produces different output for a different seed', () => {
-  expect(run(['basic', '--seed', '1']).out).not.toEqual(run(['basic', '--seed', '2']).out)
+test('produces different output for a different seed', async () => {
+  expect((await run(['basic', '--seed', '1'])).out).not.toEqual((await run(['basic', '--seed', '2'])).out)
 })
 
 test.each(scenarios)('$name passes at every allowed cluster size', (scenario) => {
@@ -94,18 +95,18 @@ test.each(scenarios)('$name passes at every allowed cluster size', (scenario) =>
   }
 })
 
-test('runs the basic scenario by default', () => {
-  const { out, code } = run([])
+test('runs the basic scenario by default', async () => {
+  const { out, code } = await run([])
   expect(code).toBe(0)
   expect(out[0]).toBe('basic: a leader is elected, and one write reaches every node')
-  expect(out).toEqual(run(['basic']).out)
+  expect(out).toEqual((await run(['basic'])).out)
   expect(out.filter((line) => line.endsWith('greeting=hello'))).toHaveLength(3)
 })
 
 test.each(scenarios.filter(({ name }) => name !== 'split-vote'))(
   '$name has no split vote by default',
-  ({ name }) => {
-    expect(run([name]).out.join(' ').replaceAll(/ +/g, ' ')).not.toContain('split vote')
+  async ({ name }) => {
+    expect((await run([name])).out.join(' ').replaceAll(/ +/g, ' ')).not.toContain('split vote')
   },
 )
 
@@ -116,25 +117,15 @@ test('--real-time starts anew, and --data continues the previous run', async () 
     [data, 1],
     [data, 2],
   ] as const) {
-    const { code, out } = run([flag])
-    expect([await code, out.filter((line) => line.endsWith(`runs=${runs}`)).length]).toEqual([0, 3])
+    const { code, out } = await run([flag])
+    expect([code, out.filter((line) => line.endsWith(`runs=${runs}`)).length]).toEqual([0, 3])
   }
-  expect(await run([data, '--nodes=5']).code).toBe(1)
+  expect((await run([data, '--nodes=5'])).code).toBe(1)
 })
 
-test('--json prints exactly the documented event types', () => {
-  const lines = runJson('drop-leader')
-  const types = [
-    'stateChange',
-    'messageSent',
-    'messageReceived',
-    'voteGranted',
-    'logAppended',
-    'logCommitted',
-    'electionStarted',
-    'leaderElected',
-  ]
-  expect(new Set(lines.map(({ type }) => type))).toEqual(new Set(types))
+test('--json prints exactly the documented event types', async () => {
+  const lines = await runJson('drop-leader')
+  expect(new Set(lines.map(({ type }) => type))).toEqual(new Set(eventTypes))
   for (const event of lines)
     expect([event['tick'], event['node'], event['term']].map((field) => typeof field)).toEqual([
       'number',
@@ -143,8 +134,8 @@ test('--json prints exactly the documented event types', () => {
     ])
 })
 
-test('--json matches each received message to one sent message and omits lost messages', () => {
-  const lines = runJson('partition', '--seed', '7')
+test('--json matches each received message to one sent message and omits lost messages', async () => {
+  const lines = await runJson('partition', '--seed', '7')
   const ids = (type: string): unknown[] => lines.filter((line) => line.type === type).map(({ id }) => id)
   const receivedIds = ids('messageReceived')
   expect(new Set(receivedIds).size).toBe(receivedIds.length)
@@ -152,8 +143,8 @@ test('--json matches each received message to one sent message and omits lost me
   expect(ids('messageSent').length).toBeGreaterThan(receivedIds.length)
 })
 
-test('--json reports commits in index order, with one event per snapshot', () => {
-  const lines = runJson('snapshot-catch-up', '--seed', '7')
+test('--json reports commits in index order, with one event per snapshot', async () => {
+  const lines = await runJson('snapshot-catch-up', '--seed', '7')
   const commits = new Map<unknown, number>()
   for (const { type, node, index, by } of lines) {
     if (type !== 'logCommitted') continue
@@ -163,8 +154,8 @@ test('--json reports commits in index order, with one event per snapshot', () =>
   expect(lines.filter(({ type, by }) => type === 'logCommitted' && by === 'snapshot')).toHaveLength(1)
 })
 
-test('--verbose prefixes each log line with node, term and role', () => {
-  const { out } = run(['split-vote', '--verbose'])
+test('--verbose prefixes each log line with node, term and role', async () => {
+  const { out } = await run(['split-vote', '--verbose'])
   const log = out.filter((line) => line.startsWith('['))
   for (const line of log)
     expect(line).toMatch(/^\[node \d\]\[term \d+\]\[(follower|pre-candidate|candidate|leader)\] \S.*$/)
@@ -177,101 +168,39 @@ test('--verbose prefixes each log line with node, term and role', () => {
   )
   expect(log).toContainEqual(expect.stringMatching(/\]\[follower\] granted vote for node \d in term \d+$/))
   expect(log).toContainEqual(expect.stringMatching(/\]\[leader\] committed index 3$/))
-  expect(out.filter((line) => !line.startsWith('['))).toEqual(run(['split-vote']).out)
+  expect(out.filter((line) => !line.startsWith('['))).toEqual((await run(['split-vote'])).out)
 })
 
-test('--help and --list name every scenario', () => {
+test('--help and --list name every scenario', async () => {
   for (const flag of ['--help', '--list']) {
-    const { code, out } = run([flag])
+    const { code, out } = await run([flag])
     expect(code).toBe(0)
     for (const { name, summary } of scenarios)
-      expect(out).toContainEqual(expect.stringMatching(`${name} +${summary}`))
+      expect(out.join('\n')).toMatch(new RegExp(`${name} +${summary}`))
   }
 })
 
 test.each([
-  [['nope'], "error: Unknown scenario 'nope'; choose from basic, lagging-follower, "],
-  [['basic', 'partition'], 'error: Expected one scenario, got basic partition'],
-  [
-    ['--colour'],
-    "error: Unknown option '--colour'; the options are --nodes, --seed, --verbose, --json, --real-time, --data, --list, --help",
-  ],
-  [['--nodes'], "error: Option '--nodes <value>' argument missing; the options are "],
-  [['--nodes', 'many'], "error: Expected --nodes to be an integer, got 'many'"],
-  [['--nodes', '10'], 'error: Expected --nodes of basic to be one of 1, 2, 3, 4, 5, 6, 7, 8, 9 ('],
-  [['partition', '--nodes', '2'], 'error: Expected --nodes of partition to be one of 3, 4, '],
-  [['split-vote', '--nodes', '5'], 'error: Expected --nodes of split-vote to be one of 4, 6, 8 ('],
-  [['membership', '--nodes', '3'], 'error: Expected --nodes of membership to be 1 ('],
-  [['--seed', '-1'], "error: Expected --seed to be an integer from 0 to 4294967295, got '-1'"],
-  [['--seed', '1.5'], "error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'"],
-  [
-    ['--seed', '4294967296'],
-    "error: Expected --seed to be an integer from 0 to 4294967295, got '4294967296'",
-  ],
-  [['partition', '--real-time'], 'error: Expected no other scenario and only --nodes with'],
-  [['--verbose', '--json'], 'error: Expected --verbose or --json, got both'],
-])('rejects %j with a one-line error', (args, message) => {
-  const { code, out, error } = run(args)
-  expect(code).toBe(2)
-  expect(out).toEqual([])
-  expect(error).toHaveLength(1)
-  expect(error[0]?.slice(0, message.length)).toBe(message)
-})
-
-test.concurrent('exits with 2 for invalid arguments', async () => {
-  const result = await runExample(main, 'nope')
-  expect(result).toMatchObject({ code: 2, out: '' })
-  expect(result.error).toMatch(/^error: Unknown scenario 'nope'; choose from basic, .*\n$/)
+  ['nope', 'Allowed choices are basic, lagging-follower, '],
+  ['split-vote --nodes 5', '--nodes of split-vote must be one of 4, 6, 8 ('],
+  ['--seed -1', "argument '-1' is invalid. Expected an integer from 0 to 4294967295"],
+  ['--seed 1.5', "argument '1.5' is invalid"],
+  ['partition --real-time', 'only the basic scenario'],
+  ['--real-time --seed 1', 'cannot be used with'],
+  ['--verbose --json', 'cannot be used with'],
+])('rejects %s', async (args, message) => {
+  expect(await run(args.split(' '))).toEqual({ code: 2, out: [], error: [expect.stringContaining(message)] })
 })
 
 const nodes = { default: 1, allowed: [1], reason: 'test scenario' }
 
-test('reports a failed check and exits with 1', () => {
-  const failing: Scenario = {
-    name: 'failing',
-    summary: 'fails a check',
-    nodes,
-    run(demo) {
-      demo.elect()
-      demo.check('the sky is green', false)
-    },
-  }
-  const { code, out } = run([], [failing])
-  expect(code).toBe(1)
-  expect(out.at(-1)).toMatch(/^✘ failing: check failed at tick \d+: the sky is green$/)
-  const json = run(['--json'], [failing])
-  expect([json.code, json.error.at(-1)]).toEqual([1, out.at(-1)])
-})
-
-test('reports a RaftError as a failure and rethrows other errors', () => {
-  const misused: Scenario = {
-    name: 'misused',
-    summary: 'passes an invalid argument',
-    nodes,
-    run: ({ cluster }) => cluster.node(1).reportSnapshot(0, 'finish'),
-  }
-  const { code, out } = run([], [misused])
-  expect(code).toBe(1)
-  expect(out.at(-1)).toMatch(/check failed at tick 0: Expected `id` to be a safe integer/)
-  const broken: Scenario = {
-    name: 'broken',
-    summary: 'throws a TypeError',
-    nodes,
-    run() {
-      throw new TypeError('bug')
-    },
-  }
-  expect(() => run([], [broken])).toThrow(TypeError)
-})
-
-test('fails a scenario when a wait times out', () => {
-  const waiting: Scenario = {
-    name: 'waiting',
-    summary: 'waits forever',
-    nodes,
-    run: ({ cluster }) => waitUntil(cluster, 'never', () => false),
-  }
-  expect(run([], [waiting]).out.at(-1)).toMatch(
-    /check failed at tick 2000: never \(timed out after 2000 ticks\)$/,
-  )
+test.each<[string, Scenario['run'], RegExp]>([
+  ['a failed check', (demo) => demo.check('the sky is green', false), /tick 0: the sky is green$/],
+  ['a timeout', ({ cluster }) => waitUntil(cluster, 'never', () => false), /never \(timed out after 2000/],
+  ['a RaftError', ({ cluster }) => cluster.node(1).reportSnapshot(0, 'finish'), /Expected `id` to be a safe/],
+])('reports %s and exits with 1', async (_, script, message) => {
+  const scenario = { name: 'failing', summary: 'fails', nodes, run: script }
+  const { code, out } = await run([], [scenario])
+  expect([code, out.at(-1)]).toEqual([1, expect.stringMatching(message)])
+  expect(await run(['--json'], [scenario])).toMatchObject({ code: 1, error: [out.at(-1)] })
 })

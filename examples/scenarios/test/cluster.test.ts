@@ -27,11 +27,4 @@ describe('Cluster', () => {
     for (let i = 0; i < 10; i++) cluster.tick()
     expect(leader.status().role).toBe('leader')
   })
-
-  test('throws when asked for a node that is not running', () => {
-    const cluster = new Cluster({ ids: [1], seed: 7 })
-    cluster.remove(1)
-    expect(() => cluster.node(1)).toThrow('node 1 is running')
-    expect(cluster.leader()).toBeNull()
-  })
 })

@@ -4,17 +4,17 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { createProgram, integerArg } from '../../../examples/arguments.ts'
 import { median, sum } from '../../../bench/statistics.ts'
 import { dataDirectory } from '../../../examples/kv/cli/local-node.ts'
 import {
   basePortOption,
   electionOption,
   heartbeatOption,
-  integerArg,
   positiveNumberArg,
   type TimingOptions,
 } from '../../../examples/kv/cli/options.ts'
-import { createProgram, runProgram } from '../../../examples/kv/cli/program.ts'
+import { runProgram } from '../../../examples/kv/cli/program.ts'
 import { NodeClient } from '../../../examples/kv/client.ts'
 import { Kv } from '../kv.ts'
 
