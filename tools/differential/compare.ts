@@ -34,22 +34,15 @@ export interface Comparison {
 /** Matches an invariant violation or the stack trace of an unexpected exception. */
 const internalError = /ERR_INVARIANT|\n +at /
 
-/**
- * Runs a script on quorate and compares the output with etcd/raft's.
- * @param fakeHandler - replaces quorate in tests
- */
-export function compare(
-  script: Script,
-  { outputs, abort, coverage }: ReferenceResult,
-  fakeHandler?: Handler,
-): Comparison {
+/** Runs a script on quorate and compares the output with etcd/raft's. */
+export function compare(script: Script, { outputs, abort, coverage }: ReferenceResult): Comparison {
   let invalidInput: string | null = null
   const trace = (event: TraceEvent): void => {
     // etcd/raft appends such a change and panics when it is applied.
     if (event.type === 'confChangeRefused' && event.reason === 'invalid-conf-change')
       invalidInput ??= 'a configuration change that cannot be applied'
   }
-  const handler = fakeHandler ?? handlers[script.folder]({ ...etcdCompat, trace })
+  const handler = handlers[script.folder]({ ...etcdCompat, trace })
 
   const executed = commandsOf(script).filter((_, i) => typeof outputs[i] === 'string')
   const text = render({ ...script, steps: [executed] })

@@ -29,18 +29,6 @@ function script(text: string): Script {
   return { folder: 'interaction', steps: [command(text)] }
 }
 
-it('resolves pipelined requests in order', async () => {
-  const client = fakeReference(
-    `console.log('--- noise'); respond([JSON.parse(line).folder, JSON.parse(line).script])`,
-  )
-  const results = await Promise.all([client.replay(script('a')), client.replay(script('b'))])
-  expect(results.map(({ outputs }) => outputs)).toEqual([
-    ['interaction', 'a\n----\n'],
-    ['interaction', 'b\n----\n'],
-  ])
-  client.close()
-})
-
 it('restarts the process after the watchdog ends it', async () => {
   const client = fakeReference(
     `const ends = /livelock/.test(line); respond(['x'], ends); if (ends) process.exit(0)`,

@@ -101,7 +101,7 @@ function increment<K>(counts: Map<K, number>, key: K): void {
 }
 
 /** Every command, under the name that the statistics use. */
-export const allCommands: readonly string[] = [
+const allCommands: readonly string[] = [
   ...commandNames,
   ...quorumCommandNames.map((name) => `quorum: ${name}`),
   ...confChangeCommandNames.map((name) => `confchange: ${name}`),
