@@ -6,12 +6,11 @@
 
 export { faultFreeConfig, randomConfig, type SimConfig } from './config.ts'
 export type { Rule } from './env/rules.ts'
-export type { FaultKind } from './faults/faults.ts'
 export type { Action, ScheduledAction, Target } from './interactive/action.ts'
 export type { SimEvent } from './interactive/events.ts'
 export { InteractiveSim, type Recording } from './interactive/interactive-sim.ts'
 export { readWrite } from './interactive/requests.ts'
 export { validateAction, validateRecording } from './interactive/validate.ts'
-/** @public The shrinker's test loads it from a bundle, which knip cannot see. */
-export { shrink, type ShrinkResult } from './shrink.ts'
-export { type SimResult, simulateRawNode } from './simulate.ts'
+/** @public The example in docs/internals/simulator.md imports it, which knip cannot see. */
+export { shrink } from './shrink.ts'
+export { simulateRawNode } from './simulate.ts'

@@ -4,7 +4,7 @@ import { type Reduction, Shrinker } from '../../src/sim/shrinker.ts'
 import { type SimResult, simulateRawNode } from './simulate.ts'
 
 /** The smallest failing run that {@link shrink} found. */
-export interface ShrinkResult {
+interface ShrinkResult {
   readonly config: SimConfig
   /** The faults to suppress. Pass them to `simulateRawNode` with `config` to reproduce the run. */
   readonly excludedFaults: ReadonlySet<string>
@@ -13,48 +13,23 @@ export interface ShrinkResult {
   readonly runs: number
 }
 
-/** Options of {@link shrink}. */
-export interface ShrinkOptions {
-  /**
-   * The maximum number of runs to try. At least 1.
-   * @defaultValue 20000
-   */
-  readonly maxRuns?: number | undefined
-  /**
-   * The maximum number of scheduler steps over all runs, which bounds the running time. At least 1.
-   * @defaultValue 4000000
-   */
-  readonly maxSteps?: number | undefined
-  /** Called after each run, for progress reporting. */
-  readonly onRun?: ((runs: number, best: SimResult) => void) | undefined
-}
+/** The maximum number of scheduler steps over all runs, which bounds the running time. */
+const maxSteps = 4_000_000
 
 /**
  * Searches for a smaller run that violates the same invariant. It reduces time, nodes, clients and fault
  * kinds, tries other seeds and options, then excludes individual faults. A candidate is aborted once its
  * trace is too long to be an improvement.
- *
- * @example
- * ```ts
- * import { randomConfig, shrink, simulateRawNode } from './tools/core-sim/index.ts'
- *
- * const result = simulateRawNode(randomConfig(42))
- * if (result.failure !== null) console.log(shrink(result).config)
- * ```
  */
-export function shrink(
-  result: SimResult,
-  { maxRuns = 20_000, maxSteps = 4_000_000, onRun }: ShrinkOptions = {},
-): ShrinkResult {
+export function shrink(result: SimResult, maxRuns = 20_000): ShrinkResult {
   const shrinker = new Shrinker(result, maxRuns, maxSteps)
   const candidates = reductions(shrinker)
   for (let next = candidates.next(); next.done !== true;) {
     const { config, excludedFaults, mustBeShorter } = next.value
-    const { runs, best } = shrinker
+    const { best } = shrinker
     // Accept a slightly longer trace in exchange for a simpler configuration.
     const maxTraceEvents = mustBeShorter ? best.traceEvents - 1 : Math.floor(1.1 * best.traceEvents)
     next = candidates.next(simulateRawNode(config, { excludedFaults, recordFaults: true, maxTraceEvents }))
-    onRun?.(runs, shrinker.best)
   }
   const { best, excludedFaults, runs } = shrinker
   return { config: best.config, excludedFaults, result: best, runs }

@@ -1,8 +1,7 @@
 import { RaftError, type RaftErrorCode } from '../../src/core/errors.ts'
-import { withDefaults } from '../../src/core/validate.ts'
 import { checkLinearizability } from '../linearizability/check.ts'
 import type { Operation as HistoryOperation, OperationBase } from '../linearizability/history.ts'
-import { faultFreeConfig, type SimConfig } from './config.ts'
+import type { SimConfig } from './config.ts'
 import type { Operation } from './env/clients.ts'
 import { isList } from './env/state-machine.ts'
 import { type FaultKind, faultKinds } from './faults/faults.ts'
@@ -51,18 +50,8 @@ export interface SimResult {
 /**
  * Runs a simulation: a fault phase, a recovery phase and a linearizability check of the client history.
  * A violation is returned in `failure`, not thrown.
- *
- * @throws OptionsError if `config` or `options` has an unknown key
- * @example
- * ```ts
- * import { randomConfig, simulateRawNode } from './tools/core-sim/index.ts'
- *
- * const { failure } = simulateRawNode({ ...randomConfig(42), voters: 3 })
- * if (failure !== null) throw new Error(`${failure.invariant}: ${failure.message}`)
- * ```
  */
 export function simulateRawNode(config: SimConfig, options: SimulationOptions = {}): SimResult {
-  rejectUnknownOptions(config, options)
   const sim = new Simulation(config, options)
   const failure = catchFailure(sim, () => {
     sim.start()
@@ -90,16 +79,6 @@ export function simulateRawNode(config: SimConfig, options: SimulationOptions = 
     history: sim.history,
     faultNames: sim.faults.injected,
   }
-}
-
-function rejectUnknownOptions(config: SimConfig, options: SimulationOptions): void {
-  const example = faultFreeConfig(0)
-  const check = (value: object, names: readonly string[]): void =>
-    void withDefaults(value, () => Object.fromEntries(names.map((name) => [name, undefined])))
-  check(config, Object.keys(example))
-  for (const group of ['raft', 'faults', 'recovery'] as const)
-    check(config[group], Object.keys(example[group]))
-  check(options, ['excludedFaults', 'recordFaults', 'sink', 'unchecked', 'maxTraceEvents'])
 }
 
 function catchFailure(sim: Simulation, run: () => void): Failure | null {

@@ -1,10 +1,9 @@
-import { OptionsError } from '../../src/core/errors.ts'
 import { checkHistory, groupBy, type Operation } from './history.ts'
 import { checkKey } from './check-key.ts'
 import { explainViolation, type Violation } from './counterexample.ts'
 
 /** Options of {@link checkLinearizability}. */
-export interface CheckOptions {
+interface CheckOptions {
   /**
    * Maximum number of placements per key, an integer >= 0. A placement is one attempt to put an operation
    * next in the order. A key that exhausts the budget, or about 300 MB of memory, gets the verdict `unknown`.
@@ -40,24 +39,14 @@ export interface Verdict {
  * Checks that every operation appears to take effect atomically at some point between its invocation and its
  * response. The operations may be in any order. The result is deterministic.
  *
- * @example
- * ```ts
- * import assert from 'node:assert/strict'
- * import { checkLinearizability, type HistoryRecorder } from 'quorate/testing'
- *
- * declare const recorder: HistoryRecorder
- *
- * const { verdict, violations } = checkLinearizability(recorder.operations())
- * for (const { text } of violations) console.error(text)
- * assert.equal(verdict, 'linearizable')
- * ```
- *
- * @throws HistoryError if the history is malformed
- * @throws OptionsError if an option is invalid
+ * @throws Error if the history is inconsistent; see {@link checkHistory}
  */
-export function checkLinearizability(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
-  const budget = resolveBudget(options)
-  const groups = groupBy(checkHistory(operations), ({ key }) => key)
+export function checkLinearizability(
+  operations: readonly Operation[],
+  { budget = 5_000_000 }: CheckOptions = {},
+): Verdict {
+  checkHistory(operations)
+  const groups = groupBy(operations, ({ key }) => key)
   const violations: Violation[] = []
   const unknownKeys: string[] = []
   let placements = 0
@@ -70,14 +59,4 @@ export function checkLinearizability(operations: readonly Operation[], options: 
   const fallback = unknownKeys.length > 0 ? 'unknown' : 'linearizable'
   const verdict = violations.length > 0 ? 'violated' : fallback
   return { verdict, violations, unknownKeys, operations: operations.length, keys: groups.length, placements }
-}
-
-function resolveBudget(options: CheckOptions): number {
-  for (const name of Object.keys(options))
-    if (name !== 'budget')
-      throw new OptionsError(name, 'omitted: the only option is `budget`', options[name as 'budget'])
-  const budget = options.budget ?? 5_000_000
-  if (!Number.isSafeInteger(budget) || budget < 0)
-    throw new OptionsError('budget', 'an integer >= 0', options.budget)
-  return budget
 }

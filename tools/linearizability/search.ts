@@ -200,7 +200,7 @@ interface PendingList {
   readonly tracks: number
 }
 
-export function makePendingList(steps: readonly Step[]): PendingList {
+function makePendingList(steps: readonly Step[]): PendingList {
   const sorted = [...steps].sort((a, b) => a.invoked - b.invoked)
   const tracks = assignTracks(sorted)
   const head = sentinel()

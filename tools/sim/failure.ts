@@ -74,7 +74,7 @@ function rawNodeLines(
   const original = simulateRawNode({ ...randomConfig(seed), faultPhaseMs: options.seconds * 1000 })
   if (original.failure?.invariant !== invariant) return [notReproduced]
   const { config, excludedFaults, runs } = options.shrink
-    ? shrink(original, { maxRuns: options.maxRuns })
+    ? shrink(original, options.maxRuns)
     : { config: original.config, excludedFaults: new Set<string>(), runs: 0 }
   const events: string[] = []
   const replay = simulateRawNode(config, {

@@ -26,17 +26,6 @@ export interface Recording {
 /**
  * A simulation that the caller advances and intervenes in. A recording always produces the same events,
  * so to rewind, replay it in a new instance.
- *
- * @example
- * ```ts
- * import { faultFreeConfig, InteractiveSim } from './tools/core-sim/index.ts'
- *
- * const recording = { config: faultFreeConfig(1), excludedFaults: [], script: [], checkRecovery: false }
- * const sim = new InteractiveSim(recording, (event) => console.log(event.at, event.type))
- * sim.run(3_000_000)
- * sim.act({ kind: 'crash', node: 'leader' })
- * sim.run(6_000_000)
- * ```
  */
 export class InteractiveSim {
   readonly #sim: Simulation

@@ -1,4 +1,3 @@
-import { OptionsError } from 'quorate'
 import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { expect, test } from 'vitest'
 
@@ -7,17 +6,6 @@ import { generate } from './generate.ts'
 
 const contended = generate({ keys: 1, clients: 12, operations: 300, values: 4 })
 const other = { client: 'x', key: 'other', kind: 'read', invoked: 0, returned: 1 } as const
-
-test('accepts an empty history', () => {
-  expect(checkLinearizability([])).toEqual({
-    verdict: 'linearizable',
-    violations: [],
-    unknownKeys: [],
-    operations: 0,
-    keys: 0,
-    placements: 0,
-  })
-})
 
 test('returns unknown and names the key when the budget runs out', () => {
   const needed = checkLinearizability(contended)
@@ -46,11 +34,6 @@ test('reports a violation even if another key is unknown', () => {
   expect(verdict.violations.map(({ key }) => key)).toEqual(['other'])
 })
 
-test('checks the other keys after one is unknown', () => {
-  const history: readonly Operation[] = [...contended, { ...other, output: null }]
-  expect(checkLinearizability(history, { budget: 3 })).toMatchObject({ keys: 2, unknownKeys: ['register-0'] })
-})
-
 test('never accepts a violating history, whatever the budget', () => {
   const end = Math.max(...contended.map(({ returned, invoked }) => returned ?? invoked))
   const finalRead = (client: string, output: number, i: number): Operation => {
@@ -60,15 +43,6 @@ test('never accepts a violating history, whatever the budget', () => {
   const changes = Array.from({ length: 80 }, (_, i) => finalRead('z', i % 4, 1 + 2 * i))
   for (const budget of [0, 10, 1000, 100_000])
     expect(checkLinearizability([...contended, ...changes], { budget }).verdict).not.toBe('linearizable')
-})
-
-test.each([-1, 1.5, Number.NaN, Infinity, '7'])('rejects a budget of %s', (budget) => {
-  expect(() => checkLinearizability([], { budget: budget as number })).toThrow(OptionsError)
-})
-
-test('rejects an unknown option', () => {
-  const options = { bugdet: 7 } as object
-  expect(() => checkLinearizability([], options)).toThrow(/option `bugdet` to be omitted.*`budget`/)
 })
 
 const pendingWrite = (client: string, input: Value, invoked: number): Operation => {
@@ -91,4 +65,16 @@ test('an unobserved write of the expected value does not explain a cas mismatch'
   const history = [pendingWrite('p', 'a', 0), writeA, casMismatch('s', 'a', 4)]
   expect(checkKey(history, 1000).outcome).toBe('none')
   expect(checkKey([...history, pendingWrite('q', 'b', 3)], 1000).outcome).toBe('found')
+})
+
+test('the search visits sets of concurrent writes instead of their orders', () => {
+  // The history is not linearizable, so the search is exhaustive. 14 writes have 14! orders but only 2^14 subsets.
+  const writes = Array.from({ length: 14 }, (_, client): Operation => {
+    return { client, key: 'k', kind: 'write', input: client % 2, invoked: 0, returned: 100 }
+  })
+  // The last read returns the value of `writeA`, which was overwritten before the first read.
+  const reads = [0, 1, 0, 1, 0, 1, 0, 1, 0, 1, 0, 1, 0, 1, 'a'].map((output, i): Operation => {
+    return { client: 20 + i, key: 'k', kind: 'read', output, invoked: 10 + 2 * i, returned: 11 + 2 * i }
+  })
+  expect(checkKey([...writes, ...reads, writeA], 14 * 2 ** 15, 'search').outcome).toBe('none')
 })

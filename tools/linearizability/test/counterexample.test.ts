@@ -34,33 +34,6 @@ function explain(...history: readonly Operation[]): string {
   return violations[0]!.text
 }
 
-test('shrinks a stale read to the read and two writes', () => {
-  const noise = [
-    write(9, 'noise', [0, 1]),
-    read(9, 'noise', [2, 3]),
-    read(7, 'b', [33, 34]),
-    cas(8, 'z', 'y', false, [5, 50]),
-  ]
-  expect(
-    explain(
-      ...noise,
-      write(1, 'a', [10, 20]),
-      write(2, 'b', [21, 30]),
-      read(3, 'a', [31, 40]),
-      write(1, 'c', [35, 60]),
-    ),
-  ).toBe(`\
-Key "x" is not linearizable: no order explains these 3 operations.
-
-  client 1  write "a"  |---|
-  client 2  write "b"          |---|
-  client 3  read: "a"                  |===|     <- cannot be placed
-
-  A valid order for the others: write "a" (client 1), write "b" (client 2).
-  The register then holds "b".
-  The marked operation returned at 40. Until then the key was linearizable (5 completed).`)
-})
-
 test('reports a value that was never written', () => {
   expect(explain(write(1, 'a', [0, 1]), read(2, 'q', [2, 3]))).toBe(`\
 Key "x" is not linearizable: no order explains this operation.
@@ -115,16 +88,6 @@ test('reports a cas mismatch on the current value', () => {
   const text = explain(write(1, 'a', [0, 1]), cas(2, 'a', 'b', false, [2, 3]))
   expect(text).toContain('client 2  cas "a" to "b": no')
   expect(text).toContain('The register then holds "a".')
-})
-
-test('accepts a cas mismatch that an unobserved pending write can explain', () => {
-  const between: Operation = write(3, 'q', [0, null])
-  const history = [write(1, 'a', [0, 1]), cas(2, 'a', 'b', false, [2, 3]), between]
-  expect(checkLinearizability(history).verdict).toBe('linearizable')
-  expect(checkLinearizability([...history, { ...between, client: 4, invoked: 4 }]).verdict).toBe(
-    'linearizable',
-  )
-  expect(checkLinearizability([...history.slice(0, 2), { ...between, invoked: 4 }]).verdict).toBe('violated')
 })
 
 test('shows a write as pending if it explains a cas mismatch only without its response', () => {

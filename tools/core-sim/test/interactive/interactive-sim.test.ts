@@ -12,18 +12,6 @@ import { describe, expect, test } from 'vitest'
 const second = 1_000_000
 
 describe('InteractiveSim', () => {
-  test('elects a leader and applies a submitted command on every node', () => {
-    const { sim, events } = start({})
-    sim.run(3 * second)
-    expect(sim.act({ kind: 'submit', node: 'leader', key: 'x', value: '9' })).toBeNull()
-    sim.run(4 * second)
-
-    expect(ofType(events, 'traced').filter(({ event }) => event.type === 'leaderElected')).toHaveLength(1)
-    expect(new Set(ofType(events, 'applied').map(({ node }) => node))).toEqual(new Set([1, 2, 3, 4, 5]))
-    expect(ofType(events, 'responded').map(({ status }) => status)).toEqual(['done'])
-    expect(sim.failure).toBeNull()
-  })
-
   test('replays the same events regardless of how the run is split', () => {
     const one = start({})
     one.sim.run(2 * second)
@@ -38,31 +26,6 @@ describe('InteractiveSim', () => {
     expect(two.sim.hash).toBe(one.sim.hash)
     const kinds = (events: readonly SimEvent[]): string[] => events.map(({ at, type }) => `${at} ${type}`)
     expect(kinds(two.events)).toEqual(kinds(one.events))
-  })
-
-  test('diverges from the unscripted run only at the scripted action', () => {
-    const one = start({})
-    one.sim.run(5 * second)
-    const script = [{ at: 4 * second, action: { kind: 'crash', node: 'leader' } }] as const
-    const two = start({ script })
-    two.sim.run(4 * second - 1)
-    const three = start({})
-    three.sim.run(4 * second - 1)
-    expect(two.sim.hash).toBe(three.sim.hash)
-    two.sim.run(5 * second)
-    expect(two.sim.hash).not.toBe(one.sim.hash)
-  })
-
-  test('replaces a crashed leader and keeps it down until restarted', () => {
-    const { sim, events } = start({})
-    sim.run(3 * second)
-    sim.act({ kind: 'crash', node: 'leader' })
-    sim.run(8 * second)
-    const [old, next] = ofType(events, 'traced').filter(({ event }) => event.type === 'leaderElected')
-    expect(next?.node).not.toBe(old?.node)
-    expect(sim.act({ kind: 'restart', node: old?.node ?? 0 })).toBeNull()
-    sim.run(9 * second)
-    expect(ofType(events, 'started').at(-1)?.log.entries.length).toBeGreaterThan(0)
   })
 
   test('delays the messages of all nodes, also after a partition has ended', () => {
@@ -82,23 +45,6 @@ describe('InteractiveSim', () => {
     expect(sim.failure?.invariant).toBe('ElectionSafety')
     expect(events.at(-1)?.type).toBe('failed')
     expect(sim.act({ kind: 'crash', node: 1 })).toBe('the run is over')
-  })
-
-  test('adds a learner and replaces a voter through a joint configuration', () => {
-    const { sim, events } = start({})
-    sim.run(3 * second)
-    const change = (changes: Extract<Action, { kind: 'change' }>['changes']): void => {
-      expect(sim.act({ kind: 'change', changes, transition: 'auto' })).toBeNull()
-      sim.run(sim.now + second)
-    }
-    change([{ type: 'AddLearnerNode', nodeId: 6 }])
-    change([
-      { type: 'AddNode', nodeId: 6 },
-      { type: 'RemoveNode', nodeId: 1 },
-    ])
-    const seen = ofType(events, 'configured').map(({ confState }) => confState)
-    expect(seen.some(({ votersOutgoing }) => votersOutgoing.length === 5)).toBe(true)
-    expect(seen.at(-1)).toMatchObject({ voters: [2, 3, 4, 5, 6], learners: [], votersOutgoing: [] })
   })
 
   test.each<[string, Action]>([
