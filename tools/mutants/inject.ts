@@ -51,6 +51,8 @@ export async function bundle(
     target: 'node20',
     logLevel: 'silent',
     plugins: [plugin],
+    // CommonJS packages, such as commander, need `require`.
+    banner: { js: `const require = (await import('node:module')).createRequire(import.meta.url)` },
   })
   if (mutant !== null && !(mutant.file in metafile.inputs))
     throw new InvalidMutantError(`${mutant.id}: ${program} does not import ${mutant.file}`)

@@ -62,6 +62,7 @@ async function start(options: ConstructorParameters<typeof EventFeed>[1] = {}) {
   const source = new Source()
   const feed = new EventFeed(source, { maxBufferedEvents: 4, ...options })
   const first = new Reader(feed)
+  first.read()
   await source.emit(4)
   expect(first.read()).toBe('hello, state null, 1, 2, 3, 4')
   first.lines.length = 0
