@@ -5,7 +5,7 @@ import type { Rule } from './env/rules.ts'
 import { randomFaultRates, faultKinds, type FaultRates, noFaults } from './faults/faults.ts'
 
 /** The `RawNode` options shared by all nodes of a run. */
-export interface SimRaftOptions {
+interface SimRaftOptions {
   readonly electionTick: number
   readonly heartbeatTick: number
   readonly preVote: boolean

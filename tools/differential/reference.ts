@@ -8,7 +8,7 @@ import { compile, exe, goToolchain } from '../../test/support/compile.ts'
 import { render, type Script } from './script.ts'
 
 /** The states that a cluster reached during a script. */
-export interface Coverage {
+interface Coverage {
   /** Elections that were won. */
   readonly leaders: number
   /** Entries that were committed. */
