@@ -16,7 +16,11 @@ import { Member, secret } from '../server/nodes.ts'
 import { TestCa } from '../support/certificates.ts'
 import { quorate, runCommand } from '../support/command.ts'
 import { Recorder } from '../support/recorder.ts'
+import { generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
+
+/** The default timeout of a few seconds can expire on a busy machine. */
+const at = ({ address }: Member): string[] => ['--endpoints', address, '--timeout', '30']
 
 test('needs the secret and the name of the cluster', async () => {
   const member = await Member.create('a', { secret, cluster: 'orders' })
@@ -29,7 +33,7 @@ test('needs the secret and the name of the cluster', async () => {
     [{ QUORATE_SECRET: secret }, 'process expects cluster "quorate", but node a is in "orders"'],
     [{ QUORATE_SECRET_FILE: file, QUORATE_CLUSTER: 'orders' }, null],
   ] as const) {
-    const { code, error } = await runCommand(['member', 'list', '--endpoints', member.address], { env })
+    const { code, error } = await runCommand(['member', 'list', ...at(member)], { env })
     expect([code, error]).toEqual(expected === null ? [0, ''] : [2, expect.stringContaining(expected)])
   }
 })
@@ -46,7 +50,7 @@ test("an operator's certificate administers until it is revoked, and never speak
   const member = await Member.create('a', { tls: own })
   const node = await member.open()
   const run = ({ ca, cert, key }: TlsFiles, line: string) =>
-    quorate(...line.split(' '), '--endpoints', member.address, '--ca', ca, '--cert', cert, '--key', key)
+    quorate(...line.split(' '), ...at(member), '--ca', ca, '--cert', cert, '--key', key)
   expect(await run(alice, 'member revoke bob --yes')).toMatchObject({ code: 0 })
   expect(member.logs.warn.join()).toContain('revoke {"name":"bob"} from alice (127.0.0.1)')
   expect((await run(write('quorate-admin://other/alice'), 'health')).error).toContain(
@@ -55,7 +59,13 @@ test("an operator's certificate administers until it is revoked, and never speak
 
   for (const name of ['alice', undefined]) {
     const tls = authority.issue('URI:quorate-admin://quorate/alice')
-    const transport = new TcpTransport({ cluster: 'quorate', name, listen: { port: 0 }, tls })
+    const transport = new TcpTransport({
+      cluster: 'quorate',
+      name,
+      listen: { port: 0 },
+      tls,
+      ...generousTimeouts,
+    })
     onTestFinished(() => transport.stop())
     await expect(transport.discover(member.address)).rejects.toThrow('Expected a certificate for quorate://')
     await transport.start(9, new Recorder())
@@ -75,14 +85,14 @@ test("an operator's certificate administers until it is revoked, and never speak
 test('beside another transport, the port serves only the command', async () => {
   const member = await Member.create('a')
   await member.open({ transport: new MemTransport(new MemNetwork(), { address: 'a' }) })
-  expect(await quorate('member', 'list', '--endpoints', member.address)).toMatchObject({ code: 0 })
+  expect(await quorate('member', 'list', ...at(member))).toMatchObject({ code: 0 })
   const joiner = await Member.create('b', { join: [member.address] })
   await expect(joiner.open()).rejects.toThrow('serves only the quorate command')
 })
 
 test('a service can make the command read-only, or turn it off', async () => {
   const member = await Member.create('a')
-  const run = (...args: string[]) => quorate(...args, '--endpoints', member.address)
+  const run = (...args: string[]) => quorate(...args, ...at(member))
   const node = await member.open({ admin: 'read-only' })
   expect(await run('backup', join(temporaryDirectory(), 'backup'))).toMatchObject({ code: 0 })
   expect(await run('member', 'revoke', 'b', '--yes')).toMatchObject({
@@ -131,11 +141,11 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
   expect(member.logs.warn.join()).toContain('the limit is 4096')
 
   const idle = await Promise.all(Array.from({ length: maxAdminConnections }, open))
-  expect((await quorate('status', '--endpoints', member.address)).error).toContain('16 admin connections')
+  expect((await quorate('status', ...at(member))).error).toContain('16 admin connections')
   expect((await node.propose(1)).result).toBe(1)
   for (const socket of idle) socket.destroy()
   await vi.waitFor(
-    async () => expect(await quorate('health', '--endpoints', member.address)).toMatchObject({ code: 0 }),
+    async () => expect(await quorate('health', ...at(member))).toMatchObject({ code: 0 }),
     30_000,
   )
 })

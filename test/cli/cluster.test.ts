@@ -40,7 +40,10 @@ test('status names the next step as members fail, and works without a quorum', a
   const healthy = await untilStatus(run, 'HEALTHY: The cluster tolerates the failure of 1 voter.')
   expect(healthy.code).toBe(0)
   expect(healthy.out).toMatch(/^c +(voter|leader) +1 +ready +0 +[\d.]+ ms$/m)
-  expect(await run('health')).toMatchObject({ code: 0, out: 'a is ready\n' })
+  await vi.waitFor(
+    async () => expect(await run('health')).toMatchObject({ code: 0, out: 'a is ready\n' }),
+    30_000,
+  )
 
   await nodes[2].stop()
   // The others have not noticed the failure yet.
@@ -86,6 +89,7 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
   })
   expect(await run('member remove a', { typed: 'n\n' })).toMatchObject({ code: 1 })
   expect(nodes[1].members()).toHaveLength(3)
+  await untilStatus(run, 'HEALTHY')
   expect(await run('member remove a', { typed: 'y\n' })).toMatchObject({ code: 0 })
   await untilMembers(nodes[1], 'b:voter c:voter')
   const logged = members.flatMap(({ logs }) => logs.warn).join('\n')

@@ -21,8 +21,8 @@ test('lists, moves, saves, restores, drains and balances groups, through a host 
     const options = {
       members,
       stateMachine,
-      heartbeatIntervalMs: 30,
-      electionTimeoutMs: 300,
+      heartbeatIntervalMs: 100,
+      electionTimeoutMs: 1000,
       timeoutMs: 30_000,
     }
     const host = await openHost({ ...options, name, directory: temporaryDirectory(), logger: false })

@@ -1,4 +1,4 @@
-import { type Entry, type HardState, type PeerMessage, type Ready } from 'quorate'
+import type { Entry, HardState, PeerMessage, Ready } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { storageAppend } from '../../src/core/ready.ts'
 import { raftFixture } from '../support/raft-fixture.ts'

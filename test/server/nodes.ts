@@ -4,7 +4,7 @@ import type { RaftNode, StateMachine } from 'quorate'
 import { openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
 import { until } from '../support/recorder.ts'
-import { freePorts } from '../support/tcp-network.ts'
+import { freePorts, generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 
 export type Node = RaftNode<number, number, null, number>
@@ -51,19 +51,21 @@ export class Member {
   }
 
   async open(options: Partial<Options> = {}): Promise<Node> {
-    const log = (level: keyof Member['logs']) => (_: unknown, message: string) =>
-      this.logs[level].push(message)
+    const log = (level: keyof Member['logs']) => (_: unknown, message: string) => {
+      // A busy machine can cause this warning in any test.
+      if (!message.startsWith('the event loop was blocked')) this.logs[level].push(message)
+    }
     const node = await openNode({
       name: this.name,
       directory: this.directory,
       listen: this.address,
       stateMachine: counter(),
-      heartbeatIntervalMs: 20,
-      electionTimeoutMs: 200,
+      heartbeatIntervalMs: 50,
+      electionTimeoutMs: 500,
       timeoutMs: 30_000,
       logger: { info: log('info'), warn: log('warn'), error: log('error') },
       wal: { segmentSize: 65_536 },
-      tcp: { backoff: { min: 10, max: 50 } },
+      tcp: { ...generousTimeouts, backoff: { min: 10, max: 50 } },
       ...this.#options,
       ...options,
     })
@@ -94,5 +96,5 @@ export async function untilMembers(node: Node, expected: string): Promise<void> 
       .map(({ name, role }) => `${name}:${role}`)
       .sort()
       .join(' ')
-  await until(() => actual() === expected, `the members ${expected}`, 30_000)
+  await until(() => actual() === expected, `the members ${expected}`)
 }

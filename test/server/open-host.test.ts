@@ -8,7 +8,12 @@ import { counter, freeAddress, secret } from './nodes.ts'
 
 type Options = OpenHostOptions<number, number, null, number>
 
-const common = { heartbeatIntervalMs: 20, electionTimeoutMs: 400, timeoutMs: 30_000, logger: false } as const
+const common = {
+  heartbeatIntervalMs: 100,
+  electionTimeoutMs: 1000,
+  timeoutMs: 30_000,
+  logger: false,
+} as const
 
 async function open(options: Pick<Options, 'name' | 'directory'> & Partial<Options>) {
   const host = await openHost({ ...common, stateMachine: counter, ...options })

@@ -13,6 +13,7 @@ import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ExpiryMonitor } from '../../src/server/certificate-expiry.ts'
 import { TestCa } from '../support/certificates.ts'
 import { Recorder, until } from '../support/recorder.ts'
+import { generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { freeAddress, Member, secret, untilMembers } from './nodes.ts'
 
@@ -87,7 +88,7 @@ describe('revocation', () => {
     let node = await a.open()
     const b = await Member.create('b', { join: [a.address], tls: writeFiles(forB), role: 'learner' })
     await b.open()
-    const common = { cluster: 'quorate', listen: { port: 0 }, tls: forB }
+    const common = { cluster: 'quorate', listen: { port: 0 }, tls: forB, ...generousTimeouts }
     const [intruder, anonymous] = [new TcpTransport({ ...common, name: 'b' }), new TcpTransport(common)]
     onTestFinished(() => intruder.stop())
     await intruder.start(77, new Recorder())
@@ -151,7 +152,7 @@ test('replicas with identical options bootstrap through one DNS name, over TLS',
   const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never)
   onTestFinished(() => spy.mockRestore())
   // Each poll makes a TLS handshake with every address, and all four nodes share this process.
-  const timing = { electionTimeoutMs: 1000, heartbeatIntervalMs: 100 }
+  const timing = { electionTimeoutMs: 2000, heartbeatIntervalMs: 200, timeoutMs: 90_000 }
   const open = async (name: string, listen: string) => {
     const tls = writeFiles(issue(name))
     return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open(

@@ -33,11 +33,11 @@ export class Recorder implements TransportHandler {
   }
 }
 
-/** Polls `condition` until it holds. Throws after `timeoutMs`. */
+/** Polls `condition` until it holds. The default timeout only has to catch hangs, also on a busy machine. */
 export async function until(
   condition: () => boolean,
   description = 'the condition',
-  timeoutMs = 5000,
+  timeoutMs = 30_000,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs
   while (!condition()) {

@@ -5,6 +5,9 @@ import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { testCodec } from './test-codec.ts'
 
+/** The default timeouts of a few seconds can expire on a busy machine. A test of a timeout sets its own. */
+export const generousTimeouts = { connectTimeoutMs: 30_000, requestTimeoutMs: 30_000 } as const
+
 /** Returns a loopback network in which each node keeps its port across restarts. */
 export async function tcpNetwork(
   ids: readonly NodeId[],
@@ -21,6 +24,7 @@ export async function tcpNetwork(
         peers,
         codec: testCodec,
         backoff: { min: 10, max: 100 },
+        ...generousTimeouts,
         ...optionsOf(id),
       }),
   }

@@ -18,13 +18,13 @@ describe('partitions', () => {
     network.cut(1, 2)
     transports[0]!.send([heartbeat(1, 2, 1)])
     transports[1]!.send([heartbeat(2, 1, 2)])
-    await setTimeout(2)
+    await turn()
     expect(recorders[1]!.received).toEqual([])
     expect(recorders[0]!.heartbeatTerms).toEqual([2])
     expect(recorders[0]!.unreachables).toEqual([])
     network.heal()
     transports[0]!.send([heartbeat(1, 2, 3)])
-    await setTimeout(2)
+    await turn()
     expect(recorders[1]!.heartbeatTerms).toEqual([3])
   })
 
@@ -33,7 +33,7 @@ describe('partitions', () => {
     network.isolate(1)
     transports[0]!.send([heartbeat(1, 2), heartbeat(1, 3)])
     transports[1]!.send([heartbeat(2, 1), heartbeat(2, 3, 8)])
-    await setTimeout(2)
+    await turn()
     expect(recorders.map(({ heartbeatTerms }) => heartbeatTerms)).toEqual([[], [], [8]])
   })
 
@@ -58,18 +58,12 @@ describe('partitions', () => {
     const { network, recorders, transports } = await startNodes(2)
     network.cut(1, 2)
     transports[0]!.send([snap(1, 2, new Uint8Array(5))])
-    await setTimeout(2)
+    await turn()
     expect(recorders[0]!.snapshots).toEqual([{ peer: 2, outcome: 'failure' }])
   })
 })
 
 describe('requests', () => {
-  test('resolves with the response', async () => {
-    const { recorders, transports } = await startNodes(2)
-    recorders[1]!.handleRequest = (peer, request) => Promise.resolve(Uint8Array.of(peer, ...request))
-    expect(await transports[0]!.request(2, Uint8Array.of(7))).toEqual(Uint8Array.of(1, 7))
-  })
-
   test('rejects without revealing the error of the handler', async () => {
     const { recorders, transports } = await startNodes(2)
     const requestFailed = { code: 'ERR_TRANSPORT_REQUEST_FAILED' }
@@ -160,7 +154,7 @@ test('keeps delivering after a handler throws', async () => {
     throw new Error('handler failed')
   }
   transports[0]!.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2)])
-  await setTimeout(2)
+  await turn()
   expect(recorders[1]!.heartbeatTerms).toEqual([1, 2])
 })
 

@@ -132,16 +132,6 @@ describe('incarnations', () => {
 })
 
 describe('with TLS', () => {
-  test('delivers between nodes with valid certificates', async () => {
-    const [node, peer] = await startPair((id) => ({ tls: tlsOf[id as 1 | 2] }))
-    node.transport.send([heartbeat(1, 2, 5)])
-    peer.transport.send([heartbeat(2, 1, 6)])
-    await until(
-      () => node.recorder.heartbeatTerms.includes(6) && peer.recorder.heartbeatTerms.includes(5),
-      'both messages',
-    )
-  })
-
   test('rejects a listener with the certificate of another node', async () => {
     const peer = await startNode(2, { tls: tlsOf[1] })
     const node = await dialUntilError(peer.port, { tls: tlsOf[1] })

@@ -37,7 +37,7 @@ test.each([
 ])('does not time out while sending %s over a slow link', async (_, sizes) => {
   const { node1, node2 } = await overSlowNetwork()
   node1.transport.send(sizes.map((size, i) => append(1, 2, size, i + 1)))
-  await until(() => node2.recorder.received.length === sizes.length, 'all messages', 15_000)
+  await until(() => node2.recorder.received.length === sizes.length, 'all messages')
   expect(node1.recorder.unreachables).toEqual([])
   expect(node1.transport.status()[0]?.lastError).toBeNull()
 })
@@ -47,7 +47,7 @@ test('detects a dead peer while sending a large message', async () => {
   node1.transport.send([append(1, 2, 12 * mebibyte)])
   await until(() => proxy.forwardedBytes > mebibyte, 'the first MiB')
   proxy.blackhole = true
-  await until(() => node1.recorder.unreachables.length > 0, 'a report', 2000)
+  await until(() => node1.recorder.unreachables.length > 0, 'a report')
   expect(node1.transport.status()[0]?.lastError).toMatch(/No data received for 200 ms/)
   expect(node2.recorder.received).toEqual([])
 })

@@ -7,7 +7,7 @@ transportSuite({
   test,
   create: (ids) => tcpNetwork(ids, () => ({ maxQueueBytes: 2 ** 24 })),
   wait: setTimeout,
-  timeoutMs: 5000,
+  timeoutMs: 30_000,
   quietMs: 30,
   overloadBytes: 2 ** 25,
 })

@@ -7,11 +7,12 @@ import { setTimeout } from 'node:timers/promises'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { inspect } from 'node:util'
 import { type TcpOptions, TcpTransport, type TransportError } from 'quorate/tcp'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeReply } from '../../../src/transport/tcp/handshake.ts'
 import { dialerOptions, deriveKey } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { until } from '../../support/recorder.ts'
+import { generousTimeouts } from '../../support/tcp-network.ts'
 import { startNode } from './nodes.ts'
 
 const authority = new TestCa()
@@ -22,7 +23,12 @@ const secret = 'correct horse battery staple'
 const otherSecret = 'incorrect horse battery staple'
 
 function createTransport(options: Partial<TcpOptions> = {}): TcpTransport {
-  const transport = new TcpTransport({ cluster: 'test', listen: { port: 0 }, ...options })
+  const transport = new TcpTransport({
+    cluster: 'test',
+    listen: { port: 0 },
+    ...generousTimeouts,
+    ...options,
+  })
   onTestFinished(() => transport.stop())
   return transport
 }
@@ -150,9 +156,12 @@ describe('a listener that stalls', () => {
     ['after its reply', reply, /Cannot read the description .* timed out after 100 ms/],
   ])('%s causes a transient timeout', async (_, bytes, reason) => {
     const address = await listen(createServer((socket) => socket.write(bytes)))
-    const error = await failureOf(createTransport({ connectTimeoutMs: 100 }).discover(address))
-    expect(error.isPermanent).toBe(false)
-    expect(error.message).toMatch(reason)
+    // On a busy machine, the timeout may expire before the reply arrives.
+    await vi.waitFor(async () => {
+      const error = await failureOf(createTransport({ connectTimeoutMs: 100 }).discover(address))
+      expect(error.isPermanent).toBe(false)
+      expect(error.message).toMatch(reason)
+    }, 30_000)
   })
 
   test.each(['abort', 'stop'])('is disconnected on %s', async (action) => {

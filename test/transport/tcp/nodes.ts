@@ -7,7 +7,7 @@ import { expect, onTestFinished } from 'vitest'
 import { FrameBatch, type FrameType } from '../../../src/transport/tcp/framing.ts'
 import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'
 import { Recorder, until } from '../../support/recorder.ts'
-import { freePorts } from '../../support/tcp-network.ts'
+import { freePorts, generousTimeouts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
 
 /** A valid hello from node 2 to node 1. */
@@ -43,6 +43,7 @@ export async function startNode(id: NodeId, options: Partial<TcpOptions> = {}): 
     codec: testCodec,
     backoff: { min: 10, max: 50 },
     onError: (error) => void errors.push(error),
+    ...generousTimeouts,
     ...options,
   })
   onTestFinished(() => transport.stop())

@@ -38,11 +38,12 @@ describe('connections', () => {
   })
 
   test('keeps an idle connection alive with pings', async () => {
-    const { node1, proxy } = await startWithProxy({ pingIntervalMs: 10 })
-    await setTimeout(150)
+    const { node1, proxy } = await startWithProxy({ pingIntervalMs: 200 })
+    // This is longer than the idle timeout of four intervals.
+    await setTimeout(1200)
     expect(proxy.connectionCount).toBe(1)
     expect(node1.recorder.unreachables).toEqual([])
-    expect(node1.transport.status()[0]?.rttMs).toBeGreaterThan(0)
+    await until(() => (node1.transport.status()[0]?.rttMs ?? 0) > 0, 'a round-trip time')
   })
 })
 
@@ -52,13 +53,11 @@ describe('unreachable peers', () => {
     const node1 = await startNode(1, { peers: () => local(port), backoff: { min: 40, max: 40 } })
     const start = performance.now()
     let sent = 0
-    while (performance.now() - start < 300) {
+    while (sent < 2000 || node1.recorder.unreachables.length < 3) {
       for (let i = 0; i < 50; i++) node1.transport.send([heartbeat(1, 2, ++sent)])
       await setTimeout(5)
     }
     const attempts = (performance.now() - start) / 20
-    expect(sent).toBeGreaterThan(500)
-    expect(node1.recorder.unreachables.length).toBeGreaterThan(1)
     expect(node1.recorder.unreachables.length).toBeLessThanOrEqual(attempts + 1)
     expect(node1.transport.status()[0]?.droppedMessages).toBeGreaterThan(sent / 2)
   })

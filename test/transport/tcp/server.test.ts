@@ -19,16 +19,19 @@ import {
   type TestNode,
 } from './nodes.ts'
 
-/** Shorter than the default idle timeout, which would also close the connection. */
-const closeTimeoutMs = 2000
+/** Ensures that a timeout does not close the connection for another reason than the one under test. */
+const noTimeouts = { connectTimeoutMs: 600_000, frameTimeoutMs: 600_000, pingIntervalMs: 600_000 }
 
 /** Expects the node to close the connection, report the reason, and still accept a real node. */
 async function expectRejected(node: TestNode, client: RawClient, reason: RegExp): Promise<void> {
   await until(() => client.isClosed, 'the connection to close')
   expect(node.errors.map(({ message }) => message).join('\n')).toMatch(reason)
   const peer = await startNode(7, { peers: new Map([[node.id, local(node.port)]]) })
-  peer.transport.send([heartbeat(7, node.id, 77)])
-  await until(() => node.recorder.heartbeatTerms.includes(77), 'a message from a real node')
+  // On a busy machine, a short `connectTimeoutMs` may also end a handshake of the real node.
+  await until(() => {
+    peer.transport.send([heartbeat(7, node.id, 77)])
+    return node.recorder.heartbeatTerms.includes(77)
+  }, 'a message from a real node')
 }
 
 describe('before the handshake', () => {
@@ -43,7 +46,7 @@ describe('before the handshake', () => {
     const client = new RawClient(node.port)
     client.write(bytes)
     await expectRejected(node, client, reason)
-    expect(node.recorder.received).toHaveLength(1)
+    expect(node.recorder.received.filter(({ from }) => from !== 7)).toEqual([])
   })
 
   test.each([
@@ -68,10 +71,14 @@ describe('before the handshake', () => {
   })
 
   test('limits the number of pending handshakes', async () => {
-    const node = await startNode(1, { connectTimeoutMs: 150 })
+    const node = await startNode(1, noTimeouts)
     const clients = Array.from({ length: 100 }, () => new RawClient(node.port))
     await until(() => clients.filter(({ isClosed }) => isClosed).length >= 36, 'evictions')
-    await expectRejected(node, clients[0]!, /more than 64 pending handshakes/)
+    await expectRejected(
+      node,
+      clients.find(({ isClosed }) => isClosed)!,
+      /more than 64 pending handshakes/,
+    )
   })
 })
 
@@ -84,10 +91,10 @@ describe('after the handshake', () => {
       /No data received for 80 ms, in the middle of a frame of \d+ bytes/,
     ],
   ])('closes and reports a connection that stalls mid-frame: %s', async (_, options, reason) => {
-    const node = await startNode(1, options)
+    const node = await startNode(1, { ...noTimeouts, ...options })
     const client = await connectAsPeer(node)
     client.write(frame(FrameType.message, testCodec.encode(heartbeat(2, 1))).subarray(0, 30))
-    await until(() => client.isClosed, 'the connection to close', closeTimeoutMs)
+    await until(() => client.isClosed, 'the connection to close')
     await setTimeout(5)
     expect(node.recorder.received).toEqual([])
     expect(node.errors.map(({ message }) => message)).toEqual([expect.stringMatching(reason)])
@@ -110,9 +117,9 @@ describe('after the handshake', () => {
 
   test('closes an idle connection without reporting an error', async () => {
     const node = await startNode(1, { pingIntervalMs: 20 })
-    const client = await connectAsPeer(node)
     const start = performance.now()
-    await until(() => client.isClosed, 'the connection to close', closeTimeoutMs)
+    const client = await connectAsPeer(node)
+    await until(() => client.isClosed, 'the connection to close')
     expect(performance.now() - start).toBeGreaterThan(40)
     expect(node.errors).toEqual([])
   })
@@ -124,7 +131,7 @@ describe('after the handshake', () => {
     header.writeUInt32LE(2 ** 16 + 1, 4)
     header[8] = FrameType.message
     client.write(header)
-    await until(() => client.isClosed, 'the connection to close', closeTimeoutMs)
+    await until(() => client.isClosed, 'the connection to close')
     // Without this report, nodes with different limits would reconnect forever with no explanation.
     expect(node.errors.map(({ message }) => message)).toEqual([
       expect.stringMatching(/has 65537 bytes; the limit is 65536/),
@@ -137,10 +144,10 @@ describe('after the handshake', () => {
     ['garbage', Buffer.alloc(64, 0xff)],
     ['a frame with a bad checksum', flipBit(frame(FrameType.message, testCodec.encode(heartbeat(2, 1))))],
   ])('closes the connection on %s', async (_, bytes) => {
-    const node = await startNode(1)
+    const node = await startNode(1, noTimeouts)
     const client = await connectAsPeer(node)
     client.write(bytes)
-    await until(() => client.isClosed, 'the connection to close', closeTimeoutMs)
+    await until(() => client.isClosed, 'the connection to close')
     expect(node.recorder.received).toEqual([])
     expect(node.errors).toMatchObject([{ code: 'ERR_TRANSPORT_CONNECTION' }])
   })

@@ -25,7 +25,7 @@ describe.each([
     test,
     create: (ids) => tcpNetwork(ids, (id) => ({ ...optionsOf(id), maxQueueBytes: 2 ** 24 })),
     wait: setTimeout,
-    timeoutMs: 5000,
+    timeoutMs: 30_000,
     quietMs: 30,
     overloadBytes: 2 ** 25,
   })
