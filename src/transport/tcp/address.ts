@@ -165,7 +165,7 @@ export function checkAddress(name: string, value: unknown, allowAnyPort = false)
   )
 }
 
-/** Splits `name:7000`, `10.0.0.1:7000` or `[::1]:7000`. Validate the result with `checkAddress`. */
+/** Splits `name:7100`, `10.0.0.1:7100` or `[::1]:7100`. Validate the result with `checkAddress`. */
 export function parseAddress(text: string): PeerAddress {
   const colon = text.lastIndexOf(':')
   const host = text.slice(0, Math.max(colon, 0)).replace(/^\[(.*)\]$/, '$1')

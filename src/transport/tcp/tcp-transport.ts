@@ -192,7 +192,7 @@ export class TcpTransport implements Transport {
 
   /**
    * Sets the address of node `id`, and reconnects if it changed.
-   * @param target - An address object, or a string such as `10.0.0.1:7000`.
+   * @param target - An address object, or a string such as `10.0.0.1:7100`.
    * @param name - Binds the id to this name. Connections that claim the id under another name are closed.
    * @throws OptionsError if the address or the name is invalid
    * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without TLS
@@ -357,7 +357,7 @@ function addressError(address: string): OptionsError {
     'address',
     '"host:port"',
     address,
-    'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
+    'Use a form like "10.0.0.1:7100" or "[::1]:7100"',
   )
 }
 
