@@ -4,6 +4,7 @@
  * that hangs.
  */
 
+import type { LogIndex } from '../core/types.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { failedReplica, type Group, type Replica } from './catalog.ts'
@@ -27,8 +28,11 @@ export class MoveWatchdog {
   readonly #replicas: Replicas
   readonly #mover: Mover
   readonly #stallTimeoutMs: number
-  /** The time that each move has spent without progress. A change of the group's record starts it again. */
-  #stalledMs = new Map<Group, number>()
+  /**
+   * The time that each move has spent without progress. A change of the group's record or of its membership starts it again.
+   * Otherwise a move whose steps are each fast enough could be undone just as it completes.
+   */
+  #stalls = new Map<Group, { readonly confIndex: LogIndex | undefined; readonly ms: number }>()
   #dueAt = -Infinity
 
   constructor(client: CatalogClient, replicas: Replicas, mover: Mover, stallTimeoutMs: number) {
@@ -43,15 +47,17 @@ export class MoveWatchdog {
     const { clock, electionTimeoutMs } = member.config
     if (clock.now() < this.#dueAt) return
     this.#dueAt = clock.now() + electionTimeoutMs
-    const previous = this.#stalledMs
-    this.#stalledMs = new Map()
+    const previous = this.#stalls
+    this.#stalls = new Map()
     for (const name of catalog.moving) {
       const group = catalog.groups.get(name) as Group
       const obstacle = this.#findObstacle(group)
       if (obstacle === null) continue
-      const stalledMs = previous.get(group) ?? 0
-      if (stalledMs >= obstacle.limitMs) this.#report(group, obstacle)
-      else this.#stalledMs.set(group, stalledMs + (obstacle.isExcused ? 0 : electionTimeoutMs))
+      const confIndex = this.#replicas.all.get(name)?.running?.applier.membership.confIndex
+      const stall = previous.get(group)
+      const ms = stall !== undefined && stall.confIndex === confIndex ? stall.ms : 0
+      if (ms >= obstacle.limitMs) this.#report(group, obstacle)
+      else this.#stalls.set(group, { confIndex, ms: ms + (obstacle.isExcused ? 0 : electionTimeoutMs) })
     }
   }
 

@@ -129,6 +129,18 @@ describe('moves', () => {
     await a.moveReplica('g', { from: 'b', to: 'd' })
   })
 
+  hostTest(
+    'a move whose steps together take longer than the stall timeout is not undone',
+    async (cluster) => {
+      cluster.options = { stalledMoveTimeoutMs: 7000 }
+      const [a] = await cluster.bootstrap(['g'])
+      const restore = () => cluster.sleep(5000)
+      for (const name of 'de')
+        await cluster.start(name, { stateMachine: () => Object.assign(new ListMachine(), { restore }) })
+      await a.setReplicas('g', ['a', 'd', 'e'], { timeoutMs: 25_000 })
+    },
+  )
+
   for (const to of ['d', 'e'])
     hostTest(`moves that are stuck on host d do not delay one to host ${to}`, async (cluster) => {
       cluster.options = {

@@ -68,9 +68,10 @@ for (const simulator of flags.rawNode ? (['raw-node'] as const) : selected) {
 /** Runs the seeds on one simulator and prints the report. Returns whether the batch passed. */
 async function runBatch(options: Options & BatchOptions): Promise<boolean> {
   const startTime = performance.now()
-  const totals = await runAll(options, (progress) => {
+  const totals = await runAll(options, ({ seeds, failures }) => {
+    const latest = failures.length === 0 ? '' : ` (latest: seed ${failures.at(-1)?.seed})`
     if (stderr.isTTY)
-      stderr.write(`\r${progress.seeds} of ${options.count} seeds, ${progress.failures.length} failed `)
+      stderr.write(`\r${seeds} of ${options.count} seeds, ${failures.length} failed${latest} `)
   })
   if (stderr.isTTY) stderr.write('\r\x1b[K')
   const seconds = (performance.now() - startTime) / 1000
