@@ -347,7 +347,7 @@ export function storageAppend(
 }
 
 /** Builds the request for the apply thread, or returns `null` if there are no entries. */
-export function storageApply({ id: from }: Raft, entries: readonly Entry[]): MsgStorageApply | null {
+function storageApply({ id: from }: Raft, entries: readonly Entry[]): MsgStorageApply | null {
   if (entries.length === 0) return null
   const responses = [{ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: from, entries }] as const
   return { type: 'MsgStorageApply', from, to: 'ApplyThread', entries, responses }

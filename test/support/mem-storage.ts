@@ -4,7 +4,7 @@ import { type HardState, MemStorage, type NodeId, type Term, type WriteBatch } f
 import { entriesOf, snapshotAt } from './entries.ts'
 
 /** The hard state of {@link filled}. */
-export const hardState: HardState = { term: 2, vote: 1, commit: 6 }
+const hardState: HardState = { term: 2, vote: 1, commit: 6 }
 
 /** Appends a batch whose omitted fields are empty. */
 export function write(storage: MemStorage, batch: Partial<WriteBatch>): void {
