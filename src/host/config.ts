@@ -98,7 +98,7 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
     version: host.version,
     scheduler: host.scheduler,
     // The catalog's identity stands for all replicas on the host.
-    countWrites: () => config.countWrites() + host.countWrites(),
+    dataWrites: host.dataWrites,
     diskLatencyMs: () => Math.max(config.diskLatencyMs(), host.diskLatencyMs()),
     limits: host.limits,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),

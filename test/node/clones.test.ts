@@ -1,4 +1,5 @@
 import { expect } from 'vitest'
+import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
@@ -50,6 +51,18 @@ for (const [role, id] of Object.entries({ leader: 1, follower: 2, learner: 4 }))
           await cluster.converged([1, 2, 3, 4, clone].filter((machine) => machine !== losers[0]))
         },
       )
+
+for (const preVote of [true, false])
+  clusterTest(`campaigns do not count as newer data, with preVote: ${preVote}`, async (cluster) => {
+    cluster.options = { raft: { preVote } }
+    await cluster.bootstrap(3)
+    await cluster.sleep(4 * timeoutMs)
+    cluster.network.isolate(2)
+    const progress = () => readMetadata(cluster.host(2).storage, {})?.incarnation?.progress
+    const before = progress()
+    await cluster.sleep(10 * timeoutMs)
+    expect(progress()).toBe(before ?? NaN)
+  })
 
 clusterTest(
   'a clone that has been outranked does not catch up through its own elections',

@@ -74,10 +74,6 @@ export class LatencyRecorder {
     this.#total = total
   }
 
-  get count(): number {
-    return this.#count
-  }
-
   record(ms: number): void {
     this.#recent[this.#count++ % (this.#total === null ? 1024 : 32)] = ms
     this.#sumMs += ms

@@ -21,7 +21,7 @@ import { type Incarnation, type IncarnationList, outranks } from './incarnation.
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'countWrites'>
+type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'dataWrites'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -41,7 +41,7 @@ export class Incarnations {
   readonly #parts: Parts
   readonly #known: Map<NodeId, Incarnation>
   #hasUnsaved = false
-  /** The value of `countWrites` that the stored progress accounts for. */
+  /** The value of `dataWrites.count` that the stored progress accounts for. */
   #countedWrites = 0
   /** The progress of the latest raise, which may not be stored yet. */
   #raisedTo = 0
@@ -170,15 +170,15 @@ export class Incarnations {
    * would take turns until the clone was ahead.
    */
   #hasProgressed(): boolean {
-    return this.#isEstablished && this.#options.countWrites() > this.#countedWrites
+    return this.#isEstablished && this.#options.dataWrites.count > this.#countedWrites
   }
 
   async #save(raisesProgress: boolean): Promise<void> {
-    const { clock, countWrites, electionTimeoutMs } = this.#options
+    const { clock, dataWrites, electionTimeoutMs } = this.#options
     const { identity, reports } = this.#parts
     const own = identity.incarnation as Incarnation
     if (raisesProgress) {
-      this.#countedWrites = countWrites()
+      this.#countedWrites = dataWrites.count
       this.#raisedTo = own.progress + 1
     }
     this.#hasUnsaved = false

@@ -38,8 +38,8 @@ interface Environment {
    * because a difference may be data that only one of them has.
    */
   readonly replicatesInitialState: boolean
-  /** Returns the number of synced writes so far, to all logs that share the fate of this node's storage. */
-  readonly countWrites: () => number
+  /** Counts the writes that a copy of the storage would lack, to all logs that share the fate of this node's storage. */
+  readonly dataWrites: { count: number }
   /** Returns the 99th percentile of the recent writes to this node's disk. */
   readonly diskLatencyMs: () => number
   /** Returns the address under which the transport reaches a member. */
@@ -114,7 +114,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     kind: 'RaftNode',
     scheduler: new Scheduler(options.clock, options.tickMs),
     latencies,
-    countWrites: () => latencies.fsync.count,
+    dataWrites: { count: 0 },
     diskLatencyMs: () => latencies.fsync.summary().p99Ms,
     buffered: { unwrittenBytes: 0, unappliedBytes: 0 },
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),

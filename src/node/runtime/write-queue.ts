@@ -6,7 +6,7 @@ import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages
 import type { Snapshot } from '../../core/types.ts'
 import type { Config } from './config.ts'
 
-type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'buffered' | 'limits'>
+type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'dataWrites' | 'buffered' | 'limits'>
 
 /** Estimates of the memory that a write and each of its entries hold, apart from the payloads. */
 const writeOverheadBytes = 1024
@@ -66,8 +66,8 @@ export class WriteQueue {
 
   /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
-    const { id, clock, storage, latencies, buffered } = this.#options
-    const { snapshot, entries, responses } = write
+    const { id, clock, storage, latencies, dataWrites, buffered } = this.#options
+    const { snapshot, entries, hardState, responses } = write
     const bytes = payloadsSize(entries)
     if (snapshot !== null) this.#snapshots.push(snapshot)
     if (this.#snapshots.length > 0) {
@@ -84,6 +84,11 @@ export class WriteQueue {
     }
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) latencies.fsync.record(clock.now() - startTime)
+    // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get newer data with
+    // each attempt, and would finally outrank an idle original (`incarnations.ts`).
+    const hasNoData =
+      snapshot === null && entries.length === 0 && (hardState === null || hardState.vote === id)
+    if (write.mustSync && !hasNoData) dataWrites.count++
     const local: Message[] = []
     const remote: PeerMessage[] = []
     for (const response of responses) {
