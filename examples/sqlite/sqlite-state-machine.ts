@@ -88,11 +88,17 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
     if (wal.busy !== 0 || wal.checkpointed !== wal.log)
       throw new Error(`Cannot checkpoint ${this.#path}: another connection is using it`)
     db.pragma('wal_autocheckpoint = 0')
+    // `close` releases the descriptor, and the operating system may then assign its number to another file.
+    const assertOpen = (): void => {
+      if (!db.open) throw new Error('The database was closed or replaced during the snapshot')
+    }
     return {
       async *serialize() {
         for (let position = 0; ;) {
-          const chunk = await promisify(read)(fd, Buffer.alloc(chunkBytes), 0, chunkBytes, position)
-          if (!db.open) throw new Error('The database was closed or replaced during the snapshot')
+          assertOpen()
+          const chunk = await promisify(read)(fd, Buffer.alloc(chunkBytes), 0, chunkBytes, position).finally(
+            assertOpen,
+          )
           if (chunk.bytesRead === 0) return
           position += chunk.bytesRead
           yield chunk.buffer.subarray(0, chunk.bytesRead)

@@ -147,7 +147,7 @@ test('fails a snapshot if a restore replaces the database', async () => {
   const chunks = chunksOf(view)
   await chunks.next()
   await machine.restoreFrom(chunksOf(other.machine.snapshot()))
-  await expect(chunks.next()).rejects.toThrow(/replaced during the snapshot|EBADF/)
+  await expect(chunks.next()).rejects.toThrow('replaced during the snapshot')
   await view.release?.()
 })
 
