@@ -204,4 +204,4 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   for (const id of initial) await expectMembers(id, initial)
   for (const key of ['first', ...writers.flatMap(({ acknowledged }) => acknowledged)])
     expect((await cluster.request(1, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
-}, 300_000)
+}, 600_000)

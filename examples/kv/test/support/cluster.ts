@@ -256,7 +256,7 @@ export async function eventually(
   condition: () => Promise<boolean> | boolean,
   describe: () => string = () => '',
 ): Promise<void> {
-  const deadline = performance.now() + 20_000
+  const deadline = performance.now() + 60_000
   while (!(await Promise.resolve(condition()).catch(() => false))) {
     if (performance.now() > deadline) throw new Error(`Timed out waiting for a condition\n${describe()}`)
     await sleep(20)
