@@ -251,7 +251,7 @@ export class TestCluster {
   }
 }
 
-/** Polls `condition` for up to 20 seconds. A rejected promise counts as false. */
+/** Polls `condition` for up to a minute. A rejected promise counts as false. */
 export async function eventually(
   condition: () => Promise<boolean> | boolean,
   describe: () => string = () => '',
