@@ -141,7 +141,7 @@ for (const [title, applyMs, handOver] of [
 
 clusterTest('a short burst of cheap commands does not open the window for slow ones', async (cluster) => {
   const node = await cluster.bootstrap(3, options)
-  await fill(node, 300)
+  await fill(node, 60)
   slow(cluster, all, 'apply', true)
   const load = offer(cluster, 1, 300, 20)
   await cluster.sleep(50)
@@ -195,6 +195,14 @@ clusterTest('a burst that can finish succeeds after light load on a slow network
   cluster.latencyMs = 30
   for (const i of range(10)) await node.propose(i)
   await fill(node, 2000)
+})
+
+clusterTest('a burst on an idle cluster soon gets the whole window', async (cluster) => {
+  const node = await cluster.bootstrap(3, { raft: { invariants: undefined } })
+  cluster.latencyMs = 5
+  const start = cluster.time.now
+  await fill(node, 10_000)
+  expect(cluster.time.now - start).toBeLessThan(400)
 })
 
 clusterTest('proposals without a timeout all succeed, and take turns with the others', async (cluster) => {

@@ -11,6 +11,8 @@ const maxGrowth = 4
 const congestedGrowth = 1.5
 /** `maxWindow` applies per this much of the lowest latency, so that a long round trip does not limit the throughput. */
 const latencyPerMaxWindowMs = 20
+/** The mean use is taken over this fraction of the target delay. Over a longer period, every burst would start slowly. */
+const usePeriod = 1 / 10
 
 export class Window {
   /** The work in progress. */
@@ -21,7 +23,7 @@ export class Window {
   #measuredAt = 0
   #minLatencyMs = Infinity
   #growth = maxGrowth
-  /** The moving average of the work in progress over about `targetMs`, including idle time. */
+  /** The moving average of the work in progress over about `usePeriod`, including idle time. */
   #meanUsed = 0
 
   constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
@@ -39,7 +41,7 @@ export class Window {
    * Like {@link Window.size}, but limited by the use over time, as in TCP's congestion window validation (RFC 7661).
    *
    * A burst of cheap commands opens the window within milliseconds. If the next ones were slow, a whole window of them would
-   * be in the log, although the load never needed it. This size reaches the maximum only after about `targetMs` of full use.
+   * be in the log, although the load never needed it. This size reaches the maximum only after about `usePeriod` of full use.
    */
   validatedSize(): number {
     return Math.min(this.size(), maxGrowth * this.#meanUsed)
@@ -55,7 +57,7 @@ export class Window {
   record(used: number, latencyMs: number): void {
     const { clock, limits } = this.#options
     const sinceMs = clock.now() - this.#measuredAt
-    const decay = (ms: number): number => Math.exp(-ms / this.#targetMs)
+    const decay = (ms: number): number => Math.exp(-ms / (usePeriod * this.#targetMs))
     this.#meanUsed = this.#meanUsed * decay(sinceMs) + used * (1 - decay(Math.min(sinceMs, latencyMs)))
     this.#measuredAt += sinceMs
     this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
