@@ -252,7 +252,8 @@ describe('a host under load', () => {
     const leader = await a.group('g0')
     stallDisk(cluster, 'a')
     leader.propose('x').catch(() => {})
-    await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 1, 5000)
+    // The leader falls silent after 2 s. Unless it tells the followers, they start their timers only once it steps down.
+    await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 1, 3800)
   })
 
   hostTest('a cut-off host ends all leader tasks within two election timeouts', async (cluster) => {
