@@ -148,6 +148,18 @@ clusterTest('a node records its new address, and a learner stays a learner', asy
   expect(await roles(cluster)).toContain('n4 learner moved')
 })
 
+clusterTest('the leader finds a new member that has moved before it received the log', async (cluster) => {
+  await start(cluster, 1, {})
+  await cluster.until(() => cluster.node(1).leader !== null)
+  cluster.host(1).transport.send = () => {}
+  await start(cluster, 2, { join: ['host-1'], role: 'learner' })
+  for (const host of [1, 2]) cluster.crash(host)
+  await start(cluster, 2, { join: ['host-1'], role: 'learner', address: 'second' })
+  await start(cluster, 1, { join: ['second'], address: 'first' })
+  await ready(cluster)
+  expect(await roles(cluster)).toEqual(['n1 voter first', 'n2 learner second'])
+})
+
 clusterTest('members are given by name', async (cluster) => {
   const leader = await bootstrapNamed(cluster)
   await start(cluster, 4, { members, role: 'learner' })

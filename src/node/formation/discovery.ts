@@ -39,6 +39,8 @@ export interface Description {
 /** The response of any other node. */
 interface NonMember {
   readonly advertised: string | null
+  /** Its id, if it has joined a cluster but has not received the membership yet. */
+  readonly joinedAs?: NodeId | undefined
   /** Its `members` option, if it is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
   /** Its state, if it may bootstrap a cluster of an expected size. */
@@ -78,6 +80,7 @@ export function describeCluster(
       ? { id, leader: peers.activeLeader, cluster, members, incarnations: parts.incarnations.list }
       : {
           advertised: transport.advertisedAddress ?? null,
+          joinedAs: isRunning && cluster !== null ? id : undefined,
           initialMembers: cluster === null ? initialMembers : null,
           candidate: parts.candidacy?.self ?? null,
         }

@@ -306,4 +306,10 @@ function handleDiscovery(
     } else if (peers.activeLeader === options.id && !peers.isActive(id))
       peers.introduce(members.filter((member) => member.id === id))
   }
+  if (peers.activeLeader !== options.id) return
+  // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
+  for (const member of membersOf(parts.applier.membership)) {
+    const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
+    if (typeof address === 'string' && !peers.isActive(member.id)) peers.introduce([{ ...member, address }])
+  }
 }

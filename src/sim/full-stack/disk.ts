@@ -72,10 +72,6 @@ export abstract class Disk<W extends Wal = Wal> {
     })
     this.files.fault = (call, path) => {
       this.#checkReaders(call, path)
-      if (call.op === 'rename' && call.from === directory) {
-        this.#setAsideAs = call.to
-        this.onSetAside()
-      }
       return this.#fault(call)
     }
   }
@@ -353,6 +349,11 @@ export abstract class Disk<W extends Wal = Wal> {
 
   #schedule(call: FileCall, run: () => void): void {
     const { op } = call
+    // A call that is in progress at a power loss may take effect without ever completing.
+    if (call.op === 'rename' && call.from === directory) {
+      this.#setAsideAs = call.to
+      this.onSetAside()
+    }
     const user = this.#user
     if (user === null) return void Promise.resolve().then(run)
     const { faults, config, time } = this.world

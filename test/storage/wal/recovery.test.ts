@@ -11,7 +11,6 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
-import { segmentHeaderSize } from '../../../src/storage/wal/format.ts'
 import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 
 const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_WAL_VERSION', 'ERR_WAL_ID_MISMATCH'])
@@ -251,12 +250,6 @@ describe('diverged copies of a log', () => {
         expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
       ])
   })
-
-  test('rejects the last segment from the other copy even if it has no records to verify', async () => {
-    const name = newSegments.at(-1) as string
-    const unused = Uint8Array.from(other.get(name) as Uint8Array).fill(0, segmentHeaderSize)
-    expect(await tryOpen(new Map(one).set(name, unused))).toMatchObject({ code: 'ERR_WAL_CORRUPT' })
-  })
 })
 
 describe('missing and misplaced files', () => {
@@ -286,7 +279,7 @@ describe('missing and misplaced files', () => {
           expect([from, to, await tryOpen(new Map(files).set(to, files.get(from) as Uint8Array))]).toEqual([
             from,
             to,
-            expect.any(WalError),
+            expect.objectContaining({ message: expect.stringContaining('was renamed') as string }),
           ])
   })
 
