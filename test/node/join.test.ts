@@ -151,11 +151,13 @@ clusterTest('a node records its new address, and a learner stays a learner', asy
 clusterTest('the leader finds a new member that has moved before it received the log', async (cluster) => {
   await start(cluster, 1, {})
   await cluster.until(() => cluster.node(1).leader !== null)
-  cluster.host(1).transport.send = () => {}
+  cluster.filter = () => false
   await start(cluster, 2, { join: ['host-1'], role: 'learner' })
   for (const host of [1, 2]) cluster.crash(host)
-  await start(cluster, 2, { join: ['host-1'], role: 'learner', address: 'second' })
+  const joiner = await start(cluster, 2, { join: ['host-1'], role: 'learner', address: 'second' })
   await start(cluster, 1, { join: ['second'], address: 'first' })
+  await cluster.until(() => cluster.host(1).peers.get(joiner.id) === 'second')
+  cluster.filter = () => true
   await ready(cluster)
   expect(await roles(cluster)).toEqual(['n1 voter first', 'n2 learner second'])
 })
