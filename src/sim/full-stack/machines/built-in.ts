@@ -182,19 +182,24 @@ async function takeLocks({ machines, signal, sleep, random }: Member, process: M
   }
 }
 
-async function runJob({ machines, signal, sleep, random }: Member, { world }: MemberProcess): Promise<void> {
+/** The earliest slot that has started in each cluster or group. Without it, the loss of the first slots would go unnoticed. */
+const firstSlots = new WeakMap<object, number>()
+
+async function runJob(
+  { machines, signal, sleep, random }: Member,
+  { world, cluster }: MemberProcess,
+): Promise<void> {
   const job = async (run: JobRun): Promise<void> => {
+    const first = Math.min(run.slot, firstSlots.get(cluster()) ?? Infinity)
+    firstSlots.set(cluster(), first)
     await sleep(random.pick([1, 1, 200, 1200]))
     // A job may end early without an error once it is aborted.
     if (run.signal.aborted) return
     if (random.between(0, 9) === 0) throw new Error('the job fails')
     const last = await machines.slots.record(run.slot)
     if (last !== null && run.slot <= last) world.cover('slot repeated')
-    if (last !== null && run.slot > last + slotMs)
-      world.violated(
-        'NoLostSlot',
-        `the slot ${run.slot} ran directly after ${last}, with one every ${slotMs} ms`,
-      )
+    const next = last === null ? first : last + slotMs
+    if (run.slot > next) world.violated('NoLostSlot', `the slot ${run.slot} ran before the slot ${next}`)
   }
   while (!signal.aborted) {
     const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, job)
