@@ -200,6 +200,26 @@ describe('leader changes', () => {
       expect(await cluster.converged([2, 3])).toEqual(['a'])
     })
 
+  clusterTest(
+    'a proposal that times out while it waits for a retry has an unknown outcome',
+    async (cluster) => {
+      await cluster.bootstrap(3)
+      const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
+      cluster.intercept = ({ type }, send) => {
+        const response = send()
+        if (type !== 'propose') return response
+        return response.then(() => {
+          cluster.network.isolate(2)
+          return cluster.sleep(1000).then(() => Promise.reject(new Error('connection reset')))
+        })
+      }
+      expect(await rejectionOf(cluster.node(2).propose('a', { requestId }))).toMatchObject({
+        applied: 'unknown',
+      })
+      expect(await cluster.converged([1, 3])).toEqual(['a'])
+    },
+  )
+
   clusterTest('a proposal with a request id is repeated after a failed request', async (cluster) => {
     await cluster.bootstrap(3)
     const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }

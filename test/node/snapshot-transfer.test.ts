@@ -105,6 +105,33 @@ clusterTest('a transfer from the leader is abandoned if the follower has its ind
   expect(cluster.host(3).snapshotFiles).toHaveLength(1)
 })
 
+clusterTest('a complete snapshot is deleted if the follower has its index', async (cluster) => {
+  const { term, commit: index, confState } = (await cluster.bootstrap(3)).status()
+  const last = { session: null, term, confState }
+  const request = { type: 'snapshot', transfer: 1, term, index, offset: 0, last } as const
+  await forgeRequest(cluster.host(3), 1, request, [Uint8Array.of(1)])
+  await cluster.sleep(50)
+  expect(cluster.host(3).snapshotFiles).toHaveLength(1)
+})
+
+clusterTest('a follower applies its waiting entries before it restores a snapshot', async (cluster) => {
+  const leader = await cluster.bootstrap(3, { snapshots: false })
+  const host = cluster.host(3)
+  const apply = host.machine.apply.bind(host.machine)
+  let costMs = 1000
+  host.machine.apply = (command) => cluster.sleep(costMs).then(() => apply(command))
+  await fill(leader, 5)
+  await cluster.sleep(100)
+  cluster.network.isolate(3)
+  await cluster.sleep(400)
+  await fill(leader, 5)
+  await leader.snapshot()
+  cluster.network.heal()
+  await cluster.until(() => host.eventsOf('snapshotInstalled').length === 1)
+  costMs = 0
+  expect(await cluster.converged()).toHaveLength(10)
+})
+
 clusterTest('a chunk that does not continue the transfer is refused', async (cluster) => {
   const requests = await startTransfer(cluster)
   await cluster.sleep(20)
