@@ -200,7 +200,7 @@ describe('moves', () => {
     expect(await (await d.group('g')).read(null)).toEqual(['x'])
   })
 
-  for (const absence of ['down', 'down since before the creation', 'cut off'])
+  for (const absence of ['down', 'down since before the creation', 'cut off', 'slow to start'])
     hostTest(`a replica finds a quiesced group that has moved while it was ${absence}`, async (cluster) => {
       const [a, b] = await cluster.bootstrap()
       const [d] = (await add(cluster, 'd', 'e')) as [TestHost]
@@ -214,7 +214,10 @@ describe('moves', () => {
       await (await d.group('g')).propose('y')
       await cluster.sleep(15_000)
       cluster.network.heal()
-      const returned = absence === 'cut off' ? a : await cluster.start('a')
+      // The leader's probe, which follows the host's return, does not reach a replica that starts later.
+      const stateMachine = () =>
+        cluster.sleep(absence === 'slow to start' ? 5000 : 0).then(() => new ListMachine())
+      const returned = absence === 'cut off' ? a : await cluster.start('a', { stateMachine })
       await cluster.sleep(10_000)
       expect(await (await returned.group('g')).read(null, { consistency: 'local' })).toEqual(['x', 'y'])
       await cluster.quiesced()
