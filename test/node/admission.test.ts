@@ -19,6 +19,7 @@ const options: NodeOptions = {
   raft: { invariants: undefined },
   ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8, maxPriorityQueue: 8 } }),
 }
+const defaults: NodeOptions = { timeoutMs: 10_000, raft: { invariants: undefined } }
 
 /** Makes each call of a method take `ms`, one after another. */
 function slow(
@@ -139,13 +140,42 @@ for (const [title, applyMs, handOver] of [
     await cluster.node(3).propose(0, { priority: 'high' })
   })
 
-clusterTest('a short burst of cheap commands does not open the window for slow ones', async (cluster) => {
-  const node = await cluster.bootstrap(3, options)
-  await fill(node, 60)
-  slow(cluster, all, 'apply', true)
-  const load = offer(cluster, 1, 300, 20)
-  await cluster.sleep(50)
-  await Promise.all([load, node.barrier({ timeoutMs: timeoutMs / 2 })])
+/** Each phase is a number of commands and the time that each takes to apply. A number alone is an idle time. */
+const histories: Record<string, (readonly [number, number] | number)[]> = {
+  'a burst of cheap commands': [[9000, 0]],
+  'a burst of cheap commands, minutes after a long one': [[60_000, 0], 120_000, [9000, 0]],
+  'an overload of a database': [[3000, 1]],
+  'an overload of a database that was fast when the window opened': [
+    [60_000, 0],
+    [5000, 0.25],
+  ],
+}
+
+for (const [history, phases] of Object.entries(histories))
+  clusterTest(`recovers within a timeout if commands take 30 ms after ${history}`, async (cluster) => {
+    const node = await cluster.bootstrap(1, defaults)
+    const host = cluster.host(1)
+    host.diskLatencyMs = 2
+    for (const phase of phases) {
+      if (typeof phase === 'number') await cluster.sleep(phase)
+      else {
+        slow(cluster, [1], 'apply', false, phase[1])
+        await fill(node, phase[0])
+      }
+    }
+    slow(cluster, [1], 'apply', true, 30)
+    const load = offer(cluster, 1, 3000, 20)
+    await cluster.sleep(100)
+    await Promise.all([node.barrier(), load])
+  })
+
+clusterTest('a slow apply stays busy on a slow network', async (cluster) => {
+  const node = await cluster.bootstrap(3, defaults)
+  cluster.latencyMs = 50
+  slow(cluster, [1], 'apply', false, 0.25)
+  const start = cluster.time.now
+  await fill(node, 20_000)
+  expect(cluster.time.now - start).toBeLessThan(1.3 * 5000)
 })
 
 clusterTest('the queue stays short only if callers keep exceeding the capacity', async (cluster) => {
@@ -197,12 +227,14 @@ clusterTest('a burst that can finish succeeds after light load on a slow network
   await fill(node, 2000)
 })
 
-clusterTest('a burst on an idle cluster soon gets the whole window', async (cluster) => {
-  const node = await cluster.bootstrap(3, { raft: { invariants: undefined } })
+clusterTest('a lasting load on a fast state machine gets the whole window', async (cluster) => {
+  const node = await cluster.bootstrap(3, defaults)
   cluster.latencyMs = 5
+  await fill(node, 60_000)
+  await cluster.sleep(5000)
   const start = cluster.time.now
   await fill(node, 10_000)
-  expect(cluster.time.now - start).toBeLessThan(400)
+  expect(cluster.time.now - start).toBeLessThan(250)
 })
 
 clusterTest('proposals without a timeout all succeed, and take turns with the others', async (cluster) => {
@@ -253,7 +285,7 @@ hostTest('the overloaded groups of a host share its time for applying', async (c
 })
 
 clusterTest('a flood of slow queries leaves about half of the time to writes', async (cluster) => {
-  await cluster.bootstrap(3, { raft: { invariants: undefined } })
+  await cluster.bootstrap(3, defaults)
   slow(cluster, [1], 'query', true)
   slow(cluster, [1], 'apply', true)
   const node = cluster.node(1)

@@ -231,7 +231,9 @@ export class Driver {
     }
     this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: id, entries })
     const durationMs = clock.now() - batch.startedAt
-    backlog.applied(entries, applier.revision - batch.previousRevision, durationMs)
+    const commands = applier.revision - batch.previousRevision
+    backlog.applied(entries, commands, durationMs)
+    proposals.recordCost(commands, durationMs)
     proposals.applied(completions, applier.term)
     latencies.apply.record(durationMs)
     snapshots.recordApplied(batch.operations, bytes)

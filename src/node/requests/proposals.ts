@@ -52,6 +52,7 @@ import { type Link, LinkedList } from '../util/linked-list.ts'
 import { Admission } from './admission.ts'
 import type { Backlog } from './backlog.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
+import { WindowLimit } from './window-limit.ts'
 import { Window } from './window.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
@@ -141,6 +142,7 @@ export class Proposals {
   /** The submissions that occupy the window until they are applied, even if their callers have stopped waiting. */
   readonly #submitted = new LinkedList<Submission>()
   readonly #window: Window
+  readonly #limit: WindowLimit
   readonly #share: WindowShare | null
   readonly #admission: Admission
   #submittedCommands = 0
@@ -167,6 +169,7 @@ export class Proposals {
     })
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
     this.#window = new Window(options, options.limits.maxBacklogMs)
+    this.#limit = new WindowLimit(options)
     this.#admission = new Admission(options, parts.tasks)
     this.#share = options.joinWindow(() => parts.tasks.wake())
     parts.lifecycle.onStopped(() => {
@@ -319,6 +322,9 @@ export class Proposals {
 
   committed(index: LogIndex): void {
     this.#commitLatency.committed(index)
+    const [oldest] = this.#submitted
+    if (oldest !== undefined && (oldest.index ?? Infinity) <= index)
+      this.#window.recordRoundTrip(this.#options.clock.now() - oldest.submittedAt)
   }
 
   /** Queues the idempotent proposals that were submitted to an earlier leader again, without waiting for their outcome. */
@@ -333,6 +339,11 @@ export class Proposals {
     if (leader === null) return
     for (const proposal of this.#pending.values())
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
+  }
+
+  /** Records the time that a batch of commands, proposed by any node, took to apply. */
+  recordCost(commands: number, durationMs: number): void {
+    if (commands > 0) this.#limit.record(commands, durationMs, this.#window.used)
   }
 
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
@@ -462,15 +473,18 @@ export class Proposals {
   #takeBatch(isForwarded: boolean): Proposal[] {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
+    const { msPerCommand } = this.#parts.backlog
     const minimum = this.#minWindow()
-    const size = Math.max(minimum, this.#window.validatedSize())
+    const size = Math.max(minimum, Math.min(this.#window.size(), this.#limit.at(this.#window.roundTripMs)))
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
-    const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))
+    const room = Math.min(size - this.#window.used, Math.max(this.#limit.isApplySlow ? 0 : minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
-    const affordable = Math.max(1, limits.maxBacklogMs / this.#parts.backlog.msPerCommand)
+    const affordable = Math.max(1, limits.maxBacklogMs / msPerCommand)
     const maxCommands = affordable - this.#submittedCommands
     // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
     const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
+    // A result is known only at the end of the applier's batch, so the first commands also wait for those behind them.
+    const firstBatch = Math.min(room, this.#queue.size, limits.maxAsyncBatchMs / msPerCommand)
     const sharedRoom = this.#share?.room() ?? Infinity
     const proposals: Proposal[] = []
     let bytes = 0
@@ -491,7 +505,7 @@ export class Proposals {
         }
         const error =
           this.#share?.errorIfLate(proposal.context.deadline, 0) ??
-          this.#admission.errorAtStart(proposal.context, this.#unappliedWork + work)
+          this.#admission.errorAtStart(proposal.context, this.#unappliedWork + Math.max(work, firstBatch))
         if (error !== null) {
           this.#refuse(proposal, error)
           return true

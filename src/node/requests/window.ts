@@ -9,10 +9,8 @@ const maxGrowth = 4
  * once whenever it has caught up. After a few such rounds, fast growth would hand it many times the target again.
  */
 const congestedGrowth = 1.5
-/** `maxWindow` applies per this much of the lowest latency, so that a long round trip does not limit the throughput. */
-const latencyPerMaxWindowMs = 20
-/** The mean use is taken over this fraction of the target delay. Over a longer period, every burst would start slowly. */
-const usePeriod = 1 / 10
+/** The limits of a window apply per this much of the lowest latency, so that a long round trip does not limit the throughput. */
+export const localLatencyMs = 20
 
 export class Window {
   /** The work in progress. */
@@ -23,8 +21,6 @@ export class Window {
   #measuredAt = 0
   #minLatencyMs = Infinity
   #growth = maxGrowth
-  /** The moving average of the work in progress over about `usePeriod`, including idle time. */
-  #meanUsed = 0
 
   constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
     this.#options = options
@@ -37,14 +33,14 @@ export class Window {
     return this.#size
   }
 
-  /**
-   * Like {@link Window.size}, but limited by the use over time, as in TCP's congestion window validation (RFC 7661).
-   *
-   * A burst of cheap commands opens the window within milliseconds. If the next ones were slow, a whole window of them would
-   * be in the log, although the load never needed it. This size reaches the maximum only after about `usePeriod` of full use.
-   */
-  validatedSize(): number {
-    return Math.min(this.size(), maxGrowth * this.#meanUsed)
+  /** The lowest recent latency, or `Infinity` without a measurement. */
+  get roundTripMs(): number {
+    return this.#minLatencyMs
+  }
+
+  /** Records a delay that work cannot avoid however little is in progress, such as the time until it is committed. */
+  recordRoundTrip(latencyMs: number): void {
+    this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
   }
 
   /**
@@ -56,18 +52,15 @@ export class Window {
    */
   record(used: number, latencyMs: number): void {
     const { clock, limits } = this.#options
-    const sinceMs = clock.now() - this.#measuredAt
-    const decay = (ms: number): number => Math.exp(-ms / (usePeriod * this.#targetMs))
-    this.#meanUsed = this.#meanUsed * decay(sinceMs) + used * (1 - decay(Math.min(sinceMs, latencyMs)))
-    this.#measuredAt += sinceMs
-    this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
+    this.#measuredAt = clock.now()
+    this.recordRoundTrip(latencyMs)
     const ratio = this.#targetMs / latencyMs
     if (ratio < 1) this.#growth = congestedGrowth
     this.#size = Math.min(
       // The latency may show the effect of a larger window only one round later, so growing by the full ratio oscillates.
       used * Math.min(ratio, Math.sqrt(ratio)),
       this.#growth * Math.max(used, this.used),
-      limits.maxWindow * Math.max(1, this.#minLatencyMs / latencyPerMaxWindowMs),
+      limits.maxWindow * Math.max(1, this.#minLatencyMs / localLatencyMs),
     )
   }
 
