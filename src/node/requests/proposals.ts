@@ -474,17 +474,20 @@ export class Proposals {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
     const { msPerCommand } = this.#parts.backlog
+    const { isApplySlow } = this.#limit
     const minimum = this.#minWindow()
     const size = Math.max(minimum, Math.min(this.#window.size(), this.#limit.at(this.#window.roundTripMs)))
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
-    const room = Math.min(size - this.#window.used, Math.max(this.#limit.isApplySlow ? 0 : minimum, size / 2))
+    const room = Math.min(size - this.#window.used, Math.max(isApplySlow ? 0 : minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
     const affordable = Math.max(1, limits.maxBacklogMs / msPerCommand)
     const maxCommands = affordable - this.#submittedCommands
     // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
     const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
     // A result is known only at the end of the applier's batch, so the first commands also wait for those behind them.
-    const firstBatch = Math.min(room, this.#queue.size, limits.maxAsyncBatchMs / msPerCommand)
+    const firstBatch = isApplySlow
+      ? Math.min(room, this.#queue.size, limits.maxAsyncBatchMs / msPerCommand)
+      : 0
     const sharedRoom = this.#share?.room() ?? Infinity
     const proposals: Proposal[] = []
     let bytes = 0
