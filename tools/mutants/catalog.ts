@@ -15,7 +15,7 @@ export interface Mutant {
   readonly replace: string
 }
 
-/** A mutant in code that no simulator reaches. */
+/** A mutant in code that no simulator reaches, or whose effect needs a sequence of events that random faults rarely produce. */
 export interface SuiteMutant extends Mutant {
   /** Test files and directories. At least one of their tests must fail. */
   readonly suites: readonly string[]
@@ -639,13 +639,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: ' && ',
   },
   {
-    id: 'N17',
-    description: 'a snapshot that the core rejects is never deleted',
-    file: 'src/node/snapshots/snapshots.ts',
-    find: 'if (!isAccepted && !lifecycle.hasStopped())',
-    replace: 'if (false)',
-  },
-  {
     id: 'N18',
     description: 'snapshot files that a crash left behind are never deleted',
     file: 'src/node/snapshots/snapshots.ts',
@@ -702,13 +695,6 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/operations/recover.ts',
     find: 'await renewIdentity(writer, metadata, random)',
     replace: 'await Promise.resolve()',
-  },
-  {
-    id: 'N26',
-    description: 'a member accepts messages from a removed node',
-    file: 'src/node/formation/message-filter.ts',
-    find: ' || applier.membership.removed.has(peer))',
-    replace: ')',
   },
   {
     id: 'N27',
@@ -985,13 +971,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'state.index = index',
   },
   {
-    id: 'N106',
-    description: 'after a load, the eviction of an earlier use of a key forgets the later one',
-    file: 'src/node/state/idempotency-keys.ts',
-    find: "if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''",
-    replace: '',
-  },
-  {
     id: 'N108',
     description: 'a batch ends within an entry',
     file: 'src/node/state/applier.ts',
@@ -1122,13 +1101,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'true',
   },
   {
-    id: 'W59',
-    description: 'the log continues in the old segment after the manifest may have been replaced',
-    file: 'src/storage/fs/steps.ts',
-    find: 'throw outcomeUnknown(error)',
-    replace: 'throw error',
-  },
-  {
     id: 'W60',
     description: 'the end of a snapshot file is not synced',
     file: 'src/storage/file-snapshot-store.ts',
@@ -1195,6 +1167,46 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'N17',
+    description: 'a snapshot that the core rejects is never deleted',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'if (!isAccepted && !lifecycle.hasStopped())',
+    replace: 'if (false)',
+    suites: ['test/node/snapshot-transfer.test.ts'],
+  },
+  {
+    id: 'N26',
+    description: 'a member accepts messages from a removed node',
+    file: 'src/node/formation/message-filter.ts',
+    find: ' || applier.membership.removed.has(peer))',
+    replace: ')',
+    suites: ['test/node/peers.test.ts'],
+  },
+  {
+    id: 'N106',
+    description: 'after a load, the eviction of an earlier use of a key forgets the later one',
+    file: 'src/node/state/idempotency-keys.ts',
+    find: "if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''",
+    replace: '',
+    suites: ['test/node/sessions.test.ts'],
+  },
+  {
+    id: 'W59',
+    description: 'the log continues in the old segment after the manifest may have been replaced',
+    file: 'src/storage/fs/steps.ts',
+    find: 'throw outcomeUnknown(error)',
+    replace: 'throw error',
+    suites: ['test/storage/wal/transient-errors.test.ts'],
+  },
+  {
+    id: 'H63',
+    description: 'a replica whose peers have all moved does not look for them in the catalog',
+    file: 'src/host/replicas.ts',
+    find: 'replica.running?.formation.greet(id)',
+    replace: '',
+    suites: ['test/host/unattended.test.ts'],
+  },
   {
     id: 'N127',
     description: 'after a pause, a holder reads its signal before the timer of its expired lease has fired',
@@ -1763,13 +1775,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/node/operations/admin.ts',
     find: 'assertCanRemove !== null && removed.length > 0',
     replace: 'assertCanRemove !== null && false',
-  },
-  {
-    id: 'H63',
-    description: 'a replica whose peers have all moved does not look for them in the catalog',
-    file: 'src/host/replicas.ts',
-    find: 'replica.running?.formation.greet(id)',
-    replace: '',
   },
   {
     id: 'H64',

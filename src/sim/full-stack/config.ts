@@ -224,6 +224,8 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['upgrade', 'rollback', 'corruptSnapshot', 'snapshot'],
   ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
+  ['lateRequest', 'transfer', 'stalledApply', 'snapshot'],
+  ['failedSync', 'powerLoss', 'wipe'],
 ]
 
 /** All fault kinds. */
@@ -295,7 +297,7 @@ export function randomConfig(
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
   const isBusy = sizes.below(40) === 0 && isBuiltIn
-  const combination = combinations[sizes.fork('combination').below(4 * combinations.length)]
+  const combination = combinations[sizes.fork('combination').below(3 * combinations.length)]
   const isCalm = isBusy || combination !== undefined
   for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0

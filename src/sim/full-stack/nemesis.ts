@@ -117,6 +117,11 @@ export function startNemesis(
     stalledApply: lasting('has a stalled state machine', 5 * electionTimeoutMs, ({ number }, ms, rng) => {
       world.applyStalls.set(number, world.time.now + ms)
       clients.burst(4, rng)
+      if (rng.below(2) === 0) return
+      // The node may then receive a snapshot while it still has entries to apply.
+      world.note(`node ${number} is disconnected for the middle half of that time`)
+      world.after(ms / 4, () => world.faults.isActive && network.isolate(number, true))
+      world.after((3 * ms) / 4, () => network.isolate(number, false))
     }),
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
