@@ -169,6 +169,16 @@ for (const [history, phases] of Object.entries(histories))
     await Promise.all([node.barrier(), load])
   })
 
+clusterTest('reads stay available if a database that all members overload slows down', async (cluster) => {
+  await cluster.bootstrap(3, defaults)
+  slow(cluster, all, 'apply', true, 1)
+  const load = Promise.all(all.map((id) => offer(cluster, id, 20, 3000)))
+  await cluster.sleep(2900)
+  slow(cluster, all, 'apply', true, 30)
+  await cluster.sleep(100)
+  await Promise.all([load, ...all.map((id) => cluster.node(id).barrier({ timeoutMs: 6000 }))])
+})
+
 clusterTest('a slow apply stays busy on a slow network', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)
   cluster.latencyMs = 50

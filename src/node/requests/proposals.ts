@@ -341,9 +341,9 @@ export class Proposals {
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
   }
 
-  /** Records the time that a batch of commands, proposed by any node, took to apply. */
-  recordCost(commands: number, durationMs: number): void {
-    if (commands > 0) this.#limit.record(commands, durationMs, this.#window.used)
+  /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
+  recordCost(commands: number, own: number, durationMs: number): void {
+    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#window.used)
   }
 
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
@@ -533,7 +533,7 @@ export class Proposals {
     const { isMeasured, msPerCommand } = this.#parts.backlog
     const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
     // Nodes that share a process take turns to apply their entries.
-    return Math.max(1, Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
+    return Math.max(1, this.#limit.share * Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
   }
 
   /**

@@ -14,6 +14,8 @@ import { localLatencyMs } from './window.ts'
 const slowBatches = 4
 /** The time in which an unused limit is halved, as in TCP's congestion window validation (RFC 7661). */
 const halfLifeMs = 30_000
+/** A node that starts to propose gets this part of the minimum window, however busy the others are. */
+const minShare = 1 / 4
 
 export class WindowLimit {
   readonly #options: Config<'clock' | 'limits'>
@@ -22,6 +24,8 @@ export class WindowLimit {
   /** The limit on a local network, as of `#updatedAt`. */
   #limit = 0
   #updatedAt = 0
+  /** The moving average of the fraction of the applied commands that this node has proposed. */
+  #ownFraction = 1
 
   constructor(options: Config<'clock' | 'limits'>) {
     this.#options = options
@@ -30,6 +34,11 @@ export class WindowLimit {
   /** Whether `apply` is the bottleneck. */
   get isApplySlow(): boolean {
     return this.#msPerCommand > 0
+  }
+
+  /** This node's part of the minimum window. The commands of all nodes wait for the same `apply`, so their windows add up. */
+  get share(): number {
+    return this.isApplySlow ? Math.max(minShare, this.#ownFraction) : 1
   }
 
   /** Returns the limit in small commands. If `apply` is the bottleneck, two round trips of work keep the state machine busy. */
@@ -43,9 +52,12 @@ export class WindowLimit {
   /**
    * Records an applied batch, during which this node had `used` in the log. The limit grows additively, as in TCP's congestion
    * avoidance, so that a burst is over before the window is large. After slow commands it has to grow again.
+   * @param own - the number of `commands` that this node has proposed
    */
-  record(commands: number, durationMs: number, used: number): void {
+  record(commands: number, own: number, durationMs: number, used: number): void {
     const { clock, limits } = this.#options
+    const weight = Math.min(1, commands / (4 * limits.minWindow))
+    this.#ownFraction += weight * (Math.min(1, own / commands) - this.#ownFraction)
     this.#recentCosts.shift()
     this.#recentCosts.push(durationMs >= timeSliceMs ? durationMs / commands : 0)
     const limit = this.#decayedLimit
