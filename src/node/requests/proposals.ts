@@ -478,7 +478,9 @@ export class Proposals {
     const minimum = this.#minWindow()
     const size = Math.max(minimum, Math.min(this.#window.size(), this.#limit.at(this.#window.roundTripMs)))
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
-    const room = Math.min(size - this.#window.used, Math.max(isApplySlow ? 0 : minimum, size / 2))
+    // A reduced minimum stays whole. It takes much longer than a round trip, or other proposers keep the state machine busy.
+    const isMinimumSplit = isApplySlow && minimum === limits.minWindow
+    const room = Math.min(size - this.#window.used, Math.max(isMinimumSplit ? 0 : minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
     const affordable = Math.max(1, limits.maxBacklogMs / msPerCommand)
     const maxCommands = affordable - this.#submittedCommands
