@@ -20,7 +20,7 @@ const minShare = 1 / 4
 export class WindowLimit {
   readonly #options: Config<'clock' | 'limits'>
   /** The time per command in each of the last batches, or 0 for one that took less than a time slice. */
-  readonly #recentCosts = new Array<number>(slowBatches).fill(0)
+  readonly #recentCosts = Array.from({ length: slowBatches }, () => 0)
   /** The limit on a local network, as of `#updatedAt`. */
   #limit = 0
   #updatedAt = 0
