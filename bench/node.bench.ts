@@ -40,7 +40,7 @@ type NodeResult = ThroughputResult | SweepResult | RestartResult | MemoryResult
 const full = {
   turns: 5,
   turnMs: 700,
-  warmUpMs: 1200,
+  warmUpMs: 3000,
   compileMs: 8000,
   levelMs: 3000,
   databaseMb: 1000,

@@ -247,6 +247,14 @@ clusterTest('a lasting load on a fast state machine gets the whole window', asyn
   expect(cluster.time.now - start).toBeLessThan(250)
 })
 
+clusterTest('large commands do not have to wait for the window to open', async (cluster) => {
+  const node = await cluster.bootstrap(3, defaults)
+  cluster.latencyMs = 5
+  const start = cluster.time.now
+  await fill(node, 640, 16_000)
+  expect(cluster.time.now - start).toBeLessThan(250)
+})
+
 clusterTest('proposals without a timeout all succeed, and take turns with the others', async (cluster) => {
   const node = await cluster.bootstrap(1, options)
   slow(cluster, [1], 'apply', true)

@@ -147,6 +147,8 @@ export class Proposals {
   readonly #admission: Admission
   #submittedCommands = 0
   #submittedPriorityWork = 0
+  /** The mean of the last submission. The window counts work, and its limit counts commands. */
+  #workPerCommand = 1
   /** The applied part of the oldest of those submissions. */
   #appliedWork = 0
   #pendingBytes = 0
@@ -343,7 +345,7 @@ export class Proposals {
 
   /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
   recordCost(commands: number, own: number, durationMs: number): void {
-    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#window.used)
+    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#submittedCommands)
   }
 
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
@@ -476,14 +478,16 @@ export class Proposals {
     const { msPerCommand } = this.#parts.backlog
     const { isApplySlow } = this.#limit
     const minimum = this.#minWindow()
-    const size = Math.max(minimum, Math.min(this.#window.size(), this.#limit.at(this.#window.roundTripMs)))
+    const windowSize = this.#window.size()
+    const limit = Math.max(minimum, this.#limit.at(this.#window.roundTripMs))
+    const size = Math.max(minimum, Math.min(windowSize, limit * this.#workPerCommand))
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
     // A reduced minimum stays whole. It takes much longer than a round trip, or other proposers keep the state machine busy.
     const isMinimumSplit = isApplySlow && minimum === limits.minWindow
     const room = Math.min(size - this.#window.used, Math.max(isMinimumSplit ? 0 : minimum, size / 2))
     // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
     const affordable = Math.max(1, limits.maxBacklogMs / msPerCommand)
-    const maxCommands = affordable - this.#submittedCommands
+    const maxCommands = Math.min(affordable, limit) - this.#submittedCommands
     // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
     const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
     // A result is known only at the end of the applier's batch, so the first commands also wait for those behind them.
@@ -579,6 +583,7 @@ export class Proposals {
     for (const proposal of proposals) proposal.submission = submission
     submission.link = this.#submitted.add(submission)
     this.#submittedCommands += proposals.length
+    this.#workPerCommand = work / proposals.length
     this.#submittedPriorityWork += priorityWork
     return submission
   }

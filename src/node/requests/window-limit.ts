@@ -41,7 +41,7 @@ export class WindowLimit {
     return this.isApplySlow ? Math.max(minShare, this.#ownFraction) : 1
   }
 
-  /** Returns the limit in small commands. If `apply` is the bottleneck, two round trips of work keep the state machine busy. */
+  /** Returns the limit in commands. If `apply` is the bottleneck, two round trips of work keep the state machine busy. */
   at(roundTripMs: number): number {
     return Math.min(
       this.#decayedLimit * Math.max(1, roundTripMs / localLatencyMs),
