@@ -1154,7 +1154,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N115',
     description: 'a node submits every proposal at once, however long the state machine will need',
     file: 'src/node/requests/proposals.ts',
-    find: 'const room = Math.min(size - this.#window.used, Math.max(minimum, size / 2))',
+    find: 'const room = Math.min(size - this.#window.used, Math.max(isMinimumSplit ? 0 : minimum, size / 2))',
     replace: 'const room = Infinity',
   },
   {
