@@ -1154,8 +1154,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N115',
     description: 'a node submits every proposal at once, however long the state machine will need',
     file: 'src/node/requests/proposals.ts',
-    find: 'const room = Math.min(size - this.#window.used, Math.max(isMinimumSplit ? 0 : minimum, size / 2))',
-    replace: 'const room = Infinity',
+    find: 'const isFull = work >= room || proposals.length >= maxCommands',
+    replace: 'const isFull = false',
   },
   {
     id: 'N116',
