@@ -1854,7 +1854,7 @@ export const hostMutants: readonly Mutant[] = [
     description: 'each active group sends its own heartbeats',
     file: 'src/host/replica-ticker.ts',
     find: 'const wasTicking = this.#isTicking',
-    replace: `if (lastIndex > this.#lastIndex) this.#heartbeatsUntil = now + this.#options.quiesceAfterMs
+    replace: `if (lastIndex > this.#announced) this.#heartbeatsUntil = now + this.#options.quiesceAfterMs
     const wasTicking = this.#isTicking`,
   },
   {
