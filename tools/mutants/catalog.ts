@@ -1154,7 +1154,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N115',
     description: 'a node submits every proposal at once, however long the state machine will need',
     file: 'src/node/requests/proposals.ts',
-    find: 'const isFull = work >= room || proposals.length >= maxCommands',
+    find: 'const isFull = work >= room.work || proposals.length >= room.commands',
     replace: 'const isFull = false',
   },
   {

@@ -124,7 +124,7 @@ export class Peers {
     return this.#seenAt.get(peer) === Infinity
   }
 
-  /** Makes the silence of a covered peer count from now on. */
+  /** Ends the coverage of a peer. It counts as last seen now, because keepalives showed until now that it was alive. */
   uncover(peer: NodeId): void {
     if (this.isCovered(peer)) this.#seenAt.set(peer, this.#options.clock.now())
   }

@@ -52,19 +52,15 @@ import { type Link, LinkedList } from '../util/linked-list.ts'
 import { Admission } from './admission.ts'
 import type { Backlog } from './backlog.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
-import { WindowLimit } from './window-limit.ts'
-import { Window } from './window.ts'
+import { type Amount, ProposalWindow } from './proposal-window.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
-interface Submission {
+interface Submission extends Amount {
   readonly proposals: readonly Proposal[]
   /** The number of proposals in each entry. */
   readonly entrySizes: readonly number[]
   readonly leader: NodeId
   readonly term: Term
-  readonly work: number
-  /** The part of `work` that has high priority. */
-  readonly priorityWork: number
   /** The work in the window once this submission had joined it. */
   readonly windowUsed: number
   readonly submittedAt: number
@@ -126,8 +122,6 @@ const maxProblemLength = 200
 export const proposalOverhead = 256
 /** Work is measured in small commands. A larger one counts once for each of these sizes, since it costs a disk or a link more. */
 const bytesPerWork = 2048
-/** The window of a node that has never applied a command. */
-const initialWindow = 16
 
 export class Proposals {
   /** While set, this node appends no proposals as leader. Their proposers submit them again. */
@@ -141,16 +135,9 @@ export class Proposals {
   readonly #queue = new ProposalQueue<Proposal>()
   /** The submissions that occupy the window until they are applied, even if their callers have stopped waiting. */
   readonly #submitted = new LinkedList<Submission>()
-  readonly #window: Window
-  readonly #limit: WindowLimit
+  readonly #window: ProposalWindow
   readonly #share: WindowShare | null
   readonly #admission: Admission
-  #submittedCommands = 0
-  #submittedPriorityWork = 0
-  /** The mean of the last submission. The window counts work, and its limit counts commands. */
-  #workPerCommand = 1
-  /** The applied part of the oldest of those submissions. */
-  #appliedWork = 0
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
@@ -170,8 +157,7 @@ export class Proposals {
       for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
     })
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
-    this.#window = new Window(options, options.limits.maxBacklogMs)
-    this.#limit = new WindowLimit(options)
+    this.#window = new ProposalWindow(options, parts.backlog)
     this.#admission = new Admission(options, parts.tasks)
     this.#share = options.joinWindow(() => parts.tasks.wake())
     parts.lifecycle.onStopped(() => {
@@ -197,7 +183,7 @@ export class Proposals {
 
   /** Whether a proposal with high priority is queued or submitted. */
   get hasHighPriority(): boolean {
-    return this.#queue.workAhead('high', this.#submittedPriorityWork) > 0
+    return this.#queue.workAhead('high', this.#window.priorityWork) > 0
   }
 
   /** Whether the queue waits only for other nodes in this process. The node is woken when it is its turn. */
@@ -345,7 +331,7 @@ export class Proposals {
 
   /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
   recordCost(commands: number, own: number, durationMs: number): void {
-    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#submittedCommands)
+    this.#window.recordCost(commands, own, durationMs)
   }
 
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
@@ -357,9 +343,7 @@ export class Proposals {
       if (outcome instanceof RefusedError) this.#refuse(proposal, outcome)
       else this.#settle(proposal, outcome)
     }
-    // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
-    const work = (completions.length * this.#window.used) / Math.max(1, this.#submittedCommands)
-    this.#appliedWork += work
+    const work = this.#window.recordApplied(completions.length)
     if (work > 0) {
       this.#progressAt = this.#options.clock.now()
       this.#share?.recordProgress()
@@ -395,10 +379,6 @@ export class Proposals {
     const { lifecycle, core, applier } = this.#parts
     if (!lifecycle.isRemoved || core.leader === this.#options.id || applier.hasBacklog) return
     for (const proposal of this.#pending.values()) this.#cancel(proposal, removal)
-  }
-
-  get #unappliedWork(): number {
-    return Math.max(0, this.#window.used - this.#appliedWork)
   }
 
   #submitBatch(raw: CoreRequests): void {
@@ -442,7 +422,7 @@ export class Proposals {
     if (error !== null) return (this.#share as WindowShare).refuse(error)
     return (
       ticker.refusal(context, 'proposal') ??
-      this.#admission.check(context, this.#unappliedWork + queued, queued) ??
+      this.#admission.check(context, this.#window.unappliedWork + queued, queued) ??
       (this.#memoryError === null ? null : this.#admission.refuse(this.#memoryError))
     )
   }
@@ -475,25 +455,9 @@ export class Proposals {
   #takeBatch(isForwarded: boolean): Proposal[] {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
-    const { msPerCommand } = this.#parts.backlog
-    const { isApplySlow } = this.#limit
-    const minimum = this.#minWindow()
-    const windowSize = this.#window.size()
-    const limit = Math.max(minimum, this.#limit.at(this.#window.roundTripMs))
-    const size = Math.max(minimum, Math.min(windowSize, limit * this.#workPerCommand))
-    // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
-    // A reduced minimum stays whole. It takes much longer than a round trip, or other proposers keep the state machine busy.
-    const isMinimumSplit = isApplySlow && minimum === limits.minWindow
-    const room = Math.min(size - this.#window.used, Math.max(isMinimumSplit ? 0 : minimum, size / 2))
-    // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
-    const affordable = Math.max(1, limits.maxBacklogMs / msPerCommand)
-    const maxCommands = Math.min(affordable, limit) - this.#submittedCommands
-    // High priority does not wait for room, but gets only half a window. It can neither flood the log nor starve the rest.
-    const priorityRoom = Math.min(size, affordable) / 2 - this.#submittedPriorityWork
-    // A result is known only at the end of the applier's batch, so the first commands also wait for those behind them.
-    const firstBatch = isApplySlow
-      ? Math.min(room, this.#queue.size, limits.maxAsyncBatchMs / msPerCommand)
-      : 0
+    const room = this.#window.room()
+    // The first commands also wait for those behind them in the applier's batch.
+    const firstBatch = Math.min(room.work, this.#queue.size, this.#window.applyBatchSize)
     const sharedRoom = this.#share?.room() ?? Infinity
     const proposals: Proposal[] = []
     let bytes = 0
@@ -503,9 +467,9 @@ export class Proposals {
       const isSeparate = first === 'internal' || (first === 'high' && isForwarded)
       if ((isSeparate && proposal.lane !== first) || proposals.length >= limits.maxProposalsPerBatch)
         return false
-      if (proposal.lane === 'high' && work >= priorityRoom) return false
+      if (proposal.lane === 'high' && work >= room.priorityWork) return false
       if (isOrdinary(proposal.lane)) {
-        const isFull = work >= room || proposals.length >= maxCommands
+        const isFull = work >= room.work || proposals.length >= room.commands
         if (isFull || work >= sharedRoom) {
           this.#isWaitingForTurn = !isFull
           if (!isFull) this.#share?.wait()
@@ -514,7 +478,10 @@ export class Proposals {
         }
         const error =
           this.#share?.errorIfLate(proposal.context.deadline, 0) ??
-          this.#admission.errorAtStart(proposal.context, this.#unappliedWork + Math.max(work, firstBatch))
+          this.#admission.errorAtStart(
+            proposal.context,
+            this.#window.unappliedWork + Math.max(work, firstBatch),
+          )
         if (error !== null) {
           this.#refuse(proposal, error)
           return true
@@ -528,18 +495,6 @@ export class Proposals {
       return true
     })
     return proposals
-  }
-
-  /**
-   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
-   * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
-   */
-  #minWindow(): number {
-    const { limits, scheduler } = this.#options
-    const { isMeasured, msPerCommand } = this.#parts.backlog
-    const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
-    // Nodes that share a process take turns to apply their entries.
-    return Math.max(1, this.#limit.share * Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
   }
 
   /**
@@ -571,9 +526,10 @@ export class Proposals {
       entrySizes: entries.map(envelopeCount),
       leader,
       term,
+      commands: proposals.length,
       work,
       priorityWork,
-      windowUsed: (this.#window.used += work),
+      windowUsed: this.#window.work + work,
       submittedAt: this.#options.clock.now(),
       index: null,
       snapshotIndex: 0,
@@ -582,9 +538,7 @@ export class Proposals {
     }
     for (const proposal of proposals) proposal.submission = submission
     submission.link = this.#submitted.add(submission)
-    this.#submittedCommands += proposals.length
-    this.#workPerCommand = work / proposals.length
-    this.#submittedPriorityWork += priorityWork
+    this.#window.add(submission)
     return submission
   }
 
@@ -595,7 +549,7 @@ export class Proposals {
       const { index, entrySizes, term, windowUsed, submittedAt } = submission
       if (index === null && term >= applier.term) continue
       if (index !== null && index + entrySizes.length - 1 > applier.index && term >= applier.term) return
-      this.#window.record(windowUsed, this.#options.clock.now() - submittedAt)
+      this.#window.recordLatency(windowUsed, this.#options.clock.now() - submittedAt)
       this.#leaveWindow(submission, true)
       if (this.#queue.size > 0) tasks.wake()
     }
@@ -604,15 +558,12 @@ export class Proposals {
   #leaveWindow(submission: Submission, isApplied = false): void {
     if (!this.#submitted.delete(submission.link)) return
     submission.leaveSharedWindow?.(isApplied)
-    this.#window.used -= submission.work
-    this.#appliedWork = 0
-    this.#submittedCommands -= submission.proposals.length
-    this.#submittedPriorityWork -= submission.priorityWork
+    this.#window.remove(submission)
   }
 
   /** Refuses the queued proposals that a new estimate shows to be too late, such as the end of a burst. */
   #refuseLate(): void {
-    let ahead = this.#unappliedWork
+    let ahead = this.#window.unappliedWork
     this.#queue.visit((proposal) => {
       const error = isOrdinary(proposal.lane) ? this.#admission.errorIfLate(proposal.context, ahead) : null
       if (error === null) ahead += proposal.work
@@ -760,7 +711,7 @@ export class Proposals {
   /** A timeout behind requests that are completing is a refusal for overload, and not a sign of a lost quorum. */
   #expiredInQueue(cancellation: Cancellation): Error {
     const { clock, limits } = this.#options
-    const isBusy = this.#window.used > 0
+    const isBusy = this.#window.work > 0
     const what =
       isBusy || this.#isWaitingForTurn
         ? 'The request was waiting for earlier ones to be applied'

@@ -1,0 +1,137 @@
+/**
+ * Counts this node's submitted proposals until they are applied, and decides how much the next batch may add.
+ *
+ * `Window` follows the measured latency, and `WindowLimit` caps it in case `apply` becomes slower. A minimum applies to both.
+ */
+
+import type { Config } from '../runtime/config.ts'
+import type { Backlog } from './backlog.ts'
+import { WindowLimit } from './window-limit.ts'
+import { Window } from './window.ts'
+
+/** An amount of proposals. Work is measured in small commands, so a large command counts several times. */
+export interface Amount {
+  readonly commands: number
+  readonly work: number
+  /** The part of `work` that has high priority. */
+  readonly priorityWork: number
+}
+
+type Options = Config<'clock' | 'limits' | 'scheduler'>
+type Cost = Pick<Backlog, 'isMeasured' | 'msPerCommand'>
+
+/** The window of a node that has never applied a command. */
+const initialWindow = 16
+
+export class ProposalWindow {
+  readonly #options: Options
+  readonly #cost: Cost
+  readonly #window: Window
+  readonly #limit: WindowLimit
+  #commands = 0
+  #priorityWork = 0
+  /** The applied part of the oldest submission. */
+  #appliedWork = 0
+  /** The mean of the last submission. The window counts work, and its limit counts commands. */
+  #workPerCommand = 1
+
+  constructor(options: Options, cost: Cost) {
+    this.#options = options
+    this.#cost = cost
+    this.#window = new Window(options, options.limits.maxBacklogMs)
+    this.#limit = new WindowLimit(options)
+  }
+
+  get work(): number {
+    return this.#window.used
+  }
+
+  get priorityWork(): number {
+    return this.#priorityWork
+  }
+
+  get unappliedWork(): number {
+    return Math.max(0, this.work - this.#appliedWork)
+  }
+
+  /** Returns the most that the next batch may contain. Its `priorityWork` applies even if there is no room for other work. */
+  room(): Amount {
+    const { limits } = this.#options
+    const minimum = this.#minimum()
+    const measured = this.#window.size()
+    const maxCommands = Math.max(minimum, this.#limit.at(this.#window.roundTripMs))
+    const size = Math.max(minimum, Math.min(measured, maxCommands * this.#workPerCommand))
+    // With the whole window in one batch, the state machine would be idle while the next batch is replicated. A minimum
+    // window is split only if that idle time matters: `apply` is the bottleneck, and the minimum has not been reduced. A
+    // reduced one takes much longer than a round trip, or other proposers keep the state machine busy.
+    const isMinimumSplit = this.#limit.isApplySlow && minimum === limits.minWindow
+    const maxBatch = isMinimumSplit ? size / 2 : Math.max(minimum, size / 2)
+    // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
+    const affordable = Math.max(1, limits.maxBacklogMs / this.#cost.msPerCommand)
+    return {
+      commands: Math.min(affordable, maxCommands) - this.#commands,
+      work: Math.min(size - this.work, maxBatch),
+      // High priority gets only half a window, so it can neither flood the log nor starve the rest.
+      priorityWork: Math.min(size, affordable) / 2 - this.#priorityWork,
+    }
+  }
+
+  /** The number of commands whose results become known together, at the end of the applier's batch. 0 if `apply` is fast. */
+  get applyBatchSize(): number {
+    return this.#limit.isApplySlow ? this.#options.limits.maxAsyncBatchMs / this.#cost.msPerCommand : 0
+  }
+
+  add({ commands, work, priorityWork }: Amount): void {
+    this.#window.used += work
+    this.#commands += commands
+    this.#priorityWork += priorityWork
+    this.#workPerCommand = work / commands
+  }
+
+  remove({ commands, work, priorityWork }: Amount): void {
+    this.#window.used -= work
+    this.#commands -= commands
+    this.#priorityWork -= priorityWork
+    this.#appliedWork = 0
+  }
+
+  /** Records that some of this node's commands were applied, and returns their estimated work. */
+  recordApplied(commands: number): number {
+    // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
+    const work = (commands * this.work) / Math.max(1, this.#commands)
+    this.#appliedWork += work
+    return work
+  }
+
+  /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
+  recordCost(commands: number, own: number, durationMs: number): void {
+    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#commands)
+  }
+
+  /** Records the time until a submission was committed. */
+  recordRoundTrip(latencyMs: number): void {
+    this.#window.recordRoundTrip(latencyMs)
+  }
+
+  /** Records the time until a submission was applied, and the work in the window once it had joined. */
+  recordLatency(work: number, latencyMs: number): void {
+    this.#window.record(work, latencyMs)
+  }
+
+  /** Forgets the measured latencies. */
+  reset(): void {
+    this.#window.reset()
+  }
+
+  /**
+   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
+   * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
+   */
+  #minimum(): number {
+    const { limits, scheduler } = this.#options
+    const { isMeasured, msPerCommand } = this.#cost
+    const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
+    // Nodes that share a process take turns to apply their entries.
+    return Math.max(1, this.#limit.share * Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
+  }
+}
