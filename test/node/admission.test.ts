@@ -247,6 +247,37 @@ clusterTest('a lasting load on a fast state machine gets the whole window', asyn
   expect(cluster.time.now - start).toBeLessThan(250)
 })
 
+clusterTest('a burst is not judged by the cost of the commands that completed before it', async (cluster) => {
+  const node = await cluster.bootstrap(3, defaults)
+  slow(cluster, [1], 'apply', true, 5)
+  await fill(node, 500)
+  cluster.host(1).machine.apply = () => 0
+  await expect(fill(node, 10_000)).resolves.toHaveLength(10_000)
+})
+
+clusterTest('a burst gets a larger window once the network has become slower', async (cluster) => {
+  const node = await cluster.bootstrap(3, defaults)
+  for (const i of range(10)) await node.propose(i)
+  cluster.latencyMs = 85
+  const start = cluster.time.now
+  await fill(node, 10_000)
+  expect(cluster.time.now - start).toBeLessThan(4000)
+})
+
+clusterTest('commands with high priority keep succeeding if they alone overload a node', async (cluster) => {
+  const limits = { maxBacklogMs: 200, minWindow: 8 }
+  const node = await cluster.bootstrap(3, { ...options, ...withInternals({ limits }) })
+  slow(cluster, [1], 'apply', true)
+  const outcomes: Promise<string>[] = []
+  for (const i of range(1000)) {
+    outcomes.push(outcomeOf(node.propose(i, { priority: 'high' })))
+    await cluster.sleep(10)
+  }
+  const late = (await Promise.all(outcomes)).slice(500)
+  expect(new Set(late)).toEqual(new Set(['ok', 'overloaded']))
+  expect(late.filter((outcome) => outcome === 'ok').length).toBeGreaterThan(0.8 * 250)
+})
+
 clusterTest('large commands do not have to wait for the window to open', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)
   cluster.latencyMs = 5

@@ -101,7 +101,7 @@ export class RefusedError extends RaftError {
   readonly leader: NodeId | null
   /** The request was not applied and never will be. */
   readonly applied = 'no'
-  /** For the reason `overloaded`, the time to wait before a retry, in whole milliseconds. Otherwise `null`. */
+  /** For the reason `overloaded`, the minimum delay before a retry, in whole milliseconds. Otherwise `null`. */
   readonly retryAfterMs: number | null
 
   constructor(

@@ -39,6 +39,7 @@ export class Admission {
   /** The work per millisecond, or `Infinity` while there is no estimate. */
   #rate = Infinity
   #saturatedAt = 0
+  #refusedAt = -Infinity
   /** The number of consecutive intervals in which the requests have exceeded the capacity. */
   #excessIntervals = 0
   /** The rejection that is about to be delivered, and the number of requests that share it. */
@@ -88,7 +89,8 @@ export class Admission {
   check(context: RequestContext, ahead: number, queued = 0): Promise<never> | null {
     if (this.#interval === null) return null
     this.#interval.arrivals++
-    if (ahead === 0 && this.#options.clock.now() - this.#saturatedAt > 2 * this.#intervalMs) this.reset()
+    // All earlier work is done, and the next may be much cheaper. After a refusal, however, the callers are about to retry.
+    if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > 2 * this.#intervalMs) this.reset()
     const error = this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, queueMargin * ahead)
     return error === null ? null : this.refuse(error)
   }
@@ -105,6 +107,7 @@ export class Admission {
     const excessMs = this.#options.clock.now() + waitMs - deadline
     if (excessMs <= 0) return null
     this.saturated()
+    this.#refusedAt = this.#saturatedAt
     // A new estimate may refuse a whole queue, and creating an error per request would block for seconds.
     return (this.#error ??= overloadedError(
       `The request cannot complete within its timeout, because it would wait about ${Math.ceil(waitMs)} ms for earlier ones, and has ${Math.max(0, Math.floor(waitMs - excessMs))} ms left`,

@@ -108,9 +108,15 @@ export class ProposalWindow {
     if (commands > 0) this.#limit.record(commands, own, durationMs, this.#commands)
   }
 
-  /** Records the time until a submission was committed. */
-  recordRoundTrip(latencyMs: number): void {
-    this.#window.recordRoundTrip(latencyMs)
+  /**
+   * Records the time until a submission was committed, its work, and the work in the window once it had joined.
+   *
+   * Under load, the time includes queueing, so only the lowest one counts. That of a small submission in an empty window
+   * replaces the earlier ones. Otherwise the window would stay too small after a disk or a link has become slower.
+   */
+  recordRoundTrip(work: number, used: number, latencyMs: number): void {
+    const isUnloaded = work === used && work <= this.#options.limits.minWindow && !this.#limit.isApplySlow
+    this.#window.roundTripMs = isUnloaded ? latencyMs : Math.min(this.#window.roundTripMs, latencyMs)
   }
 
   /** Records the time until a submission was applied, and the work in the window once it had joined. */

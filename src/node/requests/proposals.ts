@@ -66,6 +66,7 @@ interface Submission extends Amount {
   readonly submittedAt: number
   /** The index of the first entry, once the leader has reported it. */
   index: LogIndex | null
+  isCommitted: boolean
   /** The index of a snapshot that was restored while `index` was unknown. It may include the entries. */
   snapshotIndex: LogIndex
   /** Its place among the submissions in the window. */
@@ -122,6 +123,8 @@ const maxProblemLength = 200
 export const proposalOverhead = 256
 /** Work is measured in small commands. A larger one counts once for each of these sizes, since it costs a disk or a link more. */
 const bytesPerWork = 2048
+/** High priority may get only half of the capacity, and may spend half of its timeout in the queue. */
+const priorityMargin = 4
 
 export class Proposals {
   /** While set, this node appends no proposals as leader. Their proposers submit them again. */
@@ -311,8 +314,13 @@ export class Proposals {
   committed(index: LogIndex): void {
     this.#commitLatency.committed(index)
     const [oldest] = this.#submitted
-    if (oldest !== undefined && (oldest.index ?? Infinity) <= index)
-      this.#window.recordRoundTrip(this.#options.clock.now() - oldest.submittedAt)
+    if (oldest === undefined || oldest.isCommitted || (oldest.index ?? Infinity) > index) return
+    oldest.isCommitted = true
+    this.#window.recordRoundTrip(
+      oldest.work,
+      oldest.windowUsed,
+      this.#options.clock.now() - oldest.submittedAt,
+    )
   }
 
   /** Queues the idempotent proposals that were submitted to an earlier leader again, without waiting for their outcome. */
@@ -416,8 +424,12 @@ export class Proposals {
   #findRefusal(context: RequestContext, waiting: number): Promise<never> | null {
     const { ticker } = this.#parts
     const lane = this.#laneOf(context, 1)
-    if (lane === 'high') return null
     const queued = this.#queue.workAhead(lane, waiting)
+    if (lane === 'high') {
+      // Without this limit, a lasting overload would submit every such command just before its deadline, and none would succeed.
+      const error = this.#admission.errorIfLate(context, priorityMargin * queued)
+      return error === null ? null : this.#admission.refuse(error)
+    }
     const error = this.#share?.errorIfLate(context.deadline, queued + 1) ?? null
     if (error !== null) return (this.#share as WindowShare).refuse(error)
     return (
@@ -467,7 +479,10 @@ export class Proposals {
       const isSeparate = first === 'internal' || (first === 'high' && isForwarded)
       if ((isSeparate && proposal.lane !== first) || proposals.length >= limits.maxProposalsPerBatch)
         return false
-      if (proposal.lane === 'high' && work >= room.priorityWork) return false
+      if (proposal.lane === 'high' && work >= room.priorityWork) {
+        this.#admission.saturated()
+        return false
+      }
       if (isOrdinary(proposal.lane)) {
         const isFull = work >= room.work || proposals.length >= room.commands
         if (isFull || work >= sharedRoom) {
@@ -532,6 +547,7 @@ export class Proposals {
       windowUsed: this.#window.work + work,
       submittedAt: this.#options.clock.now(),
       index: null,
+      isCommitted: false,
       snapshotIndex: 0,
       link: null,
       leaveSharedWindow: this.#share?.submitted(work),

@@ -15,11 +15,12 @@ export const localLatencyMs = 20
 export class Window {
   /** The work in progress. */
   used = 0
+  /** The delay that work cannot avoid however little is in progress, or `Infinity` without a measurement. */
+  roundTripMs: number = Infinity
   readonly #options: Config<'clock' | 'limits'>
   readonly #targetMs: number
   #size = 0
   #measuredAt = 0
-  #minLatencyMs = Infinity
   #growth = maxGrowth
 
   constructor(options: Config<'clock' | 'limits'>, targetMs: number) {
@@ -33,16 +34,6 @@ export class Window {
     return this.#size
   }
 
-  /** The lowest recent latency, or `Infinity` without a measurement. */
-  get roundTripMs(): number {
-    return this.#minLatencyMs
-  }
-
-  /** Records a delay that work cannot avoid however little is in progress, such as the time until it is committed. */
-  recordRoundTrip(latencyMs: number): void {
-    this.#minLatencyMs = Math.min(this.#minLatencyMs, latencyMs)
-  }
-
   /**
    * Records that some work took `latencyMs`, and that `used` was in progress when it started.
    *
@@ -53,14 +44,14 @@ export class Window {
   record(used: number, latencyMs: number): void {
     const { clock, limits } = this.#options
     this.#measuredAt = clock.now()
-    this.recordRoundTrip(latencyMs)
+    this.roundTripMs = Math.min(this.roundTripMs, latencyMs)
     const ratio = this.#targetMs / latencyMs
     if (ratio < 1) this.#growth = congestedGrowth
     this.#size = Math.min(
       // The latency may show the effect of a larger window only one round later, so growing by the full ratio oscillates.
       used * Math.min(ratio, Math.sqrt(ratio)),
       this.#growth * Math.max(used, this.used),
-      limits.maxWindow * Math.max(1, this.#minLatencyMs / localLatencyMs),
+      limits.maxWindow * Math.max(1, this.roundTripMs / localLatencyMs),
     )
   }
 
@@ -68,6 +59,6 @@ export class Window {
   reset(): void {
     this.#size = 0
     this.#growth = maxGrowth
-    this.#minLatencyMs = Infinity
+    this.roundTripMs = Infinity
   }
 }
