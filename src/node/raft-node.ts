@@ -68,8 +68,9 @@ export interface ProposeOptions extends CallOptions {
   /** Deduplicates the retries of a remote client that numbers its own commands. See {@link Session.id}. */
   readonly requestId?: RequestId | undefined
   /**
-   * With `high`, the command passes those that wait in an overloaded node's queue. Use it for a few small commands that must
-   * not be late, such as the renewal of a lease. Beyond 4,096 waiting commands or 8 MiB, it has no effect.
+   * With `high`, the command is submitted ahead of the queued ones. Use it for a few small commands that must not be late,
+   * such as the renewal of a lease. It is refused with `overloaded` if too many such commands are queued to meet its timeout.
+   * Beyond 4,096 queued commands or 8 MiB, the option has no effect.
    * @defaultValue 'normal'
    */
   readonly priority?: 'normal' | 'high' | undefined
