@@ -16,7 +16,7 @@ export class Window {
   /** The work in progress. */
   used = 0
   /** The delay that work cannot avoid however little is in progress, or `Infinity` without a measurement. */
-  roundTripMs: number = Infinity
+  roundTripMs: number = Number.POSITIVE_INFINITY
   readonly #options: Config<'clock' | 'limits'>
   readonly #targetMs: number
   #size = 0
