@@ -6,6 +6,8 @@ import { defineConfig, type Options } from 'tsup'
 const entryPoints = {
   index: 'src/index.ts',
   codec: 'src/codec/index.ts',
+  host: 'src/host/index.ts',
+  machines: 'src/machines/index.ts',
   node: 'src/server/index.ts',
   sim: 'src/sim/index.ts',
   tcp: 'src/transport/tcp/index.ts',

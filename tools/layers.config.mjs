@@ -60,6 +60,11 @@ const rules = [
     from: { path: '^tools/core-sim/', pathNot: '/test/' },
     to: { path: '^src/', pathNot: `^src/(core/|sim/(env/|checkers/|shrinker)|${interfaces})` },
   },
+  {
+    name: 'the-root-entry-point-is-the-raft-library',
+    from: { path: '^src/index\\.ts' },
+    to: { path: '^src/(host|machines|server|cli|testing|sim)/' },
+  },
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
     name: 'only-eventemitter3',

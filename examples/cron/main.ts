@@ -1,4 +1,4 @@
-import { map, scheduler } from 'quorate'
+import { map, scheduler } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 
 const { NAME: name = 'a', DIRECTORY: directory = '.data/cron/a', MEMBERS = '{}' } = process.env

@@ -3,8 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { RaftNode, type StateMachine } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, MemTransport, RaftNode, type StateMachine } from 'quorate'
 import { LmdbStorage } from './lmdb-storage.ts'
 
 class Sum implements StateMachine<number, number, void, number> {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { map, PositionError } from 'quorate'
+import { map, PositionError } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 
 const { NAME = 'a', PORT = '3401', DIRECTORY = '.data/feature-flags/a', MEMBERS = '{}' } = process.env

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import Fastify, { LogController } from 'fastify'
-import { LockLostError, locks } from 'quorate'
+import { LockLostError, locks } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 
 const { NAME = 'a', PORT = '3201', DIRECTORY = '.data/locks/a', MEMBERS = '{}' } = process.env

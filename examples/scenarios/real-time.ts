@@ -2,8 +2,7 @@
 
 import { join } from 'node:path'
 
-import { bytesCodec, MemStorage, RaftNode } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { bytesCodec, MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
 import { WalStorage } from 'quorate/wal'
 
 import { encodeCommand } from './command.ts'

@@ -9,7 +9,8 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import type { Health, HostMetrics } from 'quorate'
+import type { Health } from 'quorate'
+import type { HostMetrics } from 'quorate/host'
 import { shards } from './shard.ts'
 
 const names = ['a', 'b', 'c', 'd']

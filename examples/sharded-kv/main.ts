@@ -1,14 +1,8 @@
 import { setTimeout } from 'node:timers/promises'
 import Fastify, { LogController } from 'fastify'
-import {
-  type Consistency,
-  GroupError,
-  map,
-  OptionsError,
-  OutcomeUnknownError,
-  RefusedError,
-  UsageError,
-} from 'quorate'
+import { type Consistency, OptionsError, OutcomeUnknownError, RefusedError, UsageError } from 'quorate'
+import { GroupError } from 'quorate/host'
+import { map } from 'quorate/machines'
 import { openHost } from 'quorate/node'
 import { shardOf, shards } from './shard.ts'
 

@@ -13,13 +13,6 @@ import type {
 } from './types.ts'
 
 /**
- * Identifies one generation of a leader's Progress for a follower. The follower echoes it, so that the leader can
- * ignore responses from before the follower was removed and re-added in the same term. Peers that do not support
- * sessions send `null`, which is accepted.
- */
-export type ReplicationSessionId = number | null
-
-/**
  * A value that the follower echoes in its heartbeat response: the leader's read round, or `null` if no round needs
  * confirming (thesis §6.4). Leaders of other implementations send opaque bytes.
  */
@@ -45,7 +38,12 @@ export interface MsgApp {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: ReplicationSessionId
+  /**
+   * Identifies one generation of the leader's Progress for this follower. The follower echoes it, so that the leader can
+   * ignore responses from before the follower was removed and re-added in the same term. Peers that do not support
+   * sessions send `null`, which is accepted.
+   */
+  readonly session: number | null
   readonly prevLogIndex: LogIndex
   readonly prevLogTerm: Term
   readonly entries: readonly Entry[]
@@ -53,33 +51,37 @@ export interface MsgApp {
   readonly commit: LogIndex
 }
 
-/** Successful AppendEntries response: the follower's durable log matches the leader's up to `match`. */
-export interface MsgAppRespAccept {
-  readonly type: 'MsgAppResp'
-  readonly from: NodeId
-  readonly to: NodeId
-  readonly term: Term
-  readonly session: ReplicationSessionId
-  readonly reject: false
-  readonly match: LogIndex
-}
+/** AppendEntries response (§5.3). Test `reject` to narrow it. */
+export type MsgAppResp =
+  | {
+      readonly type: 'MsgAppResp'
+      readonly from: NodeId
+      readonly to: NodeId
+      readonly term: Term
+      /** The {@link MsgApp.session} of the request. */
+      readonly session: number | null
+      readonly reject: false
+      /** The follower's durable log matches the leader's up to this index. */
+      readonly match: LogIndex
+    }
+  | {
+      readonly type: 'MsgAppResp'
+      readonly from: NodeId
+      readonly to: NodeId
+      readonly term: Term
+      /** The {@link MsgApp.session} of the request. */
+      readonly session: number | null
+      /** The follower has no entry that matches `prevLogIndex` and `prevLogTerm`. */
+      readonly reject: true
+      /** The `prevLogIndex` of the rejected request. */
+      readonly rejected: LogIndex
+      /** The last position at which the logs may match. Its term is 0 if unknown. */
+      readonly hint: EntryId
+    }
 
-/** Failed AppendEntries response: the follower has no entry matching `prevLogIndex` and `prevLogTerm`. */
-export interface MsgAppRespReject {
-  readonly type: 'MsgAppResp'
-  readonly from: NodeId
-  readonly to: NodeId
-  readonly term: Term
-  readonly session: ReplicationSessionId
-  readonly reject: true
-  /** The `prevLogIndex` of the rejected request. */
-  readonly rejected: LogIndex
-  /** The last position at which the logs may match. Its term is 0 if unknown. */
-  readonly hint: EntryId
-}
-
-/** AppendEntries response (§5.3). */
-export type MsgAppResp = MsgAppRespAccept | MsgAppRespReject
+export type MsgAppRespAccept = Extract<MsgAppResp, { reject: false }>
+export type MsgAppRespReject = Extract<MsgAppResp, { reject: true }>
+export type ReplicationSessionId = MsgApp['session']
 
 /** RequestVote request (§5.2, §5.4.1). */
 export interface MsgVote {
@@ -160,7 +162,8 @@ export interface MsgSnap {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: ReplicationSessionId
+  /** See {@link MsgApp.session}. */
+  readonly session: number | null
   readonly snapshot: Snapshot
 }
 

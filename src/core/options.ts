@@ -8,9 +8,6 @@ import { type Random, seededRandom } from './random.ts'
 import type { Trace } from './trace.ts'
 import type { ByteCount, LogIndex, NodeId } from './types.ts'
 
-/** How linearizable reads are confirmed (thesis §6.4). */
-export type ReadOnlyOption = 'safe' | 'lease-based'
-
 /** Receives a node's internal state once and returns a function that throws if an invariant is violated. */
 export type InvariantCheck = (node: object) => () => void
 
@@ -59,7 +56,7 @@ export interface RaftOptions {
    * enable them on the leader last.
    * @defaultValue 'safe'
    */
-  readonly readOnly?: ReadOnlyOption | undefined
+  readonly readOnly?: 'safe' | 'lease-based' | undefined
   /**
    * Maximum total size of the entries in one MsgApp, in bytes. A larger entry is sent alone, so 0 disables batching.
    * @defaultValue 1 MiB

@@ -16,7 +16,7 @@ import { bootstrap, type BootstrapPeer } from './raft/bootstrap.ts'
 import { hup } from './raft/election.ts'
 import { applyConfChange, skipConfChange } from './raft/membership.ts'
 import { proposeCommand, proposeOnLeader } from './raft/proposal.ts'
-import { handleSnapshotStatus, handleUnreachable, type SnapshotOutcome } from './raft/snapshot.ts'
+import { handleSnapshotStatus, handleUnreachable } from './raft/snapshot.ts'
 import { startRaft } from './raft/start.ts'
 import { forgetLeader, leaderOf, type Raft } from './raft/state.ts'
 import { step, storageAppended, storageApplied } from './raft/step.ts'
@@ -36,52 +36,48 @@ import type {
 } from './types.ts'
 import { checkBoolean, checkBytes, checkId, checkInteger, copyConfChange } from './validate.ts'
 
-/**
- * The leader appended the proposal to its log. The proposal succeeds if an entry with this index and term commits.
- * If an entry of another term commits at this index, the proposal is lost.
- */
-export interface Appended {
-  /** Index of the entry. A batch occupies consecutive indexes starting here. */
-  readonly index: LogIndex
-  readonly term: Term
-  readonly forwarded?: undefined
-  readonly dropped?: undefined
-  readonly refused?: undefined
-}
-
-/** The proposal was forwarded to the leader. There is no response; watch the committed entries for it. */
-export interface Forwarded {
-  /** ID of the leader. */
-  readonly forwarded: NodeId
-  readonly index?: undefined
-  readonly term?: undefined
-  readonly dropped?: undefined
-  readonly refused?: undefined
-}
-
-/** The request had no effect and is safe to retry. Retrying after `index-overflow` will not help. */
-export interface Dropped {
-  readonly dropped: DropReason
-  readonly index?: undefined
-  readonly term?: undefined
-  readonly forwarded?: undefined
-  readonly refused?: undefined
-}
-
-/** The leader rejected the configuration change and appended an empty entry at `index` instead. */
-export interface Refused {
-  readonly refused: ConfChangeRefusal
-  readonly index: LogIndex
-  readonly term: Term
-  readonly forwarded?: undefined
-  readonly dropped?: undefined
-}
-
-/** Result of {@link RawNode.propose}. Test `dropped`, `forwarded` or `index` to narrow it. */
-export type ProposeResult = Appended | Forwarded | Dropped
+/** Result of {@link RawNode.propose}. Test `index`, `forwarded` or `dropped` to narrow it. */
+export type ProposeResult =
+  | {
+      /**
+       * The leader appended the proposal to its log at this index. A batch occupies consecutive indexes starting here.
+       * The proposal succeeds if an entry with this index and term commits. If an entry of another term commits at this
+       * index, the proposal is lost.
+       */
+      readonly index: LogIndex
+      readonly term: Term
+      readonly forwarded?: undefined
+      readonly dropped?: undefined
+      readonly refused?: undefined
+    }
+  | {
+      /** ID of the leader to which the proposal was forwarded. There is no response; watch the committed entries for it. */
+      readonly forwarded: NodeId
+      readonly index?: undefined
+      readonly term?: undefined
+      readonly dropped?: undefined
+      readonly refused?: undefined
+    }
+  | {
+      /** The proposal had no effect and is safe to retry. Retrying after `index-overflow` will not help. */
+      readonly dropped: DropReason
+      readonly index?: undefined
+      readonly term?: undefined
+      readonly forwarded?: undefined
+      readonly refused?: undefined
+    }
 
 /** Result of {@link RawNode.proposeConfChange}. */
-export type ConfChangeResult = ProposeResult | Refused
+export type ConfChangeResult =
+  | ProposeResult
+  | {
+      /** The leader refused the configuration change, and appended an empty entry at `index` instead. */
+      readonly refused: ConfChangeRefusal
+      readonly index: LogIndex
+      readonly term: Term
+      readonly forwarded?: undefined
+      readonly dropped?: undefined
+    }
 
 /** Result of {@link RawNode.readIndex}. The confirmation arrives later, in `Ready.readStates`. */
 export type ReadIndexResult =
@@ -165,8 +161,8 @@ export class RawNode {
   }
 
   /**
-   * Appends the initial members of a new cluster to an empty log. Prefer a storage that starts with a snapshot of the
-   * configuration, such as `MemStorage.bootstrap`, so that nodes added later receive it with the snapshot.
+   * Appends the initial members of a new cluster to an empty log, one entry for each, as etcd/raft does. Prefer
+   * `bootstrapBatch`, which stores the whole configuration as a snapshot, so that nodes added later receive it at once.
    * @throws UsageError if the storage is not empty or `peers` is empty
    */
   bootstrap(peers: readonly BootstrapPeer[]): void {
@@ -188,11 +184,11 @@ export class RawNode {
    * @throws ReadyMisuseError if the message acknowledges a write or an apply that has not happened
    * @throws LogLostError (fatal) if a heartbeat carries a commit index beyond this node's log
    */
-  step(message: Message): Dropped | null {
+  step(message: Message): { readonly dropped: DropReason } | null {
     return this.#run(this.#step, message)
   }
 
-  readonly #step = (message: Message): Dropped | null => {
+  readonly #step = (message: Message): { readonly dropped: DropReason } | null => {
     checkMessage(this.#raft, message)
     let dropped: DropReason | null = null
     if (message.type === 'MsgStorageAppendResp') {
@@ -414,7 +410,7 @@ export class RawNode {
   }
 
   /** Reports the outcome of sending a snapshot to `id`. Call it for every MsgSnap, so that replication can resume. */
-  reportSnapshot(id: NodeId, outcome: SnapshotOutcome): void {
+  reportSnapshot(id: NodeId, outcome: 'finish' | 'failure'): void {
     this.#run(() => {
       checkId('id', id)
       checkOutcome(outcome)
@@ -497,7 +493,7 @@ function proposeAll(raft: Raft, entries: readonly ProposedEntry[]): ConfChangeRe
   return refused === undefined ? { index, term } : { refused: refused.reason, index, term }
 }
 
-function forwardToLeader(raft: Raft, entries: readonly ProposedEntry[]): Forwarded | Dropped {
+function forwardToLeader(raft: Raft, entries: readonly ProposedEntry[]): ProposeResult {
   const leader = leaderOf(raft)
   const dropped = step(raft, { type: 'MsgProp', from: raft.id, to: leader ?? raft.id, entries })
   if (dropped !== null || leader === null) return { dropped: dropped ?? 'no-leader' }

@@ -9,7 +9,6 @@
 import { changesOf } from './confchange/changer.ts'
 import { argumentError, assertValid, describeValue, ReadyMisuseError } from './errors.ts'
 import { invalidStorageResult } from './log/checked-reader.ts'
-import type { Compacted, Unavailable } from './log/log-reader.ts'
 import type { RaftLog } from './log/raft-log.ts'
 import type { MsgAppResp, MsgStorageAppendResp, MsgVoteResp } from './messages.ts'
 import type { Raft } from './raft/state.ts'
@@ -28,7 +27,7 @@ import type {
 import { frozenConfChange, isIntegerAtLeast, validateEntryPayload } from './validate.ts'
 
 /** The result of `LogReader.term`. */
-export type StoredTerm = Term | Compacted | Unavailable
+export type StoredTerm = Term | 'compacted' | 'unavailable'
 
 const mismatch = 'that does not match what was written'
 

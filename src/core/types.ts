@@ -1,20 +1,19 @@
 /** Raft's data types. Numbers are safe integers in memory and u64 on the wire (ADR 0001). */
 
+// The numeric types are weakly branded: a plain number is assignable to each, but a number of another brand is not.
 declare const brand: unique symbol
-/** A weakly branded number. Plain numbers are assignable to it, but numbers of another brand are not. */
-export type Brand<Name extends string> = number & { readonly [brand]?: Name }
 
 /** A period with at most one leader (§5.1). 0 before the first election; a safe integer. */
-export type Term = Brand<'Term'>
+export type Term = number & { readonly [brand]?: 'Term' }
 
 /** A position in the log (§5.3), as a safe integer. The first entry has index 1. */
-export type LogIndex = Brand<'LogIndex'>
+export type LogIndex = number & { readonly [brand]?: 'LogIndex' }
 
 /** A node's ID: a safe integer >= 1. Never reuse one, even for the same machine after a disk wipe. */
-export type NodeId = Brand<'NodeId'>
+export type NodeId = number & { readonly [brand]?: 'NodeId' }
 
 /** A size in bytes. As a limit, `Infinity` means unlimited. */
-export type ByteCount = Brand<'ByteCount'>
+export type ByteCount = number & { readonly [brand]?: 'ByteCount' }
 
 /** Uniquely identifies an entry: entries with the same index and term are identical (§5.3). */
 export interface EntryId {

@@ -7,14 +7,15 @@ import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
  *
  * @example
  * ```ts
- * import { MemSharedStorage, RaftHost } from 'quorate'
- * import { MemNetwork, MemTransport } from 'quorate/testing'
+ * import { MemNetwork, MemTransport } from 'quorate'
+ * import { MemSharedStorage, RaftHost } from 'quorate/host'
  *
  * declare function createRoom(name: string): typeof stateMachine
  *
  * const transport = new MemTransport(new MemNetwork(), { address: 'a' })
  * const host = await RaftHost.start({ name: 'a', storage: new MemSharedStorage(), transport, stateMachine: createRoom })
  * ```
+ * @experimental
  */
 export class MemSharedStorage implements SharedStorage {
   readonly #logs = new Map<string, AsyncStorage>()

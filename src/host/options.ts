@@ -12,7 +12,7 @@ import {
   type RaftNodeOptions,
   resolveNodeOptions,
 } from '../node/api/options.ts'
-import type { Awaitable, DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
+import type { DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { NodeConfig } from '../node/runtime/config.ts'
 import { emptyMembership } from '../node/state/membership.ts'
@@ -45,11 +45,15 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
   readonly stateMachine: (
     group: string,
     replicaId: NodeId,
-  ) => Awaitable<
+  ) =>
     | StateMachine<Command, Result, Query, QueryResult>
     | DurableStateMachine<Command, Result, Query, QueryResult>
     | undefined
-  >
+    | PromiseLike<
+        | StateMachine<Command, Result, Query, QueryResult>
+        | DurableStateMachine<Command, Result, Query, QueryResult>
+        | undefined
+      >
   /**
    * The latest version of the application that this host supports, for all groups. Every group activates a version once all
    * hosts support it. A state machine that declares a `version` must declare this one.
@@ -61,12 +65,12 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
     | ((group: string, node: RaftNode<Command, Result, Query, QueryResult>) => void)
     | undefined
   /** Called once for each state machine that was created, when it is no longer in use. Close its database here. */
-  readonly onReplicaStopped?: ((group: string, replicaId: NodeId) => Awaitable<void>) | undefined
+  readonly onReplicaStopped?: ((group: string, replicaId: NodeId) => void | PromiseLike<void>) | undefined
   /**
    * Called before the log of a stopped replica is deleted, because the group was deleted or has moved. Delete its database
    * here. It is called again after a crash, or after `startGroup` if it throws.
    */
-  readonly onReplicaDeleted?: ((group: string, replicaId: NodeId) => Awaitable<void>) | undefined
+  readonly onReplicaDeleted?: ((group: string, replicaId: NodeId) => void | PromiseLike<void>) | undefined
   /**
    * The time without requests after which a group stops its timers, in milliseconds. With `Infinity`, each group keeps them,
    * and sends its own heartbeats instead of relying on the keepalives between hosts.

@@ -4,7 +4,7 @@
 
 import { argumentError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import type { Listener } from '../node/api/events.ts'
+import type { NodeEvent } from '../node/api/events.ts'
 import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import type { CallOptions } from '../node/api/options.ts'
@@ -54,7 +54,7 @@ const defaultBalanceTimeoutMs = 60_000
  *
  * @example
  * ```ts
- * import { RaftHost, type SharedStorage } from 'quorate'
+ * import { RaftHost, type SharedStorage } from 'quorate/host'
  *
  * declare const storage: SharedStorage
  * declare function createRoom(name: string): typeof stateMachine
@@ -65,6 +65,7 @@ const defaultBalanceTimeoutMs = 60_000
  * await lobby.propose({ say: 'hello' })
  * await host.stop()
  * ```
+ * @experimental
  */
 export class RaftHost<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
   readonly #parts: HostParts
@@ -262,7 +263,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @throws OutcomeUnknownError if the moves are not complete in time. They continue
    * @example
    * ```ts
-   * declare const host: import('quorate').RaftHost<number, number>
+   * declare const host: import('quorate/host').RaftHost<number, number>
    * await host.leave()
    * ```
    */
@@ -305,12 +306,18 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /** Adds a listener for changes of {@link RaftHost.health}. For the events of a replica, see `onReplicaStarted`. */
-  on(type: 'healthChanged', listener: Listener<'healthChanged'>): this {
+  on(
+    type: 'healthChanged',
+    listener: (event: Extract<NodeEvent, { readonly type: 'healthChanged' }>) => void,
+  ): this {
     return this.#listen('on', type, listener)
   }
 
   /** Removes a listener. */
-  off(type: 'healthChanged', listener: Listener<'healthChanged'>): this {
+  off(
+    type: 'healthChanged',
+    listener: (event: Extract<NodeEvent, { readonly type: 'healthChanged' }>) => void,
+  ): this {
     return this.#listen('off', type, listener)
   }
 
@@ -333,7 +340,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     return this.stop()
   }
 
-  #listen(method: 'on' | 'off', type: string, listener: Listener<'healthChanged'>): this {
+  #listen(
+    method: 'on' | 'off',
+    type: string,
+    listener: (event: Extract<NodeEvent, { readonly type: 'healthChanged' }>) => void,
+  ): this {
     if (type !== 'healthChanged')
       throw argumentError(`A host has no event ${JSON.stringify(type)}`, 'Pass "healthChanged"', type)
     this.#parts.member.events.listen(method, type, listener)

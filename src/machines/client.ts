@@ -2,7 +2,7 @@
 
 import { UsageError } from '../core/errors.ts'
 import type { Random } from '../core/random.ts'
-import type { LogFields, Logger } from '../node/api/logger.ts'
+import type { Logger } from '../node/api/logger.ts'
 import { assertKnownOptions, type CallOptions } from '../node/api/options.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
@@ -60,7 +60,7 @@ export interface ClientContext {
   /** Like {@link RaftNode.time}. */
   readonly time: () => ClusterTime
   /** Writes to the logger of the node. */
-  readonly log: (level: keyof Logger, message: string, fields?: LogFields) => void
+  readonly log: (level: keyof Logger, message: string, fields?: Readonly<Record<string, unknown>>) => void
   /**
    * Calls `listener` once the node no longer serves requests, or soon if that is already so. It receives the
    * `RefusedError` with which requests then fail. Returns a function that removes the listener.

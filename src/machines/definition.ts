@@ -140,7 +140,7 @@ export interface ResolvedMachine {
  * @throws OptionsError if the definition is invalid
  * @example
  * ```ts
- * import { defineMachine } from 'quorate'
+ * import { defineMachine } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
  * const bank = defineMachine({
@@ -163,6 +163,7 @@ export interface ResolvedMachine {
  * ```text
  * 5
  * ```
+ * @experimental
  */
 export function defineMachine<
   State extends object,

@@ -44,12 +44,14 @@ export type WithMachines<Options, M extends Machines> = Omit<
  * @throws OptionsError if `machines` is not an object of machines
  * @example
  * ```ts
- * import { combineMachines, map, RaftNode } from 'quorate'
+ * import { RaftNode } from 'quorate'
+ * import { combineMachines, map } from 'quorate/machines'
  *
  * const stateMachine = combineMachines({ flags: map<boolean>() })
  * await RaftNode.start({ name: 'app-0', stateMachine, storage, transport })
  * await stateMachine.machines.flags.set('dark-mode', true)
  * ```
+ * @experimental
  */
 export function combineMachines<M extends Machines>(
   machines: M,

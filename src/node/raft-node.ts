@@ -5,7 +5,7 @@
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
-import type { EventStream, Listener, NodeEvents } from './api/events.ts'
+import type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
 import type { Health } from './api/health.ts'
 import type { Member } from './api/members.ts'
 import type { Metrics } from './api/metrics.ts'
@@ -86,16 +86,6 @@ export interface ReadOptions extends CallOptions {
 export interface ChangeOptions extends CallOptions {
   /** Refuses the change with `membership-changed` unless `status().confIndex` still has this value. */
   readonly expectedConfIndex?: LogIndex | null | undefined
-}
-
-/** Options of {@link RaftNode.events}. */
-export interface EventOptions {
-  /**
-   * Number of events buffered for a slow reader. On overflow the oldest are dropped, leaving a gap in `sequence`.
-   * @defaultValue 1,024
-   */
-  readonly buffer?: number | undefined
-  readonly signal?: AbortSignal | undefined
 }
 
 /** The parts of a node that an {@link Attachable} state machine may use. */
@@ -491,25 +481,44 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /** Adds a listener. Exceptions thrown by listeners are logged and do not affect the node. */
-  on<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
+  on<Type extends keyof NodeEvents>(
+    type: Type,
+    listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
+  ): this {
     this.#node.events.listen('on', type, listener)
     return this
   }
 
   /** Adds a one-time listener. */
-  once<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
+  once<Type extends keyof NodeEvents>(
+    type: Type,
+    listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
+  ): this {
     this.#node.events.listen('once', type, listener)
     return this
   }
 
   /** Removes a listener. */
-  off<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
+  off<Type extends keyof NodeEvents>(
+    type: Type,
+    listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
+  ): this {
     this.#node.events.listen('off', type, listener)
     return this
   }
 
   /** Returns a stream of all future events, in order. */
-  events(options: EventOptions = noOptions): EventStream {
+  events(
+    options: {
+      /**
+       * Number of events buffered for a slow reader. On overflow the oldest are dropped, leaving a gap in `sequence`.
+       * @defaultValue 1,024
+       */
+      readonly buffer?: number | undefined
+      /** Ends the stream when it is aborted. */
+      readonly signal?: AbortSignal | undefined
+    } = noOptions,
+  ): EventStream {
     assertKnownOptions('options', options, ['buffer', 'signal'])
     const { buffer = 1024, signal } = options
     if (buffer !== Infinity) assertInteger('buffer', buffer, 1)

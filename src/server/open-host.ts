@@ -40,11 +40,15 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
  * const tenant = await host.group('tenant-42')
  * await tenant.propose({ type: 'rename', name: 'Acme' })
  * ```
+ * @experimental
  */
 export function openHost<Command, Result, Query = void, QueryResult = never>(
   options: OpenHostOptions<Command, Result, Query, QueryResult>,
 ): Promise<RaftHost<Command, Result, Query, QueryResult>>
-/** Starts a host on which every group has these `machines`. The node of a group exposes them as `node.machines`. */
+/**
+ * Starts a host on which every group has these `machines`. The node of a group exposes them as `node.machines`.
+ * @experimental
+ */
 export function openHost<M extends Machines>(
   options: WithMachines<Omit<OpenHostOptions<never, never>, 'onReplicaStarted'>, M> & {
     /** See {@link RaftHostOptions.onReplicaStarted}. */

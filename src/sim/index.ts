@@ -2,6 +2,8 @@
  * Deterministic simulation of whole clusters in Node.js. {@link simulate} tests a state machine under faults and operator
  * mistakes. {@link SimulatedFileSystem} tests code that has its own Ready loop.
  *
+ * The API of this entry point may change in a minor release.
+ *
  * @example
  * ```ts
  * import { simulate } from 'quorate/sim'
@@ -10,6 +12,7 @@
  * const { calls, faults } = await simulate({ seed: 7, runs: 10 })
  * ```
  *
+ * @experimental
  * @module quorate/sim
  */
 

@@ -1,7 +1,6 @@
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
-import { assertValid } from '../core/errors.ts'
 import { EntryList } from '../core/entry-list.ts'
-import type { Compacted, StoredConfState, Unavailable } from '../core/log/log-reader.ts'
+import type { StoredConfState } from '../core/log/log-reader.ts'
 import type {
   ByteCount,
   ConfState,
@@ -12,6 +11,7 @@ import type {
   Snapshot,
   Term,
 } from '../core/types.ts'
+import { bootstrapBatch, type InitialMembership } from './bootstrap-batch.ts'
 import {
   checkBatch,
   checkCompact,
@@ -20,8 +20,6 @@ import {
   checkMaxSize,
   checkMetadata,
   checkLocalSnapshot,
-  type InitialMembership,
-  validateInitialMembership,
   type LogBounds,
 } from './validate.ts'
 import type { Storage, WriteBatch } from './storage.ts'
@@ -42,7 +40,7 @@ class MemLog implements LogBounds {
     return this.entries.next - 1
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     if (index > this.compacted.index) return this.entries.at(index)?.term ?? 'unavailable'
     return index === this.compacted.index ? this.compacted.term : 'compacted'
   }
@@ -64,26 +62,12 @@ export class MemStorage implements Storage {
   #metadata: Uint8Array | null = null
 
   /**
-   * Creates the storage of an initial cluster member. The configuration is stored as a snapshot at index 1, so a node
-   * that joins later with an empty storage receives the whole configuration at once.
+   * Creates the storage of an initial cluster member. For another storage, use {@link bootstrapBatch}.
    * @throws UsageError if `members` is invalid
    */
   static bootstrap(members: InitialMembership): MemStorage {
     const storage = new MemStorage()
-    assertValid(
-      validateInitialMembership(members),
-      'a valid initial membership',
-      'List each node once, with an id >= 1',
-      members,
-    )
-    const { voters, learners = [] } = members
-    const confState = { ...emptyConfState, voters, learners }
-    storage.append({
-      hardState: null,
-      entries: [],
-      snapshot: { index: 1, term: 1, confState: canonicalConfState(confState), data: new Uint8Array() },
-      mustSync: true,
-    })
+    storage.append(bootstrapBatch(members))
     return storage
   }
 
@@ -115,12 +99,12 @@ export class MemStorage implements Storage {
     return this.#log.lastIndex
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     checkIndex('index', index)
     return this.#log.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     checkIndex('lo', lo)
     checkIndex('hi', hi)
     checkMaxSize(maxSize)

@@ -1,9 +1,7 @@
 /** Argument validation shared by `MemStorage` and the WAL. It runs before any state changes. */
 
-import { emptyConfState } from '../core/conf-state.ts'
 import { assertValid, unexpectedArgumentError, UsageError } from '../core/errors.ts'
-import type { ConfState, Entry, EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
-import type { Compacted, Unavailable } from '../core/log/log-reader.ts'
+import type { ConfState, Entry, EntryId, LogIndex, Snapshot, Term } from '../core/types.ts'
 import {
   checkBytes,
   describeIntegerRange,
@@ -16,12 +14,6 @@ import {
   validateSnapshot,
 } from '../core/validate.ts'
 import type { WriteBatch } from './storage.ts'
-
-/** The initial members of a cluster. There must be at least one voter. */
-export interface InitialMembership {
-  readonly voters: readonly NodeId[]
-  readonly learners?: readonly NodeId[] | undefined
-}
 
 export function checkIndex(name: string, index: unknown): void {
   if (Number.isInteger(index)) return
@@ -47,17 +39,8 @@ export function checkAtMost(subject: string, bytes: number, maxBytes: number, fi
   throw new UsageError('ERR_INVALID_ARGUMENT', message, fix, bytes)
 }
 
-/** Returns a description of the problem, or `null` if `value` is valid. */
-export function validateInitialMembership(value: unknown): string | null {
-  if (!isObject(value)) return 'it is not an object'
-  const { voters, learners = [], ...others } = value as InitialMembership
-  const [unknown] = Object.keys(others)
-  if (unknown !== undefined) return `\`${unknown}\` is not a known field`
-  return validateStoredConfState({ ...emptyConfState, voters, learners })
-}
-
 /** Also requires a voter, since only voters can have committed a stored configuration. */
-function validateStoredConfState(confState: ConfState): string | null {
+export function validateStoredConfState(confState: ConfState): string | null {
   return validateConfState(confState) ?? (confState.voters.length === 0 ? 'there is no voter' : null)
 }
 
@@ -77,7 +60,7 @@ export interface LogBounds {
   /** The last compacted entry. */
   readonly compacted: EntryId
   readonly lastIndex: LogIndex
-  term(index: LogIndex): Term | Compacted | Unavailable
+  term(index: LogIndex): Term | 'compacted' | 'unavailable'
 }
 
 /** Throws unless the batch is well formed and consistent with the log. */

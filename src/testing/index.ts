@@ -2,7 +2,6 @@
  * Test tools for Node.js and browsers:
  *
  * - {@link startTestCluster} starts a cluster in memory.
- * - {@link MemNetwork} connects nodes in one process.
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
  *
  * @example
@@ -24,12 +23,6 @@ export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'
 export type { TransportHooks, TransportNetwork } from './transport-suite/fixture.ts'
-export {
-  MemNetwork,
-  type MemNetworkOptions,
-  MemTransport,
-  type MemTransportOptions,
-} from '../transport/mem-transport.ts'
 export type { TestFunction } from './runner.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'

@@ -31,7 +31,7 @@ export interface MemTransportOptions {
  *
  * @example
  * ```ts
- * import { MemNetwork, MemTransport } from 'quorate/testing'
+ * import { MemNetwork, MemTransport } from 'quorate'
  *
  * const network = new MemNetwork()
  * const transport = new MemTransport(network) // one per node
@@ -138,7 +138,7 @@ export class MemNetwork {
  *
  * @example
  * ```ts
- * import { MemNetwork, MemTransport } from 'quorate/testing'
+ * import { MemNetwork, MemTransport } from 'quorate'
  *
  * const network = new MemNetwork()
  * const transports = ['a', 'b', 'c'].map((address) => new MemTransport(network, { address }))

@@ -1,5 +1,5 @@
 import { SimulatedFileSystem } from 'quorate/sim'
-import { MemTransport } from 'quorate/testing'
+import { MemTransport } from 'quorate'
 import { SharedWal } from 'quorate/wal'
 import { expect } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'

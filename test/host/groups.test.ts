@@ -1,4 +1,5 @@
-import { MemSharedStorage, OutcomeUnknownError, type SharedStorage } from 'quorate'
+import { OutcomeUnknownError } from 'quorate'
+import { MemSharedStorage, type SharedStorage } from 'quorate/host'
 import { describe, expect, vi } from 'vitest'
 import { WalError } from '../../src/storage/fs/wal-error.ts'
 import { ListMachine, type TestNode } from '../support/driver-cluster.ts'

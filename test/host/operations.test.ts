@@ -1,5 +1,5 @@
-import { MemSharedStorage, MemStorage, RaftNode } from 'quorate'
-import { MemTransport } from 'quorate/testing'
+import { MemStorage, MemTransport, RaftNode } from 'quorate'
+import { MemSharedStorage } from 'quorate/host'
 import { describe, expect } from 'vitest'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'

@@ -1,4 +1,5 @@
-import { combineMachines, locks, type MachineNode, type RefusedError } from 'quorate'
+import type { RefusedError } from 'quorate'
+import { combineMachines, locks, type MachineNode } from 'quorate/machines'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { payloadsSize } from '../../src/core/entry-size.ts'
 import type { HostInternals } from '../../src/host/limits.ts'

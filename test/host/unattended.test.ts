@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream'
-import { type GroupError, MemSharedStorage, type SharedStorage } from 'quorate'
+import { type GroupError, MemSharedStorage, type SharedStorage } from 'quorate/host'
 import { describe, expect, vi } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { track } from '../node/helpers.ts'

@@ -4,11 +4,11 @@ import {
   type JobRun,
   type Lock,
   locks,
-  type MachineNode,
   type MachineClients,
+  type MachineNode,
   map,
   scheduler,
-} from 'quorate'
+} from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'

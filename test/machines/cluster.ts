@@ -1,4 +1,4 @@
-import { combineMachines, type MachineNode, type Machines } from 'quorate'
+import { combineMachines, type MachineNode, type Machines } from 'quorate/machines'
 import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
 /** Returns the options of nodes that run `machines`. */

@@ -1,4 +1,5 @@
-import { combineMachines, CommandRejectedError, defineMachine, type MachineNode, map } from 'quorate'
+import { CommandRejectedError } from 'quorate'
+import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
 import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'

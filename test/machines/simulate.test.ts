@@ -1,4 +1,4 @@
-import { defineMachine, locks, map } from 'quorate'
+import { defineMachine, locks, map } from 'quorate/machines'
 import { simulate } from 'quorate/sim'
 import { expect, test } from 'vitest'
 

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { combineMachines, defineMachine, type MachineNode, type TimerOptions } from 'quorate'
+import { combineMachines, defineMachine, type MachineNode, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { clearTimer, createTimers, setTimer, takeDueTimer } from '../../src/machines/timers.ts'
 import { clusterTest } from '../support/driver-cluster.ts'

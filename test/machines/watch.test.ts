@@ -1,4 +1,4 @@
-import { combineMachines, defineMachine, type MachineNode, map } from 'quorate'
+import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, vi } from 'vitest'
 import { catalogLogName } from '../../src/host/catalog-client.ts'

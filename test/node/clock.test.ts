@@ -1,5 +1,4 @@
-import { MemStorage, RaftNode } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/node/util/clock.ts'
 import { ListMachine } from '../support/driver-cluster.ts'

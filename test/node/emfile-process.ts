@@ -2,8 +2,7 @@
 
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
-import { RaftNode } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, MemTransport, RaftNode } from 'quorate'
 import { WalStorage } from 'quorate/wal'
 import { deferred } from '../../src/node/util/async.ts'
 

@@ -1,5 +1,4 @@
-import { MemStorage, WipedNodeError } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, MemStorage, MemTransport, WipedNodeError } from 'quorate'
 import { expect, test } from 'vitest'
 import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
 import { Identity } from '../../src/node/cluster/identity.ts'

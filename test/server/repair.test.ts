@@ -1,6 +1,5 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { type RaftNodeOptions, seededRandom } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, MemTransport, type RaftNodeOptions, seededRandom } from 'quorate'
 import { SharedWal, WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'

@@ -1,29 +1,7 @@
 import type { WriteBatch } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { checkBatch, type LogBounds, validateInitialMembership } from '../../src/storage/validate.ts'
+import { checkBatch, type LogBounds } from '../../src/storage/validate.ts'
 import { confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
-
-describe('validateInitialMembership', () => {
-  test.each([{ voters: [1] }, { voters: [1, 2], learners: [3] }, { voters: [1], learners: undefined }])(
-    'accepts %o',
-    (members) => {
-      expect(validateInitialMembership(members)).toBeNull()
-    },
-  )
-
-  test.each([
-    [null, /not an object/],
-    ['1,2,3', /not an object/],
-    [{}, /voters is not an array/],
-    [{ voters: [] }, /there is no voter/],
-    [{ voters: [1, 1] }, /contains a node twice/],
-    [{ voters: [0] }, /invalid node ID/],
-    [{ voters: [1], learners: [1] }, /both voter and learner/],
-    [{ voters: [1], learner: [2] }, /`learner` is not a known field/],
-  ])('rejects %o', (members, message) => {
-    expect(validateInitialMembership(members)).toMatch(message)
-  })
-})
 
 // A log with a snapshot at index 4, compacted to index 3. This maps its indexes to terms.
 const terms = new Map([

@@ -2,8 +2,9 @@
 
 import {
   type ApplyContext,
-  type LogFields,
   type Logger,
+  MemNetwork,
+  MemTransport,
   type NodeEvent,
   type NodeId,
   RaftNode,
@@ -15,7 +16,7 @@ import {
   type TransportMessage,
   type VersionContext,
 } from 'quorate'
-import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
+import { invariants } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
@@ -60,7 +61,7 @@ export class Host {
   disk: SimulatedFileSystem
   /** The machine whose WAL is on the disk. */
   owner: NodeId
-  readonly logs: { level: keyof Logger; message: string; fields: LogFields }[] = []
+  readonly logs: { level: keyof Logger; message: string; fields: Readonly<Record<string, unknown>> }[] = []
   readonly events: NodeEvent[] = []
   /** The duration of each later file system call. */
   diskLatencyMs = 0.1
@@ -88,7 +89,7 @@ export class Host {
   }
 
   get logger(): Logger {
-    const method = (level: keyof Logger) => (fields: LogFields, message: string) => {
+    const method = (level: keyof Logger) => (fields: Readonly<Record<string, unknown>>, message: string) => {
       this.logs.push({ level, message, fields })
     }
     return { info: method('info'), warn: method('warn'), error: method('error') }

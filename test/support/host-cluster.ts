@@ -1,14 +1,8 @@
 /** Runs RaftHosts on virtual time, connected by a MemNetwork. */
 
-import {
-  type Logger,
-  MemSharedStorage,
-  RaftHost,
-  type RaftHostOptions,
-  seededRandom,
-  type SharedStorage,
-} from 'quorate'
-import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
+import { type Logger, MemNetwork, MemTransport, seededRandom } from 'quorate'
+import { MemSharedStorage, RaftHost, type RaftHostOptions, type SharedStorage } from 'quorate/host'
+import { invariants } from 'quorate/testing'
 import { test } from 'vitest'
 import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 import { ListMachine, type TestNode } from './driver-cluster.ts'

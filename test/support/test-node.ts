@@ -2,7 +2,6 @@
 
 import {
   type ConfState,
-  type Dropped,
   type Entry,
   type LogReader,
   MemStorage,
@@ -43,7 +42,7 @@ export class TestNode {
   }
 
   /** Steps a message and processes all resulting Readys. */
-  step(m: Message): Dropped | null {
+  step(m: Message): ReturnType<RawNode['step']> {
     const dropped = this.node.step(m)
     this.stabilize()
     return dropped

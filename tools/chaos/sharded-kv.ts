@@ -1,5 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { type GroupInfo, type Health, type HostMetrics, seededRandom } from 'quorate'
+import { type Health, seededRandom } from 'quorate'
+import type { GroupInfo, HostMetrics } from 'quorate/host'
 import { formatAddress } from '../../examples/kv/address.ts'
 import { dataDirectory, httpAddress, nodeName, raftAddress } from '../../examples/kv/cli/local-node.ts'
 import { shardOf, shards } from '../../examples/sharded-kv/shard.ts'

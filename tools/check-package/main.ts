@@ -74,6 +74,12 @@ const defaultSteps: Record<string, () => unknown> = {
     await Promise.all([
       compile('typescript', '--module nodenext --skipLibCheck --types node esm/main.ts main.ts'),
       compile('typescript', '--module preserve --target es2022 --skipLibCheck --types node main.ts'),
+      node(
+        'node_modules/typescript/bin/tsc',
+        ...'--strict --declaration --module nodenext --skipLibCheck --outDir declared declarations.ts'.split(
+          ' ',
+        ),
+      ),
       // Without the types of Node.js.
       compile('typescript-oldest', '--module commonjs --target es2015 --typeRoots none portable.ts'),
     ])
@@ -91,6 +97,31 @@ const defaultSteps: Record<string, () => unknown> = {
     const page = await browser.newPage()
     await page.addScriptTag({ content })
     assert.deepEqual(await page.evaluate('window.result'), expected.portable)
+  },
+  layers() {
+    // Node.js loads every file that an entry point imports, whether or not the program uses it.
+    const markers = { host: 'createGroup', machines: 'defineMachine' }
+    for (const extension of ['js', 'cjs'])
+      for (const entry of ['index', 'machines', 'host']) {
+        const { metafile } = buildSync({
+          absWorkingDir: project.folder,
+          entryPoints: [`node_modules/quorate/dist/${entry}.${extension}`],
+          bundle: true,
+          metafile: true,
+          write: false,
+          logLevel: 'error',
+        })
+        const files = Object.keys(metafile.inputs)
+        const code = files.map((file) => readFileSync(join(project.folder, file), 'utf8')).join('')
+        const loaded = Object.entries(markers).flatMap(([name, marker]) =>
+          code.includes(marker) ? name : [],
+        )
+        assert.deepEqual(
+          loaded,
+          entry === 'index' ? [] : [entry],
+          `${entry}.${extension} loads: ${loaded.join(', ')}`,
+        )
+      }
   },
   'tree-shaking'() {
     const core = bundleForBrowser(`import { RawNode, MemStorage } from 'quorate'; use(RawNode, MemStorage)`)

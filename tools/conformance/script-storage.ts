@@ -5,7 +5,6 @@
 
 import {
   type ByteCount,
-  type Compacted,
   type ConfState,
   type Entry,
   entrySize,
@@ -16,7 +15,6 @@ import {
   type Snapshot,
   type StoredConfState,
   type Term,
-  type Unavailable,
   UsageError,
 } from 'quorate'
 
@@ -62,13 +60,13 @@ export class ScriptStorage implements LogReader {
     return this.#base.index + this.#entries.length
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     if (index < this.#base.index) return 'compacted'
     if (index === this.#base.index) return this.#base.term
     return this.#entries[index - this.#base.index - 1]?.term ?? 'unavailable'
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     if (lo <= this.#base.index) return 'compacted'
     if (hi > this.lastIndex() + 1) return 'unavailable'
     const entries = this.all().slice(lo - this.#base.index - 1, hi - this.#base.index - 1)

@@ -105,7 +105,7 @@ function condense(page: string, paths: ReadonlyMap<string, string>): string {
 function withOptions(page: string, options: string): string {
   const machines = `### machines
 
-> **machines**: [\`Machines\`](/api/quorate/type-aliases/Machines.md)
+> **machines**: [\`Machines\`](/api/quorate/machines/type-aliases/Machines.md)
 
 Instead of \`stateMachine\`: built-in machines or [your own](/guide/machines.md) by name, such as \`{ locks: locks() }\`.
 

@@ -1,5 +1,5 @@
 import { Cron } from 'croner'
-import { scheduler } from 'quorate'
+import { scheduler } from 'quorate/machines'
 import { expect } from 'vitest'
 import { start } from '../../../test/machines/cluster.ts'
 import { clusterTest } from '../../../test/support/driver-cluster.ts'

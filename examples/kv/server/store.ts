@@ -1,14 +1,14 @@
 /** The replicated state. It lives in memory, and is rebuilt from the snapshot and the log on restart. */
 
 import { createHash } from 'node:crypto'
+import { CommandRejectedError } from 'quorate'
 import {
   type CommandContext,
-  CommandRejectedError,
   defineMachine,
   type MachineNode,
   map,
   type QueryContext,
-} from 'quorate'
+} from 'quorate/machines'
 import { type Range, readRange } from './range.ts'
 
 export const maxKeyBytes = 1024

@@ -10,7 +10,7 @@ import {
   isIntegerAtLeast,
   validateSnapshot,
 } from '../validate.ts'
-import type { Compacted, LogReader, StoredConfState, Unavailable } from './log-reader.ts'
+import type { LogReader, StoredConfState } from './log-reader.ts'
 
 /** Wraps the user's storage and converts exceptions and contract violations into a fatal StorageError. */
 export class CheckedReader implements LogReader {
@@ -69,8 +69,8 @@ export class CheckedReader implements LogReader {
     return this.#read('lastIndex()', () => this.#storage.lastIndex(), validateIndex)
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
-    let term: Term | Compacted | Unavailable
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
+    let term: Term | 'compacted' | 'unavailable'
     try {
       term = this.#storage.term(index)
     } catch (cause) {
@@ -83,7 +83,7 @@ export class CheckedReader implements LogReader {
     return term
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     return this.#read(
       `entries(${lo}, ${hi})`,
       () => this.#storage.entries(lo, hi, maxSize),

@@ -1,10 +1,5 @@
 import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../types.ts'
 
-/** The requested entry has been removed by log compaction. */
-export type Compacted = 'compacted'
-/** The requested entry is beyond the end of the log. */
-export type Unavailable = 'unavailable'
-
 /** A configuration and the log index at which it was recorded. */
 export interface StoredConfState {
   readonly confState: ConfState
@@ -30,13 +25,13 @@ export interface LogReader {
    * Returns the term at `index`, `'compacted'` if `index < firstIndex() - 1`, or `'unavailable'` if
    * `index > lastIndex()`. Index 0 has term 0.
    */
-  term(index: LogIndex): Term | Compacted | Unavailable
+  term(index: LogIndex): Term | 'compacted' | 'unavailable'
   /**
    * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes (see `entrySize`), but at least one.
    * The caller owns the array; the entries are shared.
    * Returns `'compacted'` if `lo < firstIndex()` and `'unavailable'` if `hi > lastIndex() + 1`.
    */
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable'
   /**
    * Returns the latest snapshot, whose index must be at least `firstIndex() - 1`. Return `'temporarily-unavailable'`
    * while one is being prepared; the leader will retry.

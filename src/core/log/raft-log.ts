@@ -19,7 +19,7 @@ import {
 } from '../types.ts'
 import { CheckedReader, invalidStorageResult } from './checked-reader.ts'
 import { countWithin } from '../entry-size.ts'
-import type { Compacted, LogReader, Unavailable } from './log-reader.ts'
+import type { LogReader } from './log-reader.ts'
 import { Unstable } from './unstable.ts'
 
 /** Bytes per read when scanning the log. */
@@ -101,7 +101,7 @@ export class RaftLog {
   }
 
   /** Returns the term at `index`, for indexes in `[firstIndex - 1, lastIndex]`. */
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const { unstable } = this
     if (index >= unstable.next) return 'unavailable'
     // Most appends follow the last stable entry, so its term is cached.
@@ -125,12 +125,12 @@ export class RaftLog {
   }
 
   /** Returns the entries from `lo` onward, limited as in `slice`. */
-  entriesFrom(lo: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted {
+  entriesFrom(lo: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' {
     return lo < this.next ? this.slice(lo, this.next, maxSize) : emptyArray
   }
 
   /** Returns entries `[lo, hi)`, limited to `maxSize` bytes but at least one. */
-  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted {
+  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' {
     if (lo < this.#cachedFirstIndex()) return 'compacted'
     if (lo > hi || hi > this.next) throw new InvariantError(`[${lo}, ${hi}) is within the log`)
     if (lo === hi) return emptyArray
@@ -166,7 +166,7 @@ export class RaftLog {
   }
 
   /** Returns the term that storage reports for `index`, without comparing it to the unstable tail. */
-  storedTerm(index: LogIndex): Term | Compacted | Unavailable {
+  storedTerm(index: LogIndex): Term | 'compacted' | 'unavailable' {
     return index + 1 < this.storedFirstIndex() ? 'compacted' : this.stored.term(index)
   }
 

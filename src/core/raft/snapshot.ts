@@ -7,9 +7,6 @@ import type { NodeId } from '../types.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
-/** The result of sending a snapshot, as passed to `RawNode.reportSnapshot`. */
-export type SnapshotOutcome = 'finish' | 'failure'
-
 /** Sends a snapshot to a follower that needs compacted entries. Returns whether it was sent. */
 export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   // Snapshots are expensive, and an inactive follower is unlikely to receive one.
@@ -44,7 +41,7 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
 }
 
 /** Returns the follower to StateProbe after the application reports the result of a snapshot transfer. */
-export function handleSnapshotStatus(leader: Leader, id: NodeId, outcome: SnapshotOutcome): void {
+export function handleSnapshotStatus(leader: Leader, id: NodeId, outcome: 'finish' | 'failure'): void {
   const progress = leader.progress.get(id)
   if (progress?.state.name !== 'StateSnapshot') return
   if (outcome === 'finish') progress.becomeProbe()

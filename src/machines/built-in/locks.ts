@@ -1,7 +1,6 @@
 /** Exclusive locks, shaped like the Web Locks API. */
 
 import { UsageError } from '../../core/errors.ts'
-import type { Awaitable } from '../../node/api/state-machine.ts'
 import { defineMachine, type Machine } from '../definition.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
 import { expireLease, lockCommands, type LockTable } from './lock-table.ts'
@@ -41,11 +40,19 @@ export interface LocksClient {
    * @throws RefusedError if the node stops before the lock is granted
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    */
-  request<T>(name: string, callback: (lock: Lock) => Awaitable<T>): Promise<T>
+  request<T>(name: string, callback: (lock: Lock) => T | PromiseLike<T>): Promise<T>
   /** Requests a lock with options. */
-  request<T>(name: string, options: WaitingLockOptions, callback: (lock: Lock) => Awaitable<T>): Promise<T>
+  request<T>(
+    name: string,
+    options: WaitingLockOptions,
+    callback: (lock: Lock) => T | PromiseLike<T>,
+  ): Promise<T>
   /** With `ifAvailable`, the callback receives `null` if the lock is taken. */
-  request<T>(name: string, options: LockOptions, callback: (lock: Lock | null) => Awaitable<T>): Promise<T>
+  request<T>(
+    name: string,
+    options: LockOptions,
+    callback: (lock: Lock | null) => T | PromiseLike<T>,
+  ): Promise<T>
   /** Like `request`, for a lock that outlives a function. It is renewed until it is released. */
   acquire(name: string, options?: WaitingLockOptions): Promise<HeldLock>
   /** With `ifAvailable`, returns `null` if the lock is taken. */
@@ -59,13 +66,14 @@ export interface LocksClient {
  *
  * @example
  * ```ts
- * import { locks } from 'quorate'
+ * import { locks } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
  * const node = await openNode({ name: 'app-0', directory: 'data/locks', machines: { locks: locks() } })
  * await node.machines.locks.request('import', ({ token }) => console.log(`importing with token ${token}`))
  * await node.stop()
  * ```
+ * @experimental
  */
 export function locks(): Machine<LocksClient> {
   return defineMachine({

@@ -73,13 +73,14 @@ export type MapClient<Value> = MapMethods<Value> & CommonMethods<MapMethods<Valu
  *
  * @example
  * ```ts
- * import { map } from 'quorate'
+ * import { map } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
  * const node = await openNode({ name: 'app-0', directory: 'data/flags', machines: { flags: map<boolean>() } })
  * await node.machines.flags.set('dark-mode', true, { ttlMs: 60_000 })
  * await node.stop()
  * ```
+ * @experimental
  */
 export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<Value>, Map<string, Value>> {
   checkOptions(options, {

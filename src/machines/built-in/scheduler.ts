@@ -79,13 +79,14 @@ interface Handlers extends LockCommands {
  *
  * @example
  * ```ts
- * import { scheduler } from 'quorate'
+ * import { scheduler } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
  * const node = await openNode({ name: 'app-0', directory: 'data/jobs', machines: { jobs: scheduler() } })
  * node.machines.jobs.schedule('report', { everyMs: 60_000 }, ({ slot }) => console.log(new Date(slot)))
  * await node.stop()
  * ```
+ * @experimental
  */
 export function scheduler(): Machine<SchedulerClient> {
   return defineMachine({

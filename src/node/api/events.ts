@@ -93,11 +93,6 @@ export interface EventStream extends AsyncIterableIterator<NodeEvent> {
   [Symbol.asyncIterator](): EventStream
 }
 
-/** A listener for events of one type. */
-export type Listener<Type extends keyof NodeEvents> = (
-  event: Extract<NodeEvent, { readonly type: Type }>,
-) => void
-
 type AnyListener = (event: NodeEvent) => void
 
 const allEvents = '*'
@@ -122,7 +117,7 @@ export class EventQueue {
   listen<Type extends keyof NodeEvents>(
     method: 'on' | 'once' | 'off',
     type: Type,
-    listener: Listener<Type>,
+    listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
   ): void {
     if (!Object.hasOwn(eventTypes, type))
       throw unexpectedArgumentError(

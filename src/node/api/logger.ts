@@ -5,17 +5,21 @@ import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import type { Clock } from '../util/clock.ts'
 
-/** The structured data of a log message. `node` is the name of the node or host. `group` and `err` are set where they apply. */
+/** The structured data of a log message. */
 export type LogFields = Readonly<Record<string, unknown>>
 
-/** A logger with the methods of pino. Fastify's `log` and bunyan have them too. */
+/**
+ * A logger with the methods of pino. Fastify's `log` and bunyan have them too.
+ *
+ * In `fields`, `node` is the name of the node or host. `group` and `err` are set where they apply.
+ */
 export interface Logger {
   /** Receives elections, membership changes and snapshots. */
-  info(fields: LogFields, message: string): void
+  info(fields: Readonly<Record<string, unknown>>, message: string): void
   /** Receives problems that the node can recover from, such as a lost peer. */
-  warn(fields: LogFields, message: string): void
+  warn(fields: Readonly<Record<string, unknown>>, message: string): void
   /** Receives problems that need an operator. */
-  error(fields: LogFields, message: string): void
+  error(fields: Readonly<Record<string, unknown>>, message: string): void
 }
 
 /** Logs a message. Returns false if it was suppressed as a repetition. */

@@ -41,14 +41,6 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** The initial configuration of a new cluster. The initial members verify that theirs are identical. */
-export interface BootstrapOptions {
-  /** The ids of the initial members, which are the initial voters. */
-  readonly voters: readonly NodeId[]
-  /** Transport addresses by node id, for transports that implement `setPeer`. */
-  readonly addresses?: Readonly<Record<number, string>> | undefined
-}
-
 /** Codecs for commands, which are stored in the log, and for results, which sessions cache. */
 export interface Codecs<Command, Result> {
   readonly command: Codec<Command>
@@ -159,12 +151,19 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none is known to disagree. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
-  readonly bootstrap?: BootstrapOptions | undefined
+  readonly bootstrap?:
+    | {
+        /** The ids of the initial members, which are the initial voters. The members verify that their lists are identical. */
+        readonly voters: readonly NodeId[]
+        /** Transport addresses by node id, for transports that implement `setPeer`. */
+        readonly addresses?: Readonly<Record<number, string>> | undefined
+      }
+    | undefined
   /**
-   * Serializes commands and results. Must be the same on every node.
+   * Serializes commands, which are stored in the log, and results, which sessions cache. Must be the same on every node.
    * @defaultValue {@link jsonCodec}
    */
-  readonly codecs?: Partial<Codecs<Command, Result>> | undefined
+  readonly codecs?: { readonly command?: Codec<Command>; readonly result?: Codec<Result> } | undefined
   /**
    * Interval between heartbeats, in milliseconds. A positive integer.
    * @defaultValue 100, or a third of `electionTimeoutMs` if that is less
@@ -520,7 +519,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
 }
 
 function resolveInitialMembers(
-  bootstrap: BootstrapOptions,
+  bootstrap: NonNullable<RaftNodeOptions<never, never, never, never>['bootstrap']>,
   id: NodeId,
   transport: Transport,
 ): readonly InitialMember[] {

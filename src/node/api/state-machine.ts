@@ -2,9 +2,6 @@
 
 import type { LogIndex, Term } from '../../core/types.ts'
 
-/** A value, or a promise for it. */
-export type Awaitable<T> = T | PromiseLike<T>
-
 /** Tells a state machine which version of the application its state has. */
 export interface VersionContext {
   /** The version in effect, which may be earlier than {@link StateMachine.version}. */
@@ -46,9 +43,9 @@ export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Ui
 /** An immutable copy or view of the state, which the node serializes while it applies later commands. */
 export interface SnapshotView {
   /** Serializes the captured state. It must not read the live state. */
-  serialize(): Awaitable<SnapshotBytes>
+  serialize(): SnapshotBytes | PromiseLike<SnapshotBytes>
   /** Frees the view. Called once, after serialization has completed or failed. */
-  release?(): Awaitable<void>
+  release?(): void | PromiseLike<void>
 }
 
 /**
@@ -96,19 +93,19 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * every node. A new state machine counts as version 1, so a new cluster runs every migration before its first command.
    * An exception stops the node.
    */
-  migrate?(context: ApplyContext): Awaitable<void>
+  migrate?(context: ApplyContext): void | PromiseLike<void>
   /**
    * Applies a committed command. If it returns a promise, the node waits for it before the next command or query.
    *
    * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other exception stops the node.
    * @returns the result for the proposer, which receives a copy made by the result codec
    */
-  apply(command: Command, context: ApplyContext): Awaitable<Result>
+  apply(command: Command, context: ApplyContext): Result | PromiseLike<Result>
   /**
    * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal state.
    * Asynchronous queries may overlap each other, but no command is applied until they have completed.
    */
-  query?(query: Query, context: VersionContext): Awaitable<QueryResult>
+  query?(query: Query, context: VersionContext): QueryResult | PromiseLike<QueryResult>
   /**
    * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has been read.
    * To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every member that supports
@@ -129,12 +126,12 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * }
    * ```
    */
-  snapshot(context: VersionContext): Awaitable<SnapshotBytes | SnapshotView>
+  snapshot(context: VersionContext): SnapshotBytes | SnapshotView | PromiseLike<SnapshotBytes | SnapshotView>
   /**
    * Replaces the entire state with a snapshot that was taken at `context.version`. No command or query runs until it
    * completes. Required unless `restoreFrom` exists.
    */
-  restore?(snapshot: Uint8Array, context: VersionContext): Awaitable<void>
+  restore?(snapshot: Uint8Array, context: VersionContext): void | PromiseLike<void>
   /** A streaming alternative to `restore`, used if present. Chunk boundaries may differ from those of `snapshot`. */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
@@ -142,7 +139,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * every `checksumIntervalMs`, and emit `stateMismatch` if it differs. Members that declare different versions are not
    * compared. No command is applied until it completes.
    */
-  checksum?(context: VersionContext): Awaitable<string>
+  checksum?(context: VersionContext): string | PromiseLike<string>
 }
 
 /**
@@ -186,20 +183,22 @@ export interface DurableStateMachine<
   QueryResult = never,
 > extends StateMachine<Command, Result, Query, QueryResult> {
   /** Returns all records that `commit` has stored, in any order. A new database has none. */
-  load(): Awaitable<Iterable<readonly [key: string, value: Uint8Array]>>
+  load():
+    | Iterable<readonly [key: string, value: Uint8Array]>
+    | PromiseLike<Iterable<readonly [key: string, value: Uint8Array]>>
   /** Starts a transaction. */
-  begin(): Awaitable<void>
+  begin(): void | PromiseLike<void>
   /**
    * Stores the records and commits the transaction, atomically. After a power loss, commits since the last `sync` may be
    * missing, provided that no later one is present.
    * @param records - the changed records. Keys are short ASCII strings, and a `null` value deletes the record
    * @param index - the last applied index. The records already include it
    */
-  commit(records: ReadonlyMap<string, Uint8Array | null>, index: LogIndex): Awaitable<void>
+  commit(records: ReadonlyMap<string, Uint8Array | null>, index: LogIndex): void | PromiseLike<void>
   /** Discards the transaction after a failure, before the node stops. */
-  rollback(): Awaitable<void>
+  rollback(): void | PromiseLike<void>
   /** Makes all commits durable. The node calls it before it compacts the log. Leave it empty if `commit` is durable. */
-  sync(): Awaitable<void>
+  sync(): void | PromiseLike<void>
 }
 
 /** Serializes values. `decode` must accept the output of `encode` from every application version in the cluster. */

@@ -128,6 +128,7 @@ type Survives = (change: number, sector: number) => boolean
  * fileSystem.powerLoss()
  * storage = await WalStorage.open(options) // Has the first batch, and either all of the second or none of it.
  * ```
+ * @experimental
  */
 export class SimulatedFileSystem implements FileSystem {
   /** The value of {@link usedBytes} beyond which writes fail with ENOSPC. Overwriting always succeeds. */

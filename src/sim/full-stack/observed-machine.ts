@@ -13,7 +13,6 @@ import { concatChunks } from '../../node/util/chunks.ts'
 import {
   type AnyDurableStateMachine,
   type ApplyContext,
-  type Awaitable,
   type Codec,
   isDurable,
   type SnapshotBytes,
@@ -119,7 +118,7 @@ export class ObservedMachine {
         return machine.commandVersion?.(app.codecs.command.decode(bytes)) ?? 1
       },
       migrate: (context) =>
-        this.#apply({ id: -context.version, bytes: new Uint8Array() }, context) as Awaitable<void>,
+        this.#apply({ id: -context.version, bytes: new Uint8Array() }, context) as void | PromiseLike<void>,
       apply: (command, context) => this.#apply(command, context),
       query: (query, context) => this.#query(query, context),
       snapshot: (context) => this.#snapshot(context),
@@ -238,7 +237,7 @@ export class ObservedMachine {
   #checksum(context: VersionContext): string | Promise<string> {
     return this.#read(
       'checksum',
-      () => this.#machine.checksum?.(context) as Awaitable<string>,
+      () => this.#machine.checksum?.(context) as string | PromiseLike<string>,
       (checksum) => {
         this.#compareState()
         if (this.#position > 0) this.#world.cover('checksum computed')
@@ -289,7 +288,7 @@ export class ObservedMachine {
         )
     }
     const chunks = (): SnapshotBytes => this.#chunks(header, () => view.serialize(), assertOpen)
-    const release = (): Awaitable<void> => {
+    const release = (): void | PromiseLike<void> => {
       assertOpen()
       isReleased = true
       this.openViews--
@@ -428,7 +427,7 @@ export class ObservedMachine {
     this.#owner.commands().compareState(this.#source, this.#position, this.#machine)
   }
 
-  #read<T, R>(method: string, call: () => Awaitable<T>, returned: (value: T) => R): R | Promise<R> {
+  #read<T, R>(method: string, call: () => T | PromiseLike<T>, returned: (value: T) => R): R | Promise<R> {
     this.#assertReadable(method)
     this.#readers++
     return this.#invoke(
@@ -441,7 +440,7 @@ export class ObservedMachine {
 
   #write<T, R>(
     method: string,
-    call: () => Awaitable<T>,
+    call: () => T | PromiseLike<T>,
     returned: (value: T) => R,
     threw = (error: unknown): never => this.#threw(method, error),
   ): R | Promise<R> {
@@ -453,12 +452,12 @@ export class ObservedMachine {
 
   /** Calls the application. A synchronous call stays synchronous, and an asynchronous one takes simulated time. */
   #invoke<T, R>(
-    call: () => Awaitable<T>,
+    call: () => T | PromiseLike<T>,
     returned: (value: T) => R,
     threw: (error: unknown) => never,
     release: () => void,
   ): R | Promise<R> {
-    let value: Awaitable<T>
+    let value: T | PromiseLike<T>
     try {
       value = call()
     } catch (error) {
@@ -523,7 +522,7 @@ export class ObservedMachine {
 
   async *#chunks(
     header: Uint8Array,
-    serialize: () => Awaitable<SnapshotBytes>,
+    serialize: () => SnapshotBytes | PromiseLike<SnapshotBytes>,
     assertUsable: () => void,
   ): AsyncGenerator<Uint8Array> {
     yield header
@@ -538,7 +537,7 @@ export class ObservedMachine {
     }
   }
 
-  async #guard<T>(method: string, call: () => Awaitable<T>): Promise<T> {
+  async #guard<T>(method: string, call: () => T | PromiseLike<T>): Promise<T> {
     try {
       return await call()
     } catch (error) {

@@ -3,7 +3,7 @@
 import { OptionsError, RaftError } from '../../core/errors.ts'
 import { assertInteger, isObject, withDefaults } from '../../core/validate.ts'
 import type { Machines } from '../../machines/definition.ts'
-import { assertKnownOptions, type Codecs, resolveCodecs } from '../../node/api/options.ts'
+import { assertKnownOptions, resolveCodecs } from '../../node/api/options.ts'
 import type { Codec, StateMachine } from '../../node/api/state-machine.ts'
 import { mix } from '../env/rng.ts'
 import type { Application, SequentialModel, SimulatedClient } from './application.ts'
@@ -103,7 +103,9 @@ export interface SimulateOptions<
    */
   readonly state?: ((stateMachine: Machine) => unknown) | undefined
   /** The `codecs` option of the nodes. */
-  readonly codecs?: NoInfer<Partial<Codecs<Command, Result>>> | undefined
+  readonly codecs?:
+    | NoInfer<{ readonly command?: Codec<Command>; readonly result?: Codec<Result> }>
+    | undefined
   /**
    * The previous release of the application. The nodes start with it, are upgraded to `stateMachine` one by one, and are rolled
    * back by the fault kind `rollback`. A node that runs it refuses the workload's commands that need a later version.
@@ -117,7 +119,7 @@ export interface SimulateOptions<
         ) => Previous & StateMachine<never, unknown, never, unknown>
         /** Like {@link SimulateOptions.state}, for the earlier version. */
         readonly state?: ((stateMachine: Previous) => unknown) | undefined
-        readonly codecs?: { readonly [Name in keyof Codecs<never, never>]?: Codec<unknown> } | undefined
+        readonly codecs?: { readonly command?: Codec<unknown>; readonly result?: Codec<unknown> } | undefined
       }
     | undefined
   /**
@@ -187,7 +189,10 @@ export class SimulationError extends RaftError {
   }
 }
 
-/** Simulates a cluster whose nodes have `machines`, with the faults and checks that the next signature describes. */
+/**
+ * Simulates a cluster whose nodes have `machines`, with the faults and checks that the next signature describes.
+ * @experimental
+ */
 export function simulate<M extends Machines>(
   options: SimulateMachinesOptions<M> &
     RunOptions &
@@ -227,6 +232,7 @@ export function simulate<M extends Machines>(
  *   check: ({ balances }) => balances.ann + balances.bob === 200,
  * })
  * ```
+ * @experimental
  */
 export function simulate<Machine, Command, Result, Query = void, QueryResult = never, Previous = unknown>(
   options?: SimulateOptions<Machine, Command, Result, Query, QueryResult, Previous>,

@@ -6,7 +6,7 @@
 import { emptyConfState } from '../../core/conf-state.ts'
 import { EntryList } from '../../core/entry-list.ts'
 import { countWithin, entrySize } from '../../core/entry-size.ts'
-import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
+import type { StoredConfState } from '../../core/log/log-reader.ts'
 import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import type { LogBounds } from '../validate.ts'
 import type { ReadCache, Tail, TailCache } from './entry-cache.ts'
@@ -59,14 +59,14 @@ export class StoredLog implements LogBounds, Tail {
     return saved !== null && saved.index > index ? saved : { confState, index }
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const { compacted, lastIndex } = this.state
     if (index <= compacted.index) return index === compacted.index ? compacted.term : 'compacted'
     if (index > lastIndex) return 'unavailable'
     return this.#tail.at(index)?.term ?? this.indexed.extents.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     if (lo <= this.compacted.index) return 'compacted'
     if (hi > this.lastIndex + 1) return 'unavailable'
     if (lo >= this.#tail.first) return this.#tail.slice(lo, hi, maxSize)
@@ -176,7 +176,7 @@ export class PendingLog implements LogBounds {
     return this.state.lastIndex
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const { compacted, lastIndex } = this.state
     if (index <= compacted.index) return index === compacted.index ? compacted.term : 'compacted'
     if (index > lastIndex) return 'unavailable'

@@ -1,7 +1,7 @@
 /** The storage methods of one log. They validate their arguments and turn them into changes. */
 
 import { canonicalConfState } from '../../core/conf-state.ts'
-import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
+import type { StoredConfState } from '../../core/log/log-reader.ts'
 import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { WalError } from '../fs/wal-error.ts'
 import type { SnapshotStore } from '../snapshot-store.ts'
@@ -56,7 +56,7 @@ export class WalLog implements AsyncStorage {
     return this.#intact.lastIndex
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     checkIndex('index', index)
     return this.#intact.term(index)
   }
@@ -65,7 +65,7 @@ export class WalLog implements AsyncStorage {
    * Blocks to read entries that are not cached.
    * @throws WalError if they are damaged or unreadable, or the storage is closed
    */
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     checkIndex('lo', lo)
     checkIndex('hi', hi)
     checkMaxSize(maxSize)

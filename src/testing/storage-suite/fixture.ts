@@ -1,28 +1,29 @@
 import { toAsyncStorage } from '../../node/api/options.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError } from '../assert.ts'
-import type { Awaitable } from '../../node/api/state-machine.ts'
 import type { TestCase } from '../runner.ts'
 
 /** The hooks through which {@link storageSuite} manages the storage under test. */
 export interface StorageHooks<S extends Storage | AsyncStorage> {
   /** Creates an empty storage that shares no state with any other. */
-  readonly create: () => Awaitable<S>
+  readonly create: () => S | PromiseLike<S>
   /** Simulates a restart: closes the storage and returns a new instance on the same data. */
-  readonly reopen?: ((storage: S) => Awaitable<S>) | undefined
+  readonly reopen?: ((storage: S) => S | PromiseLike<S>) | undefined
   /**
    * Simulates a power loss and returns a new instance on the surviving data. The more unsynced data it
    * discards, the stronger the test.
    */
-  readonly crash?: ((storage: S) => Awaitable<S>) | undefined
+  readonly crash?: ((storage: S) => S | PromiseLike<S>) | undefined
   /**
    * Writes `batch`, simulates a power loss after `steps` I/O operations, and returns the reopened storage.
    * Returns `null`, with the batch written, if the write completed first. The suite calls it with 0, 1, 2
    * and so on, each time on a new storage, until it returns `null`.
    */
-  readonly crashDuring?: ((storage: S, batch: WriteBatch, steps: number) => Awaitable<S | null>) | undefined
+  readonly crashDuring?:
+    | ((storage: S, batch: WriteBatch, steps: number) => S | null | PromiseLike<S | null>)
+    | undefined
   /** Closes the storage and deletes its data. */
-  readonly destroy?: ((storage: S) => Awaitable<void>) | undefined
+  readonly destroy?: ((storage: S) => void | PromiseLike<void>) | undefined
 }
 
 /** Calls the user's hooks and tracks the open storages of one test. The tests see each storage as an `AsyncStorage`. */

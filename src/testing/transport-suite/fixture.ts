@@ -1,7 +1,6 @@
 import type { NodeId } from '../../core/types.ts'
 import type { Transport, TransportHandler, TransportMessage } from '../../transport/transport.ts'
 import { ConformanceError, difference, show } from '../assert.ts'
-import type { Awaitable } from '../../node/api/state-machine.ts'
 import type { TestCase } from '../runner.ts'
 
 /** Creates the transports for one test of {@link transportSuite}. */
@@ -10,15 +9,15 @@ export interface TransportNetwork {
    * Returns an unstarted transport for node `id` that can reach the other nodes. It is called again to
    * restart a stopped node, and must then reuse the node's address.
    */
-  readonly open: (id: NodeId) => Awaitable<Transport>
+  readonly open: (id: NodeId) => Transport | PromiseLike<Transport>
   /** Releases the network's resources after all its transports have stopped. */
-  readonly destroy?: (() => Awaitable<void>) | undefined
+  readonly destroy?: (() => void | PromiseLike<void>) | undefined
 }
 
 /** The hooks through which {@link transportSuite} creates networks and waits. */
 export interface TransportHooks {
   /** Creates a network for the given node ids. */
-  readonly create: (ids: readonly NodeId[]) => Awaitable<TransportNetwork>
+  readonly create: (ids: readonly NodeId[]) => TransportNetwork | PromiseLike<TransportNetwork>
   /**
    * Waits for the given time. Pass `setTimeout` from `node:timers/promises`, or a function that advances a
    * simulated clock.

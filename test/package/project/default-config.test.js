@@ -1,8 +1,9 @@
 // Runs in Jest without configuration. Jest loads CommonJS only, in a realm that differs from that of Node.js's modules.
 const { mkdtempSync } = require('node:fs')
 const { setTimeout: wait } = require('node:timers/promises')
+const { MemNetwork, MemTransport } = require('quorate')
 const { simulate } = require('quorate/sim')
-const { MemNetwork, MemTransport, storageSuite, transportSuite } = require('quorate/testing')
+const { storageSuite, transportSuite } = require('quorate/testing')
 const { WalStorage } = require('quorate/wal')
 const expected = require('./expected.json')
 const { runPortable } = require('./commonjs/portable.js')

@@ -1,16 +1,7 @@
 /** Uses the entry points that need no Node.js API. */
 
-import {
-  CommandRejectedError,
-  defineMachine,
-  locks,
-  map,
-  MemStorage,
-  RaftError,
-  RawNode,
-  scheduler,
-  type StateMachine,
-} from 'quorate'
+import { CommandRejectedError, MemStorage, RaftError, RawNode, type StateMachine } from 'quorate'
+import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { startTestCluster } from 'quorate/testing'
 

@@ -1,18 +1,10 @@
 /** Deliberately broken storages that mishandle log bounds, overwrites or reads. */
 
-import {
-  type Compacted,
-  type Entry,
-  entrySize,
-  type LogIndex,
-  type Term,
-  type Unavailable,
-  type WriteBatch,
-} from 'quorate'
+import { type Entry, entrySize, type LogIndex, type Term, type WriteBatch } from 'quorate'
 import { payloadSize } from '../../../src/core/entry-size.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
-type Slice = readonly Entry[] | Compacted | Unavailable
+type Slice = readonly Entry[] | 'compacted' | 'unavailable'
 
 class WrongFirst extends JournalStorage {
   override firstIndex(): LogIndex {
@@ -69,7 +61,7 @@ class KeepsFirstEntry extends JournalStorage {
 class StaleTerms extends JournalStorage {
   readonly #terms = new Map<LogIndex, Term>()
 
-  override term(index: LogIndex): Term | Compacted | Unavailable {
+  override term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const term = super.term(index)
     if (typeof term === 'number') this.#terms.set(index, term)
     return term === 'unavailable' ? (this.#terms.get(index) ?? term) : term
@@ -77,20 +69,20 @@ class StaleTerms extends JournalStorage {
 }
 
 class LosesCompactedTerm extends JournalStorage {
-  override term(index: LogIndex): Term | Compacted | Unavailable {
+  override term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     return index > 0 && index < this.firstIndex() ? 'compacted' : super.term(index)
   }
 }
 
 class CompactedTermsAreZero extends JournalStorage {
-  override term(index: LogIndex): Term | Compacted | Unavailable {
+  override term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const term = super.term(index)
     return term === 'compacted' ? 0 : term
   }
 }
 
 class UnknownTermsAreZero extends JournalStorage {
-  override term(index: LogIndex): Term | Compacted | Unavailable {
+  override term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     const term = super.term(index)
     return term === 'unavailable' ? 0 : term
   }

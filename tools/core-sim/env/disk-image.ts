@@ -1,6 +1,6 @@
 import { emptyConfState } from '../../../src/core/conf-state.ts'
 import { countWithin } from '../../../src/core/entry-size.ts'
-import type { Compacted, StoredConfState, Unavailable } from '../../../src/core/log/log-reader.ts'
+import type { StoredConfState } from '../../../src/core/log/log-reader.ts'
 import type {
   ByteCount,
   Entry,
@@ -62,7 +62,7 @@ export class DiskImage {
       : { confState: snapshot.confState, index: snapshot.index }
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     if (index < this.#base.index) return 'compacted'
     if (index === this.#base.index) return this.#base.term
     return this.#entries[index - this.#base.index - 1]?.term ?? 'unavailable'
@@ -73,7 +73,7 @@ export class DiskImage {
     return index < this.firstIndex - 1 || this.term(index) === term
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     if (lo < this.firstIndex) return 'compacted'
     if (hi > this.lastIndex + 1) return 'unavailable'
     const from = lo - this.firstIndex

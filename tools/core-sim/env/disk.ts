@@ -1,4 +1,4 @@
-import type { Compacted, LogReader, StoredConfState, Unavailable } from '../../../src/core/log/log-reader.ts'
+import type { LogReader, StoredConfState } from '../../../src/core/log/log-reader.ts'
 import type {
   ByteCount,
   Entry,
@@ -133,11 +133,11 @@ export class Disk implements LogReader {
     return this.#visible.lastIndex
   }
 
-  term(index: LogIndex): Term | Compacted | Unavailable {
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     return this.#visible.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     if (this.#faults.shouldInject('readError', this.#rng, this.#owner)) throw new DiskError('EIO: read')
     return this.#visible.entries(lo, hi, maxSize)
   }

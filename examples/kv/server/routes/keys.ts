@@ -1,5 +1,6 @@
 import type { FastifyPluginCallback, FastifyReply } from 'fastify'
-import { CommandRejectedError, type Consistency, type MachineCallOptions, RefusedError } from 'quorate'
+import { CommandRejectedError, type Consistency, RefusedError } from 'quorate'
+import type { MachineCallOptions } from 'quorate/machines'
 import { type KeyPage, maxPageKeys } from '../../api.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'

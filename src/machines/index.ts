@@ -1,0 +1,69 @@
+/**
+ * Typed state machines: the built-in {@link map}, {@link locks} and {@link scheduler}, and {@link defineMachine} for your
+ * own. Pass them as the `machines` option of `openNode`, `openHost` or `startTestCluster`.
+ *
+ * The API of this entry point may change in a minor release. The data that machines store is as stable as that of nodes.
+ *
+ * @example
+ * ```ts
+ * import { map } from 'quorate/machines'
+ * import { startTestCluster } from 'quorate/testing'
+ *
+ * const cluster = await startTestCluster({ machines: { flags: map<boolean>() } })
+ * const { flags } = (await cluster.leader()).machines
+ * await flags.set('dark-mode', true)
+ * console.log(await flags.get('dark-mode'))
+ * await cluster.stop()
+ * ```
+ *
+ * ```text
+ * true
+ * ```
+ *
+ * @experimental
+ * @module quorate/machines
+ */
+
+export {
+  type CommandContext,
+  defineMachine,
+  type Handlers,
+  type Machine,
+  type MachineClients,
+  type MachineDefinition,
+  type Machines,
+  type QueryContext,
+} from './definition.ts'
+export type { MachineCall } from './call.ts'
+export type { ClientContext, CommonMethods, MachineCallOptions, MachineClient } from './client.ts'
+export { LockLostError, PositionError } from './errors.ts'
+export type { HistoryOptions } from './history.ts'
+export { combineMachines, type HasMachines, type MachineHost, type MachineNode } from './options.ts'
+export type { SchemaResult, StandardSchema } from './schema.ts'
+export type { TimerOptions } from './timers.ts'
+export type { Watched, WatchOptions } from './watchers.ts'
+export type { HeldLock, Lock } from './built-in/lease.ts'
+export {
+  type LockInfo,
+  type LockOptions,
+  locks,
+  type LocksClient,
+  type WaitingLockOptions,
+} from './built-in/locks.ts'
+export {
+  type ListOptions,
+  map,
+  type MapChange,
+  type MapClient,
+  type MapMethods,
+  type MapOptions,
+  type MapUpdate,
+  type SetOptions,
+} from './built-in/map.ts'
+export {
+  type Calendar,
+  type JobRun,
+  type ScheduleOptions,
+  scheduler,
+  type SchedulerClient,
+} from './built-in/scheduler.ts'

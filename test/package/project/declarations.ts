@@ -1,0 +1,49 @@
+/**
+ * A library that is compiled with `declaration: true`, and exports values without annotating them. The compiler fails if
+ * it has to name a type that no entry point exports.
+ */
+
+import {
+  bootstrapBatch,
+  type Logger,
+  type MsgAppResp,
+  type RaftNodeOptions,
+  type RawNode,
+  type StateMachine,
+  type Storage,
+} from 'quorate'
+import { combineMachines, defineMachine, locks, map, scheduler } from 'quorate/machines'
+import { openHost, openNode } from 'quorate/node'
+import { startTestCluster } from 'quorate/testing'
+
+export const batch = bootstrapBatch({ voters: [1] })
+export const term = (storage: Storage) => storage.term(1)
+export const step = (raw: RawNode, message: MsgAppResp) =>
+  [raw.step(message), message.reject && message] as const
+export const refusals = (raw: RawNode) => [raw.campaign(), raw.transferLeadership(2)] as const
+export function change(raw: RawNode, ...args: Parameters<RawNode['proposeConfChange']>) {
+  const result = raw.proposeConfChange(...args)
+  return result.refused === undefined ? { accepted: result } : { refused: result }
+}
+export const apply = (machine: StateMachine<number, string>) => machine.apply
+export const info = (logger: Logger) => logger.info
+export const settings = ({ bootstrap, codecs }: RaftNodeOptions<number, string, void, never>) => ({
+  bootstrap,
+  codecs,
+})
+
+export const counter = defineMachine({
+  state: () => ({ total: 0 }),
+  commands: { add: ({ state }, amount: number) => (state.total += amount) },
+  queries: { total: ({ state }) => state.total },
+})
+export const machines = { counter, locks: locks(), flags: map<boolean>(), jobs: scheduler() }
+export const combined = combineMachines(machines)
+export const cluster = () => startTestCluster({ machines })
+export const host = () => openHost({ name: 'a', directory: 'data', machines })
+
+export async function open() {
+  const node = await openNode({ name: 'a', directory: 'data', machines })
+  const { counter: client, flags, locks: lockClient } = node.machines
+  return { node, client, add: client.add, with: client.with, flags, request: lockClient.request, on: node.on }
+}
