@@ -1,11 +1,13 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { lessons } from '../../examples/visualizer/lessons/index.ts'
 import { findBrokenLinks } from '../../tools/docs/links.ts'
+import { collectPages, lessonsPage, pathOf } from '../../tools/docs/pages.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { repository, repositoryFiles } from './repository.ts'
 
-test('the links and anchors in all Markdown files are valid', () => {
+test('the links and anchors in all Markdown files are valid, and none leads to a local port', () => {
   // The landing page has the paths of the site, whose build checks them.
   const pages = repositoryFiles('*.md', ':!tools/docs/home.md')
   expect(pages).toContain('docs/guide/getting-started.md')
@@ -29,4 +31,27 @@ test('missing files and anchors are reported, and code is ignored', () => {
     'c.html: #end: no such anchor',
     'c.html: /a.md: no such file',
   ])
+})
+
+test('links to a local address are reported, and commands that use one are not', () => {
+  const root = temporaryDirectory()
+  const lines = [
+    '[1](http://127.0.0.1:7117/#lesson=election) <http://localhost:8000> http://[::1]:8000/status',
+    '`curl http://127.0.0.1:8001` [2](https://localhost.example.com)',
+  ]
+  writeFileSync(join(root, 'a.md'), lines.join('\n'))
+  expect(findBrokenLinks(root, ['a.md'])).toEqual([
+    'a.md: http://127.0.0.1:7117/#lesson=election: a local address',
+    'a.md: http://localhost:8000: a local address',
+    'a.md: http://[::1]:8000/status: a local address',
+  ])
+})
+
+test('on the site, the section of each lesson and the links to it open the lesson', () => {
+  const { pages } = collectPages(['docs/glossary.md'])
+  const linked = [...(pages.get(pathOf(lessonsPage)) ?? '').matchAll(/#lesson=([\w-]+)/g)]
+  expect(linked.map(([, name]) => name)).toEqual(lessons.map(({ name }) => name))
+  expect(pages.get('/glossary.md')).toContain(
+    '[Quorum](visualizer/index.html#lesson=partition){target=_self}',
+  )
 })

@@ -1,4 +1,7 @@
-/** Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. External links are not checked. */
+/**
+ * Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. A link to the reader's own machine
+ * counts as broken, because it works only while some program is running there. Other external links are not checked.
+ */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, extname, join, relative } from 'node:path'
@@ -7,6 +10,8 @@ interface Parsed {
   readonly links: readonly string[]
   readonly anchors: ReadonlySet<string>
 }
+
+const localAddress = /^https?:\/\/(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1\])([:/#?]|$)/
 
 /** Returns a line for each broken link in `files`, which are relative to `root`. A site serves `root` at the path `base`. */
 export function findBrokenLinks(root: string, files: readonly string[], base?: string): string[] {
@@ -18,6 +23,7 @@ export function findBrokenLinks(root: string, files: readonly string[], base?: s
   )
   return [...parsed].flatMap(([file, { links }]) =>
     [...new Set(links)].flatMap((link) => {
+      if (localAddress.test(link)) return [`${file}: ${link}: a local address`]
       if (/^[a-z]+:/.test(link)) return []
       const [path = '', anchor = ''] = decodeURI(link).split('#')
       const target = resolve(file, path, base)
@@ -61,7 +67,10 @@ function parseMarkdown(text: string): Parsed {
     for (let repeats = 1; anchors.has(anchor); repeats++) anchor = `${slug}-${repeats}`
     anchors.add(anchor)
   }
-  return { links: captures(prose.replaceAll(/`[^`\n]*`/g, ''), /\]\(([^)\s]+)\)/g), anchors }
+  const outsideCode = prose.replaceAll(/`[^`\n]*`/g, '')
+  // GitHub also turns a bare URL into a link.
+  const urls = captures(outsideCode, /(https?:\/\/[^\s)>"]+)/g)
+  return { links: [...captures(outsideCode, /\]\(([^)\s]+)\)/g), ...urls], anchors }
 }
 
 function captures(text: string, pattern: RegExp): string[] {

@@ -2,13 +2,17 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, posix } from 'node:path'
-import { pageAddress } from '../../examples/visualizer/url.ts'
+import { lessons } from '../../examples/visualizer/lessons/index.ts'
+import { slugify } from './links.ts'
 
 /** The Markdown of pages by their paths on the site, such as `/guide/locks.md`. */
 export type Pages = Map<string, string>
 
 /** Matches code first, so that a replacement can leave it unchanged. */
 const linkOutsideCode = /^ *```[^]*?^ *```$|`[^`\n]*`|!\[[^\]]*\]\(([^)]+\.svg)\)|\]\(([^)\s]+)\)/gm
+
+/** This page has a section for each lesson of the visualizer, with the lesson's title as its heading. */
+export const lessonsPage = 'docs/guide/concepts.md'
 
 /** Returns the path on the site of a file or a directory of the repository. */
 export function pathOf(file: string): string {
@@ -47,18 +51,33 @@ function convert(file: string, linked: Set<string>): string {
   if (!isDirectory && extname(file) !== '.md') return sourcePage(file)
   const resolve = (path: string): string => posix.join(isDirectory ? file : posix.dirname(file), path)
   const text = isDirectory ? directoryPage(file) : readFileSync(file, 'utf8')
-  const visualizer = posix.relative(posix.dirname(pathOf(file)), '/visualizer/index.html')
-  return text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
+  const converted = text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
     if (diagram !== undefined) return inlineDiagram(resolve(diagram))
-    // In a clone, the links to lessons lead to `npm run visualizer`. The target bypasses the router of the site,
-    // which then does not add the base path either.
-    if (link?.startsWith(pageAddress) === true) return `](${visualizer}${new URL(link).hash}){target=_self}`
     if (link === undefined || /^(#|[a-z]+:)/.test(link)) return match
     const [path = '', anchor = ''] = link.split(/(?=#)/)
     const readme = resolve(`${path}/README.md`)
     const target = existsSync(readme) ? readme : resolve(path)
     linked.add(target)
-    return `](${pathOf(target)}${anchor})`
+    const lesson = target === lessonsPage ? lessonLink(file, anchor.slice(1)) : null
+    return `]${lesson ?? `(${pathOf(target)}${anchor})`}`
+  })
+  return file === lessonsPage ? addLessonLinks(converted) : converted
+}
+
+/** Returns the destination of a link from `file` to the lesson whose section has this anchor, or null if there is none. */
+function lessonLink(file: string, anchor: string): string | null {
+  const lesson = lessons.find(({ title }) => slugify(title) === anchor)
+  if (lesson === undefined) return null
+  // The target attribute bypasses the router of the site. The router then does not add the base path, so the path is relative.
+  const visualizer = posix.relative(posix.dirname(pathOf(file)), '/visualizer/index.html')
+  return `(${visualizer}#lesson=${lesson.name}){target=_self}`
+}
+
+/** Ends the summary of each lesson with a link that runs it. */
+function addLessonLinks(text: string): string {
+  return text.replaceAll(/^### (.+)\n\n(?:.+\n)+/gm, (section, heading: string) => {
+    const lesson = lessonLink(lessonsPage, slugify(heading))
+    return lesson === null ? section : `${section}[Run the lesson]${lesson}.\n`
   })
 }
 

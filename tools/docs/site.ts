@@ -9,7 +9,7 @@ import { sidebars } from './contents.ts'
 import { findBrokenLinks } from './links.ts'
 import { collectPages, type Pages, pathOf } from './pages.ts'
 import { checkSearch } from './search.ts'
-import { buildVisualizer, checkLessonLinks } from './visualizer.ts'
+import { buildVisualizer } from './visualizer.ts'
 
 const root = import.meta.dirname
 const srcDir = join(root, 'pages')
@@ -36,7 +36,6 @@ export async function buildSite(base: string): Promise<string[]> {
       (file) => `docs/${file} is not on the site. Link to it, or add it to tools/docs/contents.ts`,
     ),
     ...findBrokenLinks(outDir, list(outDir, '.html'), base),
-    ...checkLessonLinks(pages),
     ...(await checkSearch(outDir)),
   ]
 }

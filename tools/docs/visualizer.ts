@@ -3,8 +3,6 @@
 import { join } from 'node:path'
 // Not the older Vite that VitePress has installed in this folder.
 import { build, createLogger } from '../../node_modules/vite/dist/node/index.js'
-import { lessons } from '../../examples/visualizer/lessons/index.ts'
-import type { Pages } from './pages.ts'
 
 /** Builds the visualizer, with a link to the site in its header, and the cluster of the landing page. Returns any problem. */
 export async function buildVisualizer(outDir: string): Promise<string[]> {
@@ -23,13 +21,4 @@ export async function buildVisualizer(outDir: string): Promise<string[]> {
       build: { outDir: join(outDir, folder), rolldownOptions: { checks: { bundlerTimings: false } } },
     })
   return customLogger.hasWarned ? ['Vite has printed a warning for the visualizer'] : []
-}
-
-/** Returns a line for each link to a lesson that does not exist. */
-export function checkLessonLinks(pages: Pages): string[] {
-  return [...pages].flatMap(([path, text]) =>
-    [...text.matchAll(/visualizer\/index\.html#lesson=([\w-]*)/g)]
-      .filter(([, name]) => !lessons.some((lesson) => lesson.name === name))
-      .map(([, name]) => `${path}: there is no lesson "${name}"`),
-  )
 }
