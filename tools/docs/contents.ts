@@ -9,6 +9,10 @@ const under = (folder: string, names: string): string[] =>
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
     Introduction: ['README.md', 'docs/guide/getting-started.md'],
+    'The core': under(
+      'docs/guide',
+      'raw-node core-reads core-membership core-testing storage-and-transport coming-from-go',
+    ),
     'Common jobs': under('docs/guide', 'locks schedules map machines testing'),
     Operations: under('docs/guide', 'membership operations'),
     Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
@@ -16,7 +20,6 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'docs/guide',
       'concepts guarantees retries reads tutorial state-machine on-disk-state sharding',
     ),
-    'The core': under('docs/guide', 'raw-node storage-and-transport coming-from-go'),
   },
   Reference: {
     Reference: under(
