@@ -7,7 +7,7 @@ import { acknowledgeRound, handleReadIndex } from './read-index.ts'
 import { handleAppendResponse, handleHeartbeatResponse } from './replication.ts'
 import type { Leader, RoleMessage } from './role.ts'
 import type { Raft } from './state.ts'
-import { continueTransfer, startTransfer } from './transfer.ts'
+import { continueTransfer, repeatTimeoutNow, startTransfer } from './transfer.ts'
 
 /** Handles a message. Returns the reason if a proposal or read was dropped, otherwise null. */
 export function stepLeader(raft: Raft, self: Leader, m: RoleMessage): DropReason | null {
@@ -24,6 +24,7 @@ export function stepLeader(raft: Raft, self: Leader, m: RoleMessage): DropReason
       if (progress === undefined) return null
       handleHeartbeatResponse(raft, progress)
       acknowledgeRound(raft, self, m)
+      repeatTimeoutNow(raft, self, progress)
       return null
     }
     case 'MsgProp': {

@@ -37,6 +37,18 @@ export function continueTransfer(raft: Raft, leader: Leader, progress: Progress)
     sendTimeoutNow(raft, leader, progress.id)
 }
 
+/**
+ * Repeats MsgTimeoutNow after a heartbeat response from the transfer target.
+ *
+ * A response in this term shows that the target has not campaigned. The first message may be lost, or the target may
+ * have ignored it because it had yet to apply a configuration change, such as its own promotion, or to install a
+ * snapshot. Without a repetition, the leader would drop proposals until the transfer times out, although the target is
+ * ready a moment later. A duplicate is harmless: once the target has campaigned, the message has a stale term.
+ */
+export function repeatTimeoutNow(raft: Raft, leader: Leader, progress: Progress): void {
+  if (raft.options.deviations.repeatTimeoutNow) continueTransfer(raft, leader, progress)
+}
+
 /** Aborts the transfer in progress, so that the leader accepts proposals again. */
 export function abortTransfer(raft: Raft, leader: Leader, reason: 'timeout' | 'replaced' | 'removed'): void {
   if (leader.transferee === null) return

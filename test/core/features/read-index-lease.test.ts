@@ -78,6 +78,55 @@ test('after sending MsgTimeoutNow a leader confirms reads by quorum, even if the
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
+test.each([
+  ['during the transfer', 3, 2],
+  ['after the transfer was aborted', 15, null],
+])('a repeated MsgTimeoutNow that arrives %s causes no stale lease read', (_, ticks, transferee) => {
+  const c = new Cluster(leaseOptions)
+  c.elect(1)
+  const stopDropping = c.drop((m) => m.type === 'MsgTimeoutNow')
+  c.node(1).transferLeadership(2)
+  c.stabilize()
+  stopDropping()
+  const repeated = c.hold((m) => m.type === 'MsgTimeoutNow')
+  // A quorum acknowledges each of these heartbeats, which would otherwise renew the lease.
+  c.run(ticks, [1])
+  c.drop((m) => m.to === 1)
+  repeated.release()
+  c.stabilize()
+  c.propose(2, 'x')
+  c.stabilize()
+  expect(c.applied(2)).toEqual(['x'])
+  expect(c.status(1)).toMatchObject({ role: 'leader', transferee })
+
+  c.read(1, 'r')
+  c.stabilize()
+
+  expect(c.reads(1)).toEqual([])
+})
+
+test('a MsgTimeoutNow from an earlier term does not end the lease of a re-elected leader', () => {
+  const c = new Cluster(leaseOptions)
+  c.elect(1)
+  const delayed = c.hold((m) => m.type === 'MsgTimeoutNow' && m.term === 1 && m.to === 2)
+  c.node(1).transferLeadership(2)
+  c.run(3, [1])
+  c.node(1).transferLeadership(3)
+  c.stabilize()
+  c.node(3).transferLeadership(1)
+  c.stabilize()
+  c.run(1, [1])
+
+  c.drop((m) => m.to === 1)
+  delayed.release()
+  c.stabilize()
+  c.read(1, 'r')
+  c.process(1)
+
+  expect(c.status(2)).toMatchObject({ role: 'follower', term: 3, leader: 1 })
+  expect(c.reads(1)).toEqual([`r@${c.status(2).commit}`])
+})
+
 test('a transfer keeps the lease until MsgTimeoutNow is sent', () => {
   const c = new Cluster(leaseOptions)
   c.elect(1)

@@ -87,6 +87,54 @@ test('a transfer times out if the target has an unapplied configuration change',
   expect(c.role(1)).toBe('leader')
 })
 
+test('a transfer completes one heartbeat after its target has applied its own promotion', () => {
+  const c = new Cluster({ asyncStorageWrites: true, voters: 2, learners: [3], electionTick: 10 })
+  c.elect(1)
+  c.stalled(3).add('applies')
+  c.proposeChange(1, confChange('AddNode', 3))
+  c.stabilize()
+  c.node(1).transferLeadership(3)
+  c.run(2, [1])
+  expect(c.role(1)).toBe('leader')
+
+  c.stalled(3).clear()
+  c.stabilize()
+  c.run(1, [1])
+
+  expect(c.role(3)).toBe('leader')
+})
+
+test('a transfer completes one heartbeat after MsgTimeoutNow was lost', () => {
+  const c = new Cluster({ electionTick: 10 })
+  c.elect(1)
+  const stopDropping = c.drop((m) => m.type === 'MsgTimeoutNow')
+  c.node(1).transferLeadership(2)
+  c.stabilize()
+  stopDropping()
+
+  c.run(1, [1])
+
+  expect(c.role(2)).toBe('leader')
+})
+
+test('MsgTimeoutNow is repeated only to a target that has caught up, and only until the transfer is aborted', () => {
+  const c = new Cluster({ electionTick: 10 })
+  c.elect(1)
+  c.drop((m) => m.type === 'MsgTimeoutNow')
+  const stopDropping = c.drop((m) => m.type === 'MsgApp' && m.to === 2)
+  c.propose(1, 'x')
+  c.stabilize()
+  c.node(1).transferLeadership(2)
+  c.run(3, [1])
+  expect(c.sentOf('MsgTimeoutNow')).toEqual([])
+
+  stopDropping()
+  c.run(20, [1])
+
+  // One for each of the ticks 4 to 9.
+  expect(c.sentOf('MsgTimeoutNow').map(({ to }) => to)).toEqual([2, 2, 2, 2, 2, 2])
+})
+
 // Starting a transfer must not reset the checkQuorum timer.
 test('a leader without a quorum steps down despite repeated transfers', () => {
   const c = new Cluster({ checkQuorum: true, electionTick: 10 })
