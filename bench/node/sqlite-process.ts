@@ -36,7 +36,12 @@ mkdirSync(settings.directory, { recursive: true })
 const startedAt = performance.now()
 const stateMachine = new CountingStateMachine(join(settings.directory, 'data.sqlite'), application)
 // Without a rate limit, only backpressure bounds the memory of a transfer.
-const node = await openNode({ ...settings, stateMachine, maxSnapshotRate: Infinity, timeoutMs: 300_000 })
+const node = await openNode({
+  ...settings,
+  stateMachine,
+  snapshots: { maxRate: Infinity },
+  timeoutMs: 300_000,
+})
 const initial = await readLastRow()
 
 await serve({ ...initial, openMs: performance.now() - startedAt }, { insert, restores: () => ({ restores }) })

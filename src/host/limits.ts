@@ -23,7 +23,7 @@ export interface HostLimits extends Limits {
   /** The number of replicas that one host receives at a time from hosts that are dead or leaving. */
   readonly maxJoiningReplicas: number
   readonly maxReplicasPerCommand: number
-  /** The `snapshots` option applies only to groups. */
+  /** Except for `maxRate`, the `snapshots` option applies only to groups. */
   readonly catalogSnapshots: SnapshotPolicy
 }
 

@@ -190,11 +190,10 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   const catalog = resolveNodeOptions({
     ...shared,
     ...placeholders,
-    snapshots: limits.catalogSnapshots,
+    snapshots: { ...limits.catalogSnapshots, maxRate: replica.snapshots.maxRate },
     raft: internals.catalogRaft,
     codecs: undefined,
     leases: undefined,
-    forward: undefined,
     maxPendingBytes: undefined,
   })
   const host = hostConfig(

@@ -16,7 +16,7 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
     NetworkOptions,
     Omit<
       RaftHostOptions<Command, Result, Query, QueryResult>,
-      'storage' | 'transport' | 'name' | 'members' | 'join'
+      'storage' | 'transport' | 'name' | 'members' | 'join' | 'random'
     > {}
 
 /**

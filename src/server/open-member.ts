@@ -47,7 +47,7 @@ interface Opener<Options, Storage, Member> {
   kind(options: StartOptions<Options>): MemberKind<Storage, Member>
 }
 
-const excluded = new Set(['id', 'bootstrap', 'storage', 'name'])
+const excluded = new Set(['id', 'bootstrap', 'storage', 'name', 'random'])
 
 export async function openMember<
   Options extends MemberOptions,

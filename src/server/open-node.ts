@@ -16,7 +16,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
     NetworkOptions,
     Omit<
       RaftNodeOptions<Command, Result, Query, QueryResult>,
-      'id' | 'bootstrap' | 'storage' | 'transport' | 'name' | 'members' | 'join'
+      'id' | 'bootstrap' | 'storage' | 'transport' | 'name' | 'members' | 'join' | 'random'
     > {}
 
 /**

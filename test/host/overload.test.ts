@@ -248,7 +248,7 @@ describe('a host under load', () => {
   })
 
   hostTest('keepalives do not keep a leader whose disk hangs', async (cluster) => {
-    cluster.options = { diskStallTimeoutMs: 1000 }
+    cluster.options = limits({ handoverTimeouts: 1 })
     const [a, b, c] = await bootstrap(cluster, 1)
     const leader = await a.group('g0')
     stallDisk(cluster, 'a')

@@ -122,7 +122,7 @@ describe('moves', () => {
     })
 
   hostTest('a transfer that takes longer than the stall timeout is not undone', async (cluster) => {
-    cluster.options = { stalledMoveTimeoutMs: 3000, maxSnapshotRate: 1000 }
+    cluster.options = { stalledMoveTimeoutMs: 3000, snapshots: { maxRate: 1000 } }
     const [a] = await cluster.bootstrap(['g'])
     await (await a.group('g')).propose('x'.repeat(8000))
     await add(cluster, 'd')

@@ -97,6 +97,25 @@ describe('locks', () => {
     expect(await on(2).locks.query()).toEqual([])
   })
 
+  clusterTest(
+    'a request is refused while the version that adds the machine is held back',
+    async (cluster) => {
+      const on = await start(cluster, { values: map(), locks: locks().since(2) }, { holdVersion: 1 })
+      await expect(on(2).locks.acquire('x')).rejects.toMatchObject({ reason: 'version-not-active' })
+    },
+  )
+
+  for (const ifAvailable of [false, true])
+    clusterTest(
+      `a request fails if every grant is too late, with ifAvailable: ${ifAvailable}`,
+      async (cluster) => {
+        const on = await start(cluster, { locks: locks() })
+        for (const id of [1, 2, 3]) cluster.host(id).diskLatencyMs = 60
+        await expect(on(2).locks.acquire('x', { ttlMs: 100, ifAvailable })).rejects.toThrow('raise `ttlMs`')
+        await (await on(3).locks.acquire('x')).release()
+      },
+    )
+
   clusterTest('a lock has at most 10,000 requests', async (cluster) => {
     const on = await start(cluster, { locks: locks() })
     await Promise.all(

@@ -47,15 +47,12 @@ clusterTest('a lone node with existing data grows as others join through any mem
   expect(await cluster.converged()).toEqual(['existing'])
 })
 
-clusterTest(
-  'a node that is not among the initial members joins through them, even without forwarding',
-  async (cluster) => {
-    await bootstrapNamed(cluster)
-    await start(cluster, 4, { members, forward: false, autopilot: false })
-    await ready(cluster)
-    expect(await roles(cluster)).toContain('n4 voter host-4')
-  },
-)
+clusterTest('a node that is not among the initial members joins through them', async (cluster) => {
+  await bootstrapNamed(cluster)
+  await start(cluster, 4, { members, autopilot: false })
+  await ready(cluster)
+  expect(await roles(cluster)).toContain('n4 voter host-4')
+})
 
 clusterTest('a late initial member takes its own place', async (cluster) => {
   await Promise.all([start(cluster, 1), start(cluster, 2)])

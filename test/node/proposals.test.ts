@@ -107,13 +107,6 @@ describe('forwarding', () => {
     expect(requests).toHaveLength(3)
   })
 
-  clusterTest('with forward: false, a follower refuses and names the leader', async (cluster) => {
-    await cluster.bootstrap(3, { forward: false })
-    const node = cluster.node(2)
-    for (const call of [() => node.propose('a'), () => node.changeMembership({ remove: 3 })])
-      await expect(call()).rejects.toMatchObject({ reason: 'not-leader', leader: 1, applied: 'no' })
-  })
-
   clusterTest('a proposal succeeds although the response is lost', async (cluster) => {
     await cluster.bootstrap(3)
     loseResponses(cluster, 'propose')

@@ -30,7 +30,10 @@ function throttle(cluster: TestCluster, from: number, to: number): { bytes: numb
 for (const backlog of ['entries', 'snapshot'])
   clusterTest(`a follower behind a slow link receives its ${backlog} once, during reads`, async (cluster) => {
     // A message or a part of the snapshot takes six seconds, which is longer than any timeout.
-    const options = { snapshots: false, maxSnapshotRate: 600_000, raft: { maxSizePerMsg: 65_000 } } as const
+    const options = {
+      snapshots: { trailingEntries: 0, maxRate: 600_000 },
+      raft: { maxSizePerMsg: 65_000 },
+    } as const
     const leader = await cluster.bootstrap(3, options)
     const { term } = leader.status()
     cluster.crash(3)

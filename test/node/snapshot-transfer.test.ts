@@ -5,7 +5,7 @@ import { fill, forgeRequest, holdInRestore, leaveBehind, range, recordRequests }
 
 /** Starts node 3 behind a snapshot of 100 kB, and resolves during the transfer, which takes about a second. */
 async function startTransfer(cluster: TestCluster) {
-  await cluster.bootstrap(3, { snapshots: false, maxSnapshotRate: 100_000 })
+  await cluster.bootstrap(3, { snapshots: { trailingEntries: 0, maxRate: 100_000 } })
   await leaveBehind(cluster, 3, 10, 10_000)
   const requests = recordRequests(cluster, 'snapshot')
   await cluster.start(3)
@@ -13,7 +13,7 @@ async function startTransfer(cluster: TestCluster) {
   return requests
 }
 
-clusterTest('a snapshot is sent in chunks at maxSnapshotRate', async (cluster) => {
+clusterTest('a snapshot is sent in chunks at snapshots.maxRate', async (cluster) => {
   const requests = await startTransfer(cluster)
   const start = cluster.time.now
   expect(await cluster.converged()).toHaveLength(10)

@@ -68,7 +68,7 @@ describe('log retention', () => {
     const machine = () =>
       Object.assign(new ListMachine(), { snapshot: () => Buffer.from('[]'.padEnd(50_000)) })
     const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0, maxRetainedBytes: 15_000 }
-    await cluster.bootstrap(3, { machine, snapshots, maxSnapshotRate: 50_000 })
+    await cluster.bootstrap(3, { machine, snapshots: { ...snapshots, maxRate: 50_000 } })
     await leaveBehind(cluster, 3)
     await cluster.start(3)
     for (const _ of range(100)) await Promise.all([fill(cluster.node(1), 1, commandBytes), cluster.sleep(30)])

@@ -62,17 +62,17 @@ clusterTest('a storage that drops a write stops the node before it acknowledges'
 })
 
 clusterTest('a leader with a stalled disk transfers leadership', async (cluster) => {
-  const leader = await cluster.bootstrap(3, { diskStallTimeoutMs: 1000 })
+  const leader = await cluster.bootstrap(3, { electionTimeoutMs: 150 })
   stallDisk(cluster.host(1))
   track(leader.propose('a'))
-  await cluster.sleep(950)
+  await cluster.sleep(1450)
   expect(leader.leader).toBe(1)
   await cluster.until(() => ![null, 1].includes(cluster.node(2).leader), 200)
   expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('a write has stalled'))
 })
 
 clusterTest('a leader with a stalled disk falls silent if no transfer is possible', async (cluster) => {
-  const leader = await cluster.bootstrap(3, { diskStallTimeoutMs: 500, leases: true })
+  const leader = await cluster.bootstrap(3, { leases: true })
   cluster.intercept = () => Promise.reject(new Error('connection reset'))
   stallDisk(cluster.host(1))
   track(leader.propose('a'))

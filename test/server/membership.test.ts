@@ -117,10 +117,7 @@ test('all initial members restart at other addresses', async () => {
 test('errors refer to members by name, not by their generated ids', async () => {
   const first = await Member.create('first')
   const leader = await first.open()
-  const learner = await (
-    await Member.create('joiner')
-  ).open({ join: [first.address], role: 'learner', forward: false })
+  const learner = await (await Member.create('joiner')).open({ join: [first.address], role: 'learner' })
   await untilMembers(learner, 'first:voter joiner:learner')
   await expect(leader.transferLeadership('joiner')).rejects.toThrow('Node joiner is not a voter')
-  await expect(learner.propose(1)).rejects.toThrow('Node joiner is not the leader')
 })

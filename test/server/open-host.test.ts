@@ -92,6 +92,7 @@ test.each<[object, RegExp]>([
   [{ maxConcurrentSnapshots: 0 }, /`maxConcurrentSnapshots`/],
   [{ onReplicaDeleted: true }, /`onReplicaDeleted`/],
   [{ bootstrap: {} }, /Unknown option `bootstrap`/],
+  [{ random: Math.random }, /Unknown option `random`/],
   [{ raft: { maxInflightMsgs: -1 } }, /`maxInflightMsgs`/],
   [{ maxCommandBytes: 16 * 2 ** 20 - 4096 }, /`maxCommandBytes`/],
 ])('rejects the options %o, and leaves no log behind', async (options, message) => {

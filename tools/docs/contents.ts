@@ -47,9 +47,9 @@ export const mainTypes: readonly string[] =
 export const optionGroups: Readonly<Record<string, string>> = {
   Cluster: 'listen members join expectedSize advertise cluster role autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',
-  Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs diskStallTimeoutMs',
+  Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs',
   State: 'holdVersion codecs snapshots checksumIntervalMs leases',
-  Capacity: 'maxCommandBytes maxPendingBytes maxSnapshotRate',
+  Capacity: 'maxCommandBytes maxPendingBytes',
   Monitoring: 'logger onStopped',
 }
 

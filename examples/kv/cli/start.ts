@@ -220,8 +220,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     role: options.learner ? 'learner' : 'voter',
     heartbeatIntervalMs: options.heartbeatMs,
     electionTimeoutMs: options.electionMs,
-    snapshots: { everyEntries: options.snapshotEntries },
-    maxSnapshotRate: options.snapshotRate * 2 ** 20,
+    snapshots: { everyEntries: options.snapshotEntries, maxRate: options.snapshotRate * 2 ** 20 },
     wal: { segmentSize: options.segmentMb * 2 ** 20 },
     logger: options.verbose ? console : undefined,
   }

@@ -46,6 +46,8 @@ type Table = MachineClient<LockCommands, string>
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
 const trustedShare = 0.9
 const renewalsPerLease = 4
+/** If this many grants arrive too late, the lease is too short for the latency of the cluster, and no further one would help. */
+const maxLateGrants = 10
 
 /** Returns `null` if the lock is taken and `wait` is false. */
 export async function acquire(
@@ -63,6 +65,7 @@ export async function acquire(
   const stop = onStopping(context, (error) => controller.abort(error))
   let priority = initialPriority
   let sentAt = -Infinity
+  let lateGrants = 0
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
   signal.addEventListener('abort', () => wake.abort())
@@ -88,6 +91,11 @@ export async function acquire(
       // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
       else if (clock.now() < sentAt + ttlMs / 2)
         return new Lease(table, context, { name, id, token, ttlMs }, sentAt)
+      else if (++lateGrants === maxLateGrants)
+        throw new LockLostError(
+          name,
+          `each of ${lateGrants} grants took more than half of its lease of ${ttlMs} ms to arrive; raise \`ttlMs\``,
+        )
     }
   } catch (error) {
     if (sentAt > -Infinity) void table.with({ priority }).release(name, id).then(stop.done, stop.done)

@@ -37,9 +37,13 @@ export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
     })
 }
 
-/** Returns whether a request has failed because of the state of the cluster, so that a later attempt may succeed. */
+/**
+ * Returns whether a request has failed because of an outage or an overload, so that a later attempt may succeed. The other
+ * refusals can last until an operator acts, for example by activating a version, so a caller that waited might do so forever.
+ */
 export function isTemporary(error: unknown): boolean {
-  return error instanceof RefusedError || error instanceof OutcomeUnknownError
+  if (!(error instanceof RefusedError)) return error instanceof OutcomeUnknownError
+  return error.reason !== 'version-not-active' && error.reason !== 'undecodable-command'
 }
 
 /** Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted. */

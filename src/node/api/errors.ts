@@ -11,7 +11,7 @@ import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/type
 export type RefusalReason =
   /** No leader is known. An election may be in progress. */
   | 'no-leader'
-  /** This node is not the leader and does not forward requests. */
+  /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
   | 'not-leader'
   /** The request could not complete within its timeout at the current throughput, or too many requests are waiting. */
   | 'overloaded'
@@ -54,7 +54,6 @@ export type RefusalReason =
 
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'no-leader': 'Check that a quorum of voters is running, then retry',
-  'not-leader': 'Send the request to the leader, or enable `forward`',
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',

@@ -43,6 +43,8 @@ export interface Limits {
   readonly maxSnapshotChunkBytes: number
   /** The time without progress after which a snapshot no longer counts toward the limit of concurrent ones. */
   readonly snapshotStallMs: number
+  /** The number of election timeouts after which a leader whose log write or state machine has stalled transfers leadership. */
+  readonly handoverTimeouts: number
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
@@ -79,6 +81,7 @@ export const defaultLimits: Limits = {
   maxTimeoutsPerTurn: 250,
   maxSnapshotChunkBytes: MIB,
   snapshotStallMs: 10_000,
+  handoverTimeouts: 10,
   backupFrameBytes: 256 * 1024,
   maxGreetedPeers: 1024,
   maxUnwrittenBytes: 64 * MIB,

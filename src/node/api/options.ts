@@ -47,7 +47,7 @@ export interface Codecs<Command, Result> {
   readonly result: Codec<Result>
 }
 
-/** Controls automatic snapshots and log compaction (§7). */
+/** Controls automatic snapshots, their transfer and log compaction (§7). */
 export interface SnapshotPolicy {
   /**
    * Number of applied entries that triggers a snapshot. An entry with several commands counts once for each. At least 1.
@@ -77,6 +77,11 @@ export interface SnapshotPolicy {
    * @defaultValue 256 MiB
    */
   readonly maxRetainedBytes?: number | undefined
+  /**
+   * Maximum rate at which a leader sends a snapshot to each follower, in bytes per second. May be `Infinity`.
+   * @defaultValue 32 MiB
+   */
+  readonly maxRate?: number | undefined
 }
 
 /** Controls how the leader replaces dead members. Use the same values on all members. */
@@ -188,16 +193,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly snapshots?: SnapshotPolicy | false | undefined
   /**
-   * Maximum rate at which a leader sends a snapshot to each follower, in bytes per second. May be `Infinity`.
-   * @defaultValue 32 MiB
-   */
-  readonly maxSnapshotRate?: number | undefined
-  /**
-   * Whether a follower forwards requests to the leader. If `false`, it refuses them with `not-leader`.
-   * @defaultValue true
-   */
-  readonly forward?: boolean | undefined
-  /**
    * Default request timeout, in milliseconds. Must be greater than 0.
    * @defaultValue 10_000
    */
@@ -213,12 +208,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
-  /**
-   * The time after which a leader whose log write or state machine has stalled transfers leadership, in milliseconds.
-   * `Infinity` disables the check.
-   * @defaultValue ten times `electionTimeoutMs`
-   */
-  readonly diskStallTimeoutMs?: number | undefined
   /**
    * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds. `Infinity`
    * disables the comparison.
@@ -342,12 +331,9 @@ const defaults = () => ({
   electionTimeoutMs: 1000,
   leases: false,
   snapshots: {},
-  maxSnapshotRate: 32 * MIB,
-  forward: true,
   timeoutMs: 10_000,
   maxCommandBytes: MIB,
   maxPendingBytes: 64 * MIB,
-  diskStallTimeoutMs: null,
   checksumIntervalMs: 300_000,
   holdVersion: Infinity,
   logger: null,
@@ -387,9 +373,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
       electionTimeoutMs,
     )
-  const diskStallTimeoutMs = options.diskStallTimeoutMs ?? 10 * electionTimeoutMs
-  assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
-  for (const option of ['timeoutMs', 'joinTimeoutMs', 'maxSnapshotRate', 'checksumIntervalMs'] as const)
+  for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
   if (options.holdVersion !== Infinity) assertInteger('holdVersion', options.holdVersion, 1)
   const { maxMessageBytes = 2 ** 30 } = transport
@@ -418,7 +402,6 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     log,
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
-    diskStallTimeoutMs,
     maxMessageBytes,
     tickMs,
     raft: {
@@ -561,6 +544,7 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
     minRatio: 0.25,
     trailingEntries: 1000,
     maxRetainedBytes: 256 * MIB,
+    maxRate: 32 * MIB,
   }
   if (input === false) return { ...initial, everyEntries: Infinity, everyBytes: Infinity, trailingEntries: 0 }
   assertKnownOptions('snapshots', input, Object.keys(initial))
@@ -569,6 +553,7 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
   assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
   assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
   assertInteger('snapshots.maxRetainedBytes', policy.maxRetainedBytes, 0)
+  assertPositive('snapshots.maxRate', policy.maxRate)
   if (!Number.isFinite(policy.minRatio) || policy.minRatio < 0)
     throw new OptionsError('snapshots.minRatio', 'a number >= 0', policy.minRatio)
   return policy

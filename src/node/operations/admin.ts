@@ -32,15 +32,7 @@ import {
 import { stateOf } from './status.ts'
 
 type Options = Config<
-  | 'id'
-  | 'clock'
-  | 'log'
-  | 'storage'
-  | 'transport'
-  | 'forward'
-  | 'tickMs'
-  | 'electionTimeoutMs'
-  | 'assertCanRemove'
+  'id' | 'clock' | 'log' | 'storage' | 'transport' | 'tickMs' | 'electionTimeoutMs' | 'assertCanRemove'
 >
 type Parts = Pick<
   AllParts,
@@ -80,15 +72,11 @@ export class Admin {
     return core.leader
   }
 
-  /**
-   * Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps.
-   * @param forward - overrides the `forward` option, for the node's own requests
-   */
+  /** Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps. */
   async changeMembership(
     change: RequestedChange,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
-    forward: boolean = this.#options.forward,
   ): Promise<ConfState> {
     const { rpc } = this.#parts
     let partial: IncompleteChangeError | null = null
@@ -99,7 +87,6 @@ export class Admin {
       try {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
-          forward,
           local: () => this.changeAsLeader(change, expected, context),
           remote: (leader, timeoutMs) =>
             rpc.request(
@@ -137,7 +124,6 @@ export class Admin {
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
-      forward: this.#options.forward,
       local: () => this.transferAsLeader(target, context),
       remote: (leader, timeoutMs) =>
         this.#parts.rpc.request(leader, { type: 'transferLeadership', target, timeoutMs }, context.timeoutMs),
@@ -288,7 +274,6 @@ export class Admin {
     operation: {
       /** Whether it may be sent to a new leader while the old one has not responded. */
       readonly isIdempotent: boolean
-      readonly forward: boolean
       readonly local: () => Promise<T>
       readonly remote: (leader: NodeId, timeoutMs: number) => Promise<T>
     },
@@ -320,8 +305,6 @@ export class Admin {
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
-        if (leader !== id && !operation.forward)
-          throw new RefusedError('not-leader', `Node ${this.#nameOf(id)} is not the leader`, leader)
         const result = await attempt(leader).catch((error: unknown) => {
           if (error instanceof RefusedError && isRetryable(error)) return null
           throw error

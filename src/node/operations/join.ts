@@ -210,10 +210,10 @@ export async function completeStartup(
       if (name === null || self === undefined) return lifecycle.markCaughtUp()
       const address = transport.advertisedAddress ?? self.address
       if (address !== null && address !== self.address)
-        await admin.changeMembership({ update: id, address }, null, context(), true)
+        await admin.changeMembership({ update: id, address }, null, context())
       if (role === 'voter' && self.role === 'learner')
         await (options.autopilot === null
-          ? admin.changeMembership({ promote: id }, null, context(), true)
+          ? admin.changeMembership({ promote: id }, null, context())
           : autopilot.awaitVote())
       return lifecycle.markCaughtUp()
     } catch (error) {

@@ -38,7 +38,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
         )
       const change = name === null ? { remove: self } : { evict: self, voters }
       try {
-        return void (await admin.changeMembership(change, applier.membership.confIndex, context, true))
+        return void (await admin.changeMembership(change, applier.membership.confIndex, context))
       } catch (error) {
         // The leader may itself have left before it responded. The barrier succeeds only if this node is still a member.
         if (error instanceof OutcomeUnknownError && clock.now() < context.deadline) doubt = error

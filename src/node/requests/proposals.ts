@@ -91,7 +91,6 @@ type Options = Config<
   | 'id'
   | 'clock'
   | 'codecs'
-  | 'forward'
   | 'latencies'
   | 'tickMs'
   | 'electionTimeoutMs'
@@ -390,8 +389,8 @@ export class Proposals {
   }
 
   #submitBatch(raw: CoreRequests): void {
-    const { id, clock, tickMs, forward } = this.#options
-    const { lifecycle, tasks, core, writes, applier, peers, timekeeper } = this.#parts
+    const { id, clock, tickMs } = this.#options
+    const { lifecycle, tasks, core, writes, applier, timekeeper } = this.#parts
     if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
     const { leader, term } = core.status()
     if (leader === null) return
@@ -399,11 +398,6 @@ export class Proposals {
       // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
       const isWriting = (writes.age ?? Infinity) < tickMs
       if (isWriting || applier.term < term || !applier.isInitialized || !timekeeper.isReady()) return
-    } else if (!forward) {
-      const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
-      for (const proposal of this.#pending.values())
-        if (proposal.submission === null) this.#refuse(proposal, error)
-      return
     }
     const proposals = this.#takeBatch(leader !== id)
     if (proposals.length === 0) return

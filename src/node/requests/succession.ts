@@ -17,14 +17,7 @@ import type { Backlog } from './backlog.ts'
 import type { Reads } from './reads.ts'
 
 type Options = Config<
-  | 'id'
-  | 'clock'
-  | 'limits'
-  | 'log'
-  | 'electionTimeoutMs'
-  | 'diskStallTimeoutMs'
-  | 'assertCanLead'
-  | 'environmentHealth'
+  'id' | 'clock' | 'limits' | 'log' | 'electionTimeoutMs' | 'assertCanLead' | 'environmentHealth'
 >
 
 interface Parts {
@@ -58,9 +51,12 @@ export class Succession {
    * election, although it cannot apply entries. Without them, the followers time out and elect another leader.
    */
   get mustBeSilent(): boolean {
-    const { id, diskStallTimeoutMs } = this.#options
     const { core, writes } = this.#parts
-    return core.leader === id && (writes.age ?? 0) >= 2 * diskStallTimeoutMs
+    return core.leader === this.#options.id && (writes.age ?? 0) >= 2 * this.#maxStallMs
+  }
+
+  get #maxStallMs(): number {
+    return this.#options.limits.handoverTimeouts * this.#options.electionTimeoutMs
   }
 
   /**
@@ -137,13 +133,13 @@ export class Succession {
 
   /** A leader that applies nothing still replicates, but soon appends no further proposals. */
   onTimer(): void {
-    const { id, diskStallTimeoutMs, environmentHealth } = this.#options
+    const { id, environmentHealth } = this.#options
     const { tasks, core, writes, applier } = this.#parts
     if (this.#isHandingOver || core.leader !== id) return
     // An idle leader writes nothing, but may share its disk with others that do.
-    if ((writes.age ?? 0) >= diskStallTimeoutMs || environmentHealth() === 'disk-stalled')
+    if ((writes.age ?? 0) >= this.#maxStallMs || environmentHealth() === 'disk-stalled')
       void tasks.spawn(this.#handOver('a write'))
-    else if (applier.stalledMs >= diskStallTimeoutMs) void tasks.spawn(this.#handOver('the state machine'))
+    else if (applier.stalledMs >= this.#maxStallMs) void tasks.spawn(this.#handOver('the state machine'))
   }
 
   async #handOver(stalled: string): Promise<void> {

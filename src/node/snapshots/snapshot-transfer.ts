@@ -16,7 +16,7 @@ export type TransferOptions = Config<
   | 'tickMs'
   | 'electionTimeoutMs'
   | 'snapshotSlots'
-  | 'maxSnapshotRate'
+  | 'snapshots'
   | 'limits'
   | 'maxMessageBytes'
 >
@@ -48,10 +48,10 @@ export class SnapshotSender {
    * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
    */
   async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
-    const { clock, random, limits, maxSnapshotRate, maxMessageBytes } = this.#options
+    const { clock, random, limits, snapshots, maxMessageBytes } = this.#options
     const { to, term, session, snapshot } = message
     const chunkBytes = Math.ceil(
-      Math.min(limits.maxSnapshotChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10),
+      Math.min(limits.maxSnapshotChunkBytes, maxMessageBytes / 2, snapshots.maxRate / 10),
     )
     const transfer = randomId(random)
     let offset = 0
@@ -61,7 +61,7 @@ export class SnapshotSender {
         if (!(await pause(nextSendAt - clock.now()))) return { type: 'cancelled' }
         // Unused bandwidth does not accumulate beyond a tick, so there is no burst after a stall.
         nextSendAt =
-          Math.max(nextSendAt, clock.now() - this.#options.tickMs) + (1000 * size) / maxSnapshotRate
+          Math.max(nextSendAt, clock.now() - this.#options.tickMs) + (1000 * size) / snapshots.maxRate
         const { index, confState } = snapshot
         const last = isLast ? { session, term: snapshot.term, confState } : null
         const request = { type: 'snapshot', transfer, term, index, offset, last } as const

@@ -354,22 +354,20 @@ export function randomConfig(
       electionTimeoutMs,
       leases,
       autopilot: groups === 0 && isNamed && autopilot,
-      forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
       maxPendingBytes: sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26]),
       maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
-      diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
       // Checksums keep a group active, so their interval must be well above `quiesceAfterMs`.
       checksumIntervalMs: rng.pick([groups === 0 ? 300 : 300_000, 1_000, 3_000, 300_000]),
-      // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
-      maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
         everyEntries: (isBusy ? 10 : 1) * rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
         everyBytes: sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
         maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
+        // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
+        maxRate: rng.pick([10_000, 50_000, Infinity]),
       },
       raft: {
         preVote: rng.below(5) > 0,

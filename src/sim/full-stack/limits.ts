@@ -30,6 +30,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxTimeoutsPerTurn: [1, 3],
   maxSnapshotChunkBytes: [200, 1_000],
   snapshotStallMs: [5, 200],
+  handoverTimeouts: [2],
   backupFrameBytes: [64, 500],
   maxGreetedPeers: [8],
   maxUnwrittenBytes: [2_000, 20_000],

@@ -358,8 +358,7 @@ export class Healing {
       const running = this.#deployment.find(id, history)?.running
       if (running?.history !== history) return false
       if (running.node.status().version < (running.machine.stateMachine.version ?? 1)) return false
-      const canWrite = this.#world.config.node.forward === true || running.node.leader === id
-      if (canWrite && !(await this.#probe(running, 'openSession'))) return false
+      if (!(await this.#probe(running, 'openSession'))) return false
       return (await this.#probe(running, 'barrier')) && !isJoint(running.node.status().confState)
     }
     for (const id of history.members) {
