@@ -4,7 +4,32 @@ import type { TestUserConfig } from 'vitest/node'
 import { compiledSources } from './test/support/vitest/compiled-sources.ts'
 
 const folders = '{test,tools,examples}'
-const serviceFolders = '{examples/{cron,feature-flags,kv,locks,sharded-kv,sqlite,test},test/docs}'
+
+/**
+ * The files of `npm run test:all`. Every other `*.test.ts` file is in `npm test`, which must need nothing but Node.js
+ * and stay within about 150 s of CPU time.
+ */
+const extended = [
+  // Everything but the library, the demo and the core's simulator.
+  'examples/!(scenarios)/**/*.test.ts',
+  'tools/!(core-sim)/**/*.test.ts',
+  'test/docs/**/*.test.ts',
+
+  // These need Chromium or Linux tools, or start many processes.
+  'tools/core-sim/test/browser/**/*.test.ts',
+  'test/cli/**/*.test.ts',
+  'test/server/node-cluster.test.ts',
+  'test/storage/crash/processes.test.ts',
+  'test/storage/fs/lock-workers.test.ts',
+  'test/testing/runner.test.ts',
+
+  // Each of these takes more than about 5 s.
+  'test/host/{overload,unattended}.test.ts',
+  'test/machines/built-in.test.ts',
+  'test/node/{admission,autopilot,clones,expected-size,identity}.test.ts',
+  'test/server/{membership,repair,security}.test.ts',
+  'test/sim/full-stack/simulate.test.ts',
+]
 
 // Tests import the package by name, resolved through `paths` in tsconfig.json.
 const resolve = { tsconfigPaths: true }
@@ -20,7 +45,7 @@ const common = {
 
 const test: TestUserConfig = {
   // What `npx vitest run PATH` selects from. The other projects run only with `--project`.
-  project: ['unit', 'services'],
+  project: ['fast', 'extended'],
   // One extra worker keeps the cores busy while tests wait for I/O or timers.
   maxWorkers: availableParallelism() + 1,
   projects: [
@@ -29,9 +54,9 @@ const test: TestUserConfig = {
       plugins: [compiledSources()],
       test: {
         ...common,
-        name: 'unit',
+        name: 'fast',
         include: [`${folders}/**/*.test.ts`],
-        exclude: [...defaultExclude, `${serviceFolders}/**`],
+        exclude: [...defaultExclude, ...extended],
       },
     },
     {
@@ -39,8 +64,8 @@ const test: TestUserConfig = {
       plugins: [compiledSources()],
       test: {
         ...common,
-        name: 'services',
-        include: [`${serviceFolders}/**/*.test.ts`],
+        name: 'extended',
+        include: extended,
       },
     },
     {

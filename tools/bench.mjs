@@ -4,7 +4,7 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
@@ -16,6 +16,8 @@ const cache = join(root, 'node_modules/.cache')
 mkdirSync(cache, { recursive: true })
 const outdir = mkdtempSync(join(cache, 'quorate-bench-'))
 try {
+  // The SQLite example installs its own module, when a benchmark first needs it.
+  symlinkSync(join(root, 'examples/sqlite/node_modules'), join(outdir, 'node_modules'), 'junction')
   buildSync({
     absWorkingDir: root,
     entryPoints: [

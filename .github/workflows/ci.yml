@@ -29,4 +29,6 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      # .ci/run can install a missing program only as root.
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends strace
       - run: .ci/run

@@ -23,6 +23,6 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: '24'
-      # The other suites need Linux tools, such as network namespaces.
+      # `npm run test:all` needs Linux tools, such as strace.
       - run: npm ci && npm run demo -- --data .data/demo && npm test
         shell: bash

@@ -127,9 +127,9 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   })
 }
 
-/** @throws UnavailableError if the native module of better-sqlite3 cannot be built */
+/** @throws UnavailableError if better-sqlite3 cannot be installed */
 function sqliteCommand(): Command {
-  if (spawnSync(process.execPath, ['examples/build-sqlite.mjs'], { stdio: 'inherit' }).status !== 0)
+  if (spawnSync(process.execPath, ['examples/install.mjs', 'sqlite'], { stdio: 'inherit' }).status !== 0)
     throw new UnavailableError('Cannot load better-sqlite3')
   return bundledScript('sqlite-process')
 }

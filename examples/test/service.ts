@@ -1,6 +1,6 @@
 /** Runs an example as three processes. */
 
-import { readFileSync, symlinkSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
@@ -93,11 +93,15 @@ export class Service {
   ): Promise<Service> {
     const [names, ports, directory] = [['a', 'b', 'c'], await freePorts(6), temporaryDirectory()]
     // A bundle restarts much faster than the TypeScript sources.
-    const script = join(directory, 'main.mjs')
+    const script = join(directory, 'bundle/main.mjs')
+    const resolveDir = dirname(resolve(entryPoint))
+    // Like the sources, the bundle finds the example's own modules, if it has any, and then those of the repository.
+    mkdirSync(dirname(script))
+    symlinkSync(join(resolveDir, 'node_modules'), join(dirname(script), 'node_modules'))
     symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
     const bundle = (contents: string): Promise<unknown> =>
       build({
-        stdin: { contents, loader: 'ts', resolveDir: dirname(resolve(entryPoint)) },
+        stdin: { contents, loader: 'ts', resolveDir },
         outfile: script,
         bundle: true,
         packages: 'external',

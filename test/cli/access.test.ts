@@ -39,26 +39,25 @@ test('needs the secret and the name of the cluster', async () => {
 })
 
 test("an operator's certificate administers until it is revoked, and never speaks Raft", async () => {
-  const authority = new TestCa()
-  onTestFinished(() => authority.remove())
-  const write = (uri: string): TlsFiles => {
-    const [directory, pem] = [temporaryDirectory(), authority.issue(`URI:${uri}`)]
+  const authority = await TestCa.create()
+  const write = async (uri: string): Promise<TlsFiles> => {
+    const [directory, pem] = [temporaryDirectory(), await authority.issue(`URI:${uri}`)]
     for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(join(directory, name), String(pem[name]))
     return { ca: `${directory}/ca`, cert: `${directory}/cert`, key: `${directory}/key` }
   }
-  const [own, alice] = [write('quorate://quorate/a'), write('quorate-admin://quorate/alice')]
+  const [own, alice] = [await write('quorate://quorate/a'), await write('quorate-admin://quorate/alice')]
   const member = await Member.create('a', { tls: own })
   const node = await member.open()
   const run = ({ ca, cert, key }: TlsFiles, line: string) =>
     quorate(...line.split(' '), ...at(member), '--ca', ca, '--cert', cert, '--key', key)
   expect(await run(alice, 'member revoke bob --yes')).toMatchObject({ code: 0 })
   expect(member.logs.warn.join()).toContain('revoke {"name":"bob"} from alice (127.0.0.1)')
-  expect((await run(write('quorate-admin://other/alice'), 'health')).error).toContain(
+  expect((await run(await write('quorate-admin://other/alice'), 'health')).error).toContain(
     'quorate-admin://quorate/<name>',
   )
 
   for (const name of ['alice', undefined]) {
-    const tls = authority.issue('URI:quorate-admin://quorate/alice')
+    const tls = await authority.issue('URI:quorate-admin://quorate/alice')
     const transport = new TcpTransport({
       cluster: 'quorate',
       name,

@@ -76,9 +76,8 @@ test('a bootstrap address that the transport rejects fails the start', async () 
 
 const emfileProcess = bundleProgram(new URL('emfile-process.ts', import.meta.url))
 
-// Windows has no limit on file descriptors that a shell can set.
 test.runIf(process.platform !== 'win32')(
-  'a node that runs out of file descriptors retries its snapshot',
+  'a node that runs out of file descriptors retries its snapshot (requires ulimit)',
   async () => {
     const program = [process.execPath, emfileProcess, temporaryDirectory()]
     const { stdout } = await promisify(execFile)('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...program])

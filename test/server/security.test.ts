@@ -9,7 +9,7 @@ import { connect } from 'node:tls'
 import { inspect } from 'node:util'
 import type { TlsFiles } from 'quorate/node'
 import { type TcpTlsOptions, TcpTransport } from 'quorate/tcp'
-import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ExpiryMonitor } from '../../src/server/certificate-expiry.ts'
 import { TestCa } from '../support/certificates.ts'
 import { Recorder, until } from '../support/recorder.ts'
@@ -17,15 +17,11 @@ import { generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { freeAddress, Member, secret, untilMembers } from './nodes.ts'
 
-const authority = new TestCa()
-const foreignCa = new TestCa('foreign CA')
-afterAll(() => {
-  authority.remove()
-  foreignCa.remove()
-})
+const authority = await TestCa.create()
+const foreignCa = await TestCa.create('foreign CA')
 
-const issue = (name: string): TcpTlsOptions => authority.issue(`URI:quorate://quorate/${name}`)
-const [forA, renewed, forB] = [issue('a'), issue('a'), issue('b')]
+const issue = (name: string): Promise<TcpTlsOptions> => authority.issue(`URI:quorate://quorate/${name}`)
+const [forA, renewed, forB] = await Promise.all([issue('a'), issue('a'), issue('b')])
 
 function pathsIn(directory: string): TlsFiles {
   const [ca, cert, key] = [join(directory, 'ca'), join(directory, 'cert'), join(directory, 'key')]
@@ -67,9 +63,9 @@ describe('certificates', () => {
     const node = await a.open()
     await (await Member.create('b', { join: [a.address], tls: writeFiles(forB) })).open()
     const c = await Member.create('c', { join: [a.address] })
-    const foreign = { ...foreignCa.issue('URI:quorate://quorate/c'), ca: forA.ca }
+    const foreign = { ...(await foreignCa.issue('URI:quorate://quorate/c')), ca: forA.ca }
     await expect(c.open({ tls: writeFiles(foreign) })).rejects.toThrow(/presented an untrusted certificate/)
-    await c.open({ tls: writeFiles(issue('*')) })
+    await c.open({ tls: writeFiles(await issue('*')) })
     await untilMembers(node, 'a:voter b:voter c:voter')
   })
 
@@ -123,14 +119,14 @@ describe('expiry', () => {
   test.each([
     ['a certificate for a year', 365, false, 30 * 24, 35],
     ['a short-lived certificate that has been renewed', 1, true, 4, 4],
-  ])('of %s is reported with increasing frequency', (_, days, isRenewed, noticeHours, maxWarnings) => {
-    const tls = authority.issue('URI:quorate://quorate/a', days)
+  ])('of %s is reported with increasing frequency', async (_, days, isRenewed, noticeHours, maxWarnings) => {
+    const tls = await authority.issue('URI:quorate://quorate/a', days)
     const expiresAt = Date.parse(new X509Certificate(tls.cert).validTo)
     const logged: [level: string, hoursLeft: number][] = []
     let hoursLeft = 24 * days
     const monitor = new ExpiryMonitor((level) => logged.push([level, hoursLeft]) > 0)
     // This CA expires sooner, but has not issued the certificate.
-    const { ca } = foreignCa.issue('URI:quorate://quorate/a')
+    const { ca } = await foreignCa.issue('URI:quorate://quorate/a')
     for (let i = 0; i <= Number(isRenewed); i++) monitor.setCredentials({ ...tls, ca })
     for (; hoursLeft >= 0; hoursLeft--) monitor.check(expiresAt - hoursLeft * 3_600_000)
     expect([logged[0], ...logged.slice(-2)]).toEqual([
@@ -154,7 +150,7 @@ test('replicas with identical options bootstrap through one DNS name, over TLS',
   // Each poll makes a TLS handshake with every address, and all four nodes share this process.
   const timing = { electionTimeoutMs: 2000, heartbeatIntervalMs: 200, timeoutMs: 90_000 }
   const open = async (name: string, listen: string) => {
-    const tls = writeFiles(issue(name))
+    const tls = writeFiles(await issue(name))
     return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open(
       timing,
     )
@@ -189,7 +185,7 @@ describe('reloading', () => {
   test('follows a swapped symbolic link, and then dials with the new certificate', async ({ skip }) => {
     skip(process.platform === 'win32', 'requires a rename over a link to a directory')
     const mount = temporaryDirectory()
-    const untrusted = { ...foreignCa.issue('URI:quorate://quorate/a'), ca: forA.ca }
+    const untrusted = { ...(await foreignCa.issue('URI:quorate://quorate/a')), ca: forA.ca }
     writeFiles(untrusted, join(mount, 'old'))
     writeFiles(renewed, join(mount, 'new'))
     symlinkSync('old', join(mount, '..data'))

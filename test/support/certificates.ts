@@ -1,67 +1,55 @@
-import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { TcpTlsOptions } from 'quorate/tcp'
+import { generate } from 'selfsigned'
 
-/** A temporary certificate authority. Requires `openssl`. */
+const algorithms = { keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as const
+
+/** The tags of GeneralName (RFC 5280, section 4.2.1.6). */
+const nameTags = { DNS: 2, URI: 6 } as const
+
+/** A certificate authority in memory. Its own certificate is valid for two days. */
 export class TestCa {
-  readonly #dir = mkdtempSync(join(tmpdir(), 'quorate-ca-'))
-  readonly #ca: string
+  readonly #ca: { cert: string; key: string }
   #count = 0
 
-  constructor(name = 'quorate test') {
-    const args = ['req', '-x509', ...keyArgs, '-keyout', 'ca.key', '-out', 'ca.crt', '-days', '2', '-subj']
-    this.#openssl([...args, `/CN=${name}`])
-    this.#ca = this.#read('ca.crt')
+  private constructor(cert: string, key: string) {
+    this.#ca = { cert, key }
+  }
+
+  static async create(name = 'quorate test'): Promise<TestCa> {
+    const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
+      ...algorithms,
+      ...validity(2),
+      extensions: [{ name: 'basicConstraints', cA: true, critical: true }],
+    })
+    return new TestCa(cert, key)
   }
 
   /**
-   * Issues credentials for subject alternative names such as `URI:quorate://orders/1`. Pass -1 days for an
-   * expired certificate.
+   * Issues credentials for comma-separated subject alternative names, such as `URI:quorate://orders/1, DNS:localhost`.
+   * Pass -1 days for an expired certificate.
    */
-  issue(names: string, days = 2): TcpTlsOptions {
-    const name = `node-${++this.#count}`
-    writeFileSync(
-      join(this.#dir, `${name}.ext`),
-      `subjectAltName=${names}\nextendedKeyUsage=serverAuth,clientAuth`,
-    )
-    this.#openssl([
-      'req',
-      ...keyArgs,
-      '-keyout',
-      `${name}.key`,
-      '-out',
-      `${name}.csr`,
-      '-subj',
-      `/CN=${name}`,
-    ])
-    const sign = [
-      'x509',
-      '-req',
-      '-in',
-      `${name}.csr`,
-      '-CA',
-      'ca.crt',
-      '-CAkey',
-      'ca.key',
-      '-CAcreateserial',
-    ]
-    this.#openssl([...sign, '-days', String(days), '-extfile', `${name}.ext`, '-out', `${name}.crt`])
-    return { ca: this.#ca, cert: this.#read(`${name}.crt`), key: this.#read(`${name}.key`) }
-  }
-
-  remove(): void {
-    rmSync(this.#dir, { recursive: true })
-  }
-
-  #openssl(args: readonly string[]): void {
-    execFileSync('openssl', args, { cwd: this.#dir, stdio: 'pipe' })
-  }
-
-  #read(file: string): string {
-    return readFileSync(join(this.#dir, file), 'utf8')
+  async issue(names: string, days = 2): Promise<TcpTlsOptions> {
+    const altNames = names.split(', ').map((name) => {
+      const [, kind, value] = /^(DNS|URI):(.+)$/.exec(name) ?? []
+      if (value === undefined) throw new Error(`Expected a name that starts with DNS: or URI:, got '${name}'`)
+      return { type: nameTags[kind as keyof typeof nameTags], value }
+    })
+    const { cert, private: key } = await generate([{ name: 'commonName', value: `node-${++this.#count}` }], {
+      ...algorithms,
+      ...validity(days),
+      ca: this.#ca,
+      extensions: [
+        { name: 'subjectAltName', altNames },
+        { name: 'extKeyUsage', serverAuth: true, clientAuth: true },
+      ],
+    })
+    return { ca: this.#ca.cert, cert, key }
   }
 }
 
-const keyArgs = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
+/** Returns a period that ends `days` from now, and starts now unless it is already over. */
+function validity(days: number): { notBeforeDate: Date; notAfterDate: Date } {
+  const now = Date.now()
+  const inDays = (count: number): Date => new Date(now + count * 86_400_000)
+  return { notBeforeDate: inDays(days > 0 ? 0 : days - 1), notAfterDate: inDays(days) }
+}

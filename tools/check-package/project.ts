@@ -45,11 +45,10 @@ export async function install(root: string): Promise<Project> {
   ]
   const tarball = join(root, packed.filename)
   cpSync(join(repository, 'test/package/project'), folder, { recursive: true })
-  const authority = new TestCa()
+  const authority = await TestCa.create()
   mkdirSync(join(folder, 'tls'))
-  for (const [name, pem] of Object.entries(authority.issue('URI:quorate://quorate/*')))
+  for (const [name, pem] of Object.entries(await authority.issue('URI:quorate://quorate/*')))
     writeFileSync(join(folder, `tls/${name}.pem`), pem as string)
-  authority.remove()
   const devDependencies = {
     '@types/node': '20.19.43',
     jest: '30.5.2',

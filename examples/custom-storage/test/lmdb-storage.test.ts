@@ -114,12 +114,9 @@ describe('LmdbStorage', () => {
     expect(code).toBe(0)
   })
 
-  const hasStrace = spawnSync('strace', ['-V']).status === 0
-  test.runIf(hasStrace)(
-    `syncs each batch before append returns${hasStrace ? '' : ' (skipped: strace is not installed)'}`,
-    () => {
-      const cwd = fileURLToPath(new URL('../../..', import.meta.url))
-      const program = `
+  test('syncs each batch before append returns', () => {
+    const cwd = fileURLToPath(new URL('../../..', import.meta.url))
+    const program = `
         import { LmdbStorage } from './examples/custom-storage/lmdb-storage.ts'
         const storage = LmdbStorage.open(process.argv[1])
         for (let index = 1; index <= 5; index++) {
@@ -128,26 +125,26 @@ describe('LmdbStorage', () => {
           process.stdout.write('written')
         }
         process.exit()`
-      const directory = temporaryDirectory()
-      const straceArgs = [
-        '-f',
-        '-qq',
-        '-e',
-        'trace=fdatasync,fsync,msync,pwrite64,pwritev,writev,write',
-        process.execPath,
-      ]
-      const command = [...straceArgs, '--import', 'tsx', '--input-type=module', '-e', program, directory]
-      const { stderr, status } = spawnSync('strace', command, { cwd, encoding: 'utf8' })
-      rmSync(directory, { recursive: true })
-      expect(status).toBe(0)
-      const calls = [...stderr.matchAll(/(sync|pwrite64|pwritev|writev)\(|write\(1, "written"/g)]
-      const traces = calls
-        .map(([, name]) => name ?? 'written')
-        .join(' ')
-        .split('written')
-      expect(traces).toHaveLength(6)
-      // Each append must write to a file and then sync it.
-      for (const trace of traces.slice(0, 5)) expect(trace).toMatch(/(?:writev|pwritev|pwrite64)[^]* sync/)
-    },
-  )
+    const directory = temporaryDirectory()
+    const straceArgs = [
+      '-f',
+      '-qq',
+      '-e',
+      'trace=fdatasync,fsync,msync,pwrite64,pwritev,writev,write',
+      process.execPath,
+    ]
+    const command = [...straceArgs, '--import', 'tsx', '--input-type=module', '-e', program, directory]
+    const { error, stderr, status } = spawnSync('strace', command, { cwd, encoding: 'utf8' })
+    rmSync(directory, { recursive: true })
+    if (error !== undefined) throw error
+    expect(status).toBe(0)
+    const calls = [...stderr.matchAll(/(sync|pwrite64|pwritev|writev)\(|write\(1, "written"/g)]
+    const traces = calls
+      .map(([, name]) => name ?? 'written')
+      .join(' ')
+      .split('written')
+    expect(traces).toHaveLength(6)
+    // Each append must write to a file and then sync it.
+    for (const trace of traces.slice(0, 5)) expect(trace).toMatch(/(?:writev|pwritev|pwrite64)[^]* sync/)
+  })
 })

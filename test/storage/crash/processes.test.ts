@@ -1,12 +1,12 @@
 /** Runs the WAL in child processes on real files, kills them, and injects system call failures. */
 
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type WalError, WalStorage } from 'quorate/wal'
-import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
@@ -165,8 +165,6 @@ test('rejects opening a locked directory from the same process or another', asyn
   await next.close()
 })
 
-const hasStrace = spawnSync('strace', ['-V']).status === 0
-
 /** Opening a new log writes the manifest twice, then a header and a record. */
 const writesAtOpen = 4
 
@@ -190,7 +188,8 @@ function runWithFault(directory: string, mode: string, fault: string, count = 40
 }
 
 describe('system calls', () => {
-  beforeEach(({ skip }) => skip(!hasStrace, 'requires strace'))
+  // Fails with ENOENT if strace is not installed.
+  beforeAll(() => void execFileSync('strace', ['-V']))
 
   test.each([
     ['serial', 1],

@@ -1,16 +1,11 @@
 /** Tests over real sockets that nodes verify each other's cluster, id, version and certificate. */
 
-import { execFileSync } from 'node:child_process'
 import { generateKeyPairSync } from 'node:crypto'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { connect as connectTcp, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { connect, type TLSSocket } from 'node:tls'
-import type { NodeId } from 'quorate'
 import { type TcpOptions, TcpTransport } from 'quorate/tcp'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { heartbeat, until } from '../../support/recorder.ts'
@@ -18,18 +13,14 @@ import { freePorts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { hello, local, startNode, startPair, type TestNode } from './nodes.ts'
 
-const authority = new TestCa()
-const foreignCa = new TestCa('foreign CA')
+const authority = await TestCa.create()
+const foreignCa = await TestCa.create('foreign CA')
 const tlsOf = {
-  1: authority.issue('URI:quorate://test/1'),
-  2: authority.issue('URI:quorate://test/2, DNS:localhost'),
-  foreign: foreignCa.issue('URI:quorate://test/2'),
-  expired: authority.issue('URI:quorate://test/2', -1),
+  1: await authority.issue('URI:quorate://test/1'),
+  2: await authority.issue('URI:quorate://test/2, DNS:localhost'),
+  foreign: await foreignCa.issue('URI:quorate://test/2'),
+  expired: await authority.issue('URI:quorate://test/2', -1),
 }
-afterAll(() => {
-  authority.remove()
-  foreignCa.remove()
-})
 
 /** Starts node 1 with `port` as the address of node 2, sends a message and waits for an error. */
 async function dialUntilError(port: number, options: Partial<TcpOptions> = {}): Promise<TestNode> {
@@ -321,29 +312,4 @@ test('a TLS listener reports a plaintext dialer', async () => {
   node2.transport.send([heartbeat(2, 1)])
   await until(() => node.errors.length > 0, 'an error')
   expect(node.errors[0]?.message).toMatch(/^127\.0\.0\.1 connected without TLS/)
-})
-
-test('the openssl commands in docs/reference/transport.md produce working certificates', async ({ skip }) => {
-  skip(process.platform === 'win32', 'requires a POSIX shell')
-  const page = readFileSync(new URL('../../../docs/reference/transport.md', import.meta.url), 'utf8')
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
-  expect(commands).toContain('subjectAltName=URI:quorate://orders/')
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-page-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
-  const file = (name: string): Buffer => readFileSync(join(folder, name))
-  const optionsOf = (id: NodeId): Partial<TcpOptions> => ({
-    cluster: 'orders',
-    name: `orders-${id}`,
-    tls: { ca: file('ca.crt'), cert: file(`orders-${id}.crt`), key: file(`orders-${id}.key`) },
-  })
-  const mixed = {
-    ...optionsOf(1),
-    tls: { ca: file('ca.crt'), cert: file('orders-1.crt'), key: file('orders-2.key') },
-  }
-  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches `cert`/)
-  const [node1, node2] = await startPair(optionsOf)
-  node1.transport.send([heartbeat(1, 2, 4)])
-  await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')
-  expect([...node1.errors, ...node2.errors]).toEqual([])
 })

@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { inspect } from 'node:util'
 import { type TcpOptions, TcpTransport, type TransportError } from 'quorate/tcp'
-import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeReply } from '../../../src/transport/tcp/handshake.ts'
 import { dialerOptions, deriveKey } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../support/certificates.ts'
@@ -15,9 +15,8 @@ import { until } from '../../support/recorder.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'
 import { startNode } from './nodes.ts'
 
-const authority = new TestCa()
-const shared = authority.issue('URI:quorate://test/*')
-afterAll(() => authority.remove())
+const authority = await TestCa.create()
+const shared = await authority.issue('URI:quorate://test/*')
 
 const secret = 'correct horse battery staple'
 const otherSecret = 'incorrect horse battery staple'
@@ -60,15 +59,19 @@ function failureOf(discovery: Promise<unknown>): Promise<TransportError> {
 test.each([
   ['a secret', { secret }, { secret }],
   ['a shared certificate', { tls: shared }, { tls: shared, name: 'app-1' }],
-  ['a certificate, but no name or id yet', { tls: shared }, { tls: authority.issue('URI:quorate://test/2') }],
+  [
+    'a certificate, but no name or id yet',
+    { tls: shared },
+    { tls: await authority.issue('URI:quorate://test/2') },
+  ],
 ])('succeeds with %s', async (_, listener, dialer) => {
   const member = await startMember(listener)
   expect(String(await createTransport(dialer).discover(member.address))).toBe('description')
   expect(member.errors).toEqual([])
 })
 
-describe('fails permanently, and both sides report the cause', () => {
-  const foreign = authority.issue('URI:quorate://other/*')
+describe('fails permanently, and both sides report the cause', async () => {
+  const foreign = await authority.issue('URI:quorate://other/*')
   test.each<[string, Partial<TcpOptions>, Partial<TcpOptions>, RegExp, RegExp?]>([
     ['another cluster', {}, { cluster: 'other' }, /expects cluster "other", but node app-0 is in "test"/],
     ['a wrong secret', { secret }, { secret: otherSecret }, /has a different `secret`/],
@@ -120,7 +123,7 @@ describe('fails permanently', () => {
   })
 
   test('if the certificate of the listener does not cover its name', async () => {
-    const member = await startMember({ tls: authority.issue('URI:quorate://test/app-9') })
+    const member = await startMember({ tls: await authority.issue('URI:quorate://test/app-9') })
     const error = await failureOf(createTransport({ tls: shared }).discover(member.address))
     expect(error.isPermanent).toBe(true)
     expect(error.message).toContain('Expected a certificate for quorate://test/app-0')

@@ -2,18 +2,17 @@
 
 import { setTimeout } from 'node:timers/promises'
 import type { NodeId } from 'quorate'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
 import { heartbeat, until } from '../../support/recorder.ts'
 import { local, startNode, type TestNode } from './nodes.ts'
 
-const authority = new TestCa()
+const authority = await TestCa.create()
 const tlsOf = {
-  a: authority.issue('URI:quorate://test/a'),
-  b: authority.issue('URI:quorate://test/b'),
-  c: authority.issue('URI:quorate://test/c'),
+  a: await authority.issue('URI:quorate://test/a'),
+  b: await authority.issue('URI:quorate://test/b'),
+  c: await authority.issue('URI:quorate://test/c'),
 }
-afterAll(() => authority.remove())
 
 function startNamed(id: NodeId, name: keyof typeof tlsOf): Promise<TestNode> {
   return startNode(id, { name, tls: tlsOf[name] })
@@ -69,7 +68,7 @@ test('closes the connections of an impostor when its id is bound', async () => {
 })
 
 test('an unnamed node accepts a configured peer only under its id', async () => {
-  const tls = authority.issue('URI:quorate://test/1')
+  const tls = await authority.issue('URI:quorate://test/1')
   const member = await startNode(1, { tls, peers: new Map([[2, local(1)]]) })
   const impostor = await startNamed(2, 'c')
   impostor.transport.setPeer(1, local(member.port))

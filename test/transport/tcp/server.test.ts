@@ -2,7 +2,7 @@
 
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { FrameType, headerSize } from '../../../src/transport/tcp/framing.ts'
 import { encodeHello } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'
@@ -216,9 +216,8 @@ function flipBit(bytes: Buffer): Buffer {
   return copy
 }
 
-const authority = new TestCa()
-const tlsOf = [1, 2, 3].map((id) => authority.issue(`URI:quorate://test/${id}`))
-afterAll(() => authority.remove())
+const authority = await TestCa.create()
+const tlsOf = await Promise.all([1, 2, 3].map((id) => authority.issue(`URI:quorate://test/${id}`)))
 
 /** Opens `size` idle connections, each of which reconnects as soon as it is closed. */
 async function startFlood(port: number, size: number): Promise<{ readonly evicted: number }> {

@@ -4,12 +4,13 @@ import { describe, expect, test } from 'vitest'
 import { randomConfig, simulateRawNode } from '../../index.ts'
 import { chromiumPath, launch } from '../../../../test/support/browser/chromium.ts'
 
-const path = chromiumPath()
 const seeds = Array.from({ length: 4 }, (_, i) => i + 100)
 const ms = 2_000
 
-describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or CHROMIUM_PATH)', () => {
+describe('the simulator in a browser', () => {
   test('produces the same trace hashes as in Node', async () => {
+    const path = chromiumPath()
+    if (path === null) throw new Error('Chromium was not found. Install it or set CHROMIUM_PATH')
     const bundled = await build({
       entryPoints: [fileURLToPath(new URL('simulator-page.ts', import.meta.url))],
       bundle: true,
@@ -19,7 +20,7 @@ describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or C
       target: 'es2022',
       logLevel: 'silent',
     })
-    const browser = await launch(path as string)
+    const browser = await launch(path)
     try {
       const page = await browser.newPage()
       await page.addScriptTag({ content: bundled.outputFiles[0]?.text ?? '' })

@@ -1,0 +1,34 @@
+/** Runs the documented commands with the `openssl` on the PATH. */
+
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { NodeId } from 'quorate'
+import type { TcpOptions } from 'quorate/tcp'
+import { expect, test } from 'vitest'
+import { heartbeat, until } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+import { startNode, startPair } from '../transport/tcp/nodes.ts'
+import { readSource } from './repository.ts'
+
+test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+  expect(commands).toContain('subjectAltName=URI:quorate://orders/')
+  const folder = temporaryDirectory()
+  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
+  const file = (name: string): Buffer => readFileSync(join(folder, name))
+  const optionsOf = (id: NodeId): Partial<TcpOptions> => ({
+    cluster: 'orders',
+    name: `orders-${id}`,
+    tls: { ca: file('ca.crt'), cert: file(`orders-${id}.crt`), key: file(`orders-${id}.key`) },
+  })
+  const mixed = {
+    ...optionsOf(1),
+    tls: { ca: file('ca.crt'), cert: file('orders-1.crt'), key: file('orders-2.key') },
+  }
+  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches `cert`/)
+  const [node1, node2] = await startPair(optionsOf)
+  node1.transport.send([heartbeat(1, 2, 4)])
+  await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')
+  expect([...node1.errors, ...node2.errors]).toEqual([])
+})
