@@ -113,6 +113,8 @@ export interface Attachable {
  *
  * const members = { 'app-0': '10.0.0.1:7100', 'app-1': '10.0.0.2:7100', 'app-2': '10.0.0.3:7100' }
  * const node = await RaftNode.start({ name: 'app-0', members, stateMachine, storage, transport })
+ * // The other members may start much later.
+ * await node.waitForLeader({ timeoutMs: Infinity })
  * const { result } = await node.propose({ key: 'greeting', value: 'hello' })
  * const value = await node.read('greeting')
  * await node.stop()

@@ -25,20 +25,20 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
  *
  * @example
  * ```ts
+ * import { map } from 'quorate/machines'
  * import { openHost } from 'quorate/node'
- *
- * declare function createTenant(name: string): typeof stateMachine
  *
  * const host = await openHost({
  *   name: 'app-0',
  *   directory: './data',
  *   members: { 'app-0': '10.0.0.1:7100', 'app-1': '10.0.0.2:7100', 'app-2': '10.0.0.3:7100' },
  *   secret: process.env['CLUSTER_SECRET'],
- *   stateMachine: createTenant,
+ *   machines: { settings: map<string>() },
  * })
- * await host.createGroup('tenant-42', { ifNotExists: true })
+ * // The other hosts may start much later.
+ * await host.createGroup('tenant-42', { ifNotExists: true, timeoutMs: Infinity })
  * const tenant = await host.group('tenant-42')
- * await tenant.propose({ type: 'rename', name: 'Acme' })
+ * await tenant.machines.settings.set('name', 'Acme')
  * ```
  * @experimental
  */

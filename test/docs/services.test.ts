@@ -1,13 +1,12 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/tcp-network.ts'
-import { nodeArguments, useProject } from './project.ts'
+import { cluster } from './processes.ts'
+import { useProject } from './project.ts'
 
 const free = await freePorts(8)
 const raftPorts = free.slice(0, 4)
@@ -20,30 +19,6 @@ const project = useProject((code) =>
     .replace('8100 + n', `${JSON.stringify(httpPorts)}[n]`)
     .replaceAll(/:710(\d)/g, (_, n: string) => `:${raftPorts[Number(n)]}`),
 )
-
-/** Starts and kills the nodes of a program, whose argument is the number of the node, or its entry in `names`. */
-function cluster(file: string, cwd: string, names: readonly string[] = []) {
-  const processes = new Map<number, ChildProcess>()
-  const output = new Map<number, string>()
-  const start = (...nodes: number[]): void => {
-    for (const n of nodes) {
-      const child = spawn(process.execPath, [...nodeArguments(file), names[n] ?? String(n)], { cwd })
-      child.stdout.on('data', (text: Buffer) => output.set(n, `${output.get(n) ?? ''}${text.toString()}`))
-      child.stderr.on('data', (text: Buffer) => (errors += text.toString()))
-      processes.set(n, child)
-    }
-  }
-  const kill = async (...nodes: number[]): Promise<void> => {
-    const children = nodes.flatMap((n) => processes.get(n) ?? []).filter((child) => child.kill('SIGKILL'))
-    await Promise.all(children.map((child) => once(child, 'exit')))
-  }
-  let errors = ''
-  onTestFinished(async ({ task }) => {
-    await kill(...processes.keys())
-    if (task.result?.state === 'fail') process.stderr.write(errors)
-  })
-  return { start, kill, output }
-}
 
 function request(n: number, path: string, init?: RequestInit): Promise<Response> {
   return fetch(`http://127.0.0.1:${httpPorts[n]}${path}`, init)

@@ -17,7 +17,7 @@ const mirrorTheme = `{
 
 export default defineConfig({
   title: 'quorate',
-  description: 'Locks, scheduled jobs and replicated state for Node.js, on the Raft consensus algorithm.',
+  description: 'A Raft consensus library in TypeScript, for Node.js and browsers.',
   srcDir: 'pages',
   outDir: '../../docs/api',
   // site.ts checks the links, with their anchors.
