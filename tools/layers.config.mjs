@@ -33,7 +33,14 @@ const rules = [
     from: { path: `^src/node/${folder}/` },
     to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
   })),
-  layer('host/', core, interfaces, 'codec/', 'node/', 'storage/mem-storage'),
+  layer(
+    'host/',
+    core,
+    interfaces,
+    'codec/',
+    'node/(api/|util/|(embedding|raft-node)\\.ts)',
+    'storage/mem-storage',
+  ),
   layer('machines/', 'codec/', 'node/', 'host/raft-host'),
   // The built-in machines use only what the package exports, so that they can be copied.
   layer(

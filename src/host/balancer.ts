@@ -1,9 +1,13 @@
 /** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
 
-import type { StartedNode } from '../node/operations/start.ts'
-import { Slots } from '../node/runtime/slots.ts'
-import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
-import { findMember, membersOf } from '../node/state/membership.ts'
+import {
+  type CatalogNode,
+  findMember,
+  membersOf,
+  type RequestContext,
+  Slots,
+  unknownOutcomeError,
+} from '../node/embedding.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas } from './replicas.ts'
 import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
@@ -14,12 +18,12 @@ const maxRounds = 3
 export class Balancer {
   /** The number of calls of `leave` in progress. The host is then reported as draining, so that it is given nothing. */
   leaveCalls = 0
-  readonly #catalog: StartedNode
+  readonly #catalog: CatalogNode
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
   readonly #slots: Slots
 
-  constructor(catalog: StartedNode, replicas: Replicas, multiplexer: Multiplexer) {
+  constructor(catalog: CatalogNode, replicas: Replicas, multiplexer: Multiplexer) {
     this.#catalog = catalog
     this.#replicas = replicas
     this.#multiplexer = multiplexer
@@ -74,7 +78,7 @@ export class Balancer {
       const timeoutMs = own.length > 0 ? remainingMs : Math.min(remainingMs / 2, electionTimeoutMs)
       return this.#multiplexer.ask(host, { type: 'balance', transfers: own, timeoutMs }, timeoutMs)
     }
-    const hosts = membersOf(catalog.applier.membership).filter(({ name }) =>
+    const hosts = membersOf(catalog.view.applied.membership).filter(({ name }) =>
       this.#multiplexer.isReachable(name),
     )
     const results = await catalog.tasks.race(
@@ -91,7 +95,7 @@ export class Balancer {
       const slot = this.#slots.request(to)
       await slot.granted
       const running = this.#replicas.all.get(group)?.running ?? null
-      const target = running === null ? undefined : findMember(running.applier.membership, to)
+      const target = running === null ? undefined : findMember(running.view.applied.membership, to)
       const isWanted = clock.now() < context.deadline && context.signal?.aborted !== true
       // After a failure, the next round plans another transfer.
       if (isWanted && target !== undefined)
@@ -101,13 +105,10 @@ export class Balancer {
     await Promise.all(transfers.map(transfer))
     const groups: LeaderReport['groups'][number][] = []
     for (const { group, id: self, running } of this.#replicas.all.values()) {
-      if (running?.core.leader !== self) continue
-      const {
-        applier: { membership },
-        peers,
-      } = running
-      const voters = membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
-      groups.push([group, voters.map((id) => peers.nameOf(id))])
+      if (running?.view.leader !== self) continue
+      const { view } = running
+      const voters = view.applied.membership.confState.voters.filter((id) => id !== self && view.isActive(id))
+      groups.push([group, voters.map((id) => view.nameOf(id))])
     }
     const isDraining = this.#replicas.isDraining || this.leaveCalls > 0
     return { host: name as string, isDraining, groups, dormant: this.#replicas.dormancy.report() }

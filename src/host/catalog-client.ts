@@ -1,9 +1,7 @@
 /** Reads and changes the catalog through this host's node in the catalog's group. */
 
 import type { CallOptions } from '../node/api/options.ts'
-import type { StartedNode } from '../node/operations/start.ts'
-import type { RequestContext } from '../node/runtime/waiters.ts'
-import { findMember, membersOf } from '../node/state/membership.ts'
+import { type CatalogNode, findMember, membersOf, type RequestContext } from '../node/embedding.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import {
   type Catalog,
@@ -19,10 +17,10 @@ export const catalogLog = '.catalog'
 
 export class CatalogClient {
   /** The catalog's node. */
-  readonly member: StartedNode
+  readonly member: CatalogNode
   readonly catalog: Catalog
 
-  constructor(member: StartedNode, catalog: Catalog) {
+  constructor(member: CatalogNode, catalog: Catalog) {
     this.member = member
     this.catalog = catalog
   }
@@ -33,10 +31,7 @@ export class CatalogClient {
   }
 
   async propose(command: CatalogCommand, context: RequestContext): Promise<void> {
-    const { config, proposals } = this.member
-    const bytes = config.codecs.command.encode(command)
-    const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
-    const refusal = (await proposals.propose(operation, context)).result as Refusal | null
+    const refusal = (await this.member.propose(command, context)).result as Refusal | null
     if (refusal !== null) throw refusalToError(refusal)
   }
 
@@ -47,9 +42,9 @@ export class CatalogClient {
   }
 
   findHost(name: string): HostRef {
-    const member = findMember(this.member.applier.membership, name)
+    const member = findMember(this.member.view.applied.membership, name)
     if (member !== undefined) return { name, id: member.id }
-    const names = membersOf(this.member.applier.membership).map((host) => host.name)
+    const names = membersOf(this.member.view.applied.membership).map((host) => host.name)
     throw new GroupError(
       'unknown-host',
       `No host is named ${JSON.stringify(name)}`,

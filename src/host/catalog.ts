@@ -9,7 +9,7 @@ import { decodeText, encodeText } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { StateMachine } from '../node/api/state-machine.ts'
-import type { Membership } from '../node/state/membership.ts'
+import type { Membership } from '../node/embedding.ts'
 import { GroupError } from './errors.ts'
 
 /** A member of the catalog's own group. A host that returns without its data has the same name and a new id. */

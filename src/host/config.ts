@@ -5,8 +5,7 @@ import { RefusedError } from '../node/api/errors.ts'
 import type { LogFormat } from '../node/api/logger.ts'
 import { createLatencies } from '../node/api/metrics.ts'
 import type { ResolvedNodeOptions } from '../node/api/options.ts'
-import { type Config, type NodeConfig, standalone } from '../node/runtime/config.ts'
-import { createSnapshotSlots } from '../node/runtime/slots.ts'
+import { type Config, createSnapshotSlots, type NodeConfig, standalone } from '../node/embedding.ts'
 import { Budget } from './budget.ts'
 import type { HostLimits } from './limits.ts'
 import { Pacer } from './pacer.ts'
@@ -82,8 +81,13 @@ export function hostConfig(
       release: (held, size) => pendingBytes.release(held, size),
     },
     joinWindow: (wake) => window.join(wake),
-    // The host reports a lost host once for all groups, and learns of a removal from the catalog.
-    watchesPeers: false,
+    assertCanDescribeCluster() {
+      throw argumentError(
+        'Cannot describe the members, because a replica leaves it to its host to watch them',
+        'Call `clusterStatus` or `degradedGroups` on the host',
+        undefined,
+      )
+    },
     // A replica is reached through its host, whose name it has.
     addressOf: ({ name }) => name,
   }

@@ -8,7 +8,7 @@
 
 import { isJoint } from '../core/conf-state.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
-import type { StartedNode } from '../node/operations/start.ts'
+import type { ReplicaNode } from '../node/embedding.ts'
 import type { Catalog } from './catalog.ts'
 import type { HostConfig } from './config.ts'
 import type { Multiplexer } from './multiplexer.ts'
@@ -22,7 +22,7 @@ const needsLeader = 0
 
 interface DormantReplica {
   readonly group: string
-  readonly node: StartedNode
+  readonly node: ReplicaNode
   readonly ticker: ReplicaTicker
   /** The peers that were dormant at the same index, and have not been interrupted since. */
   readonly agreeing: Set<NodeId>
@@ -50,7 +50,7 @@ export class Dormancy {
   }
 
   /** Takes over a replica that has just started, if it is dormant. */
-  add(group: string, node: StartedNode, ticker: ReplicaTicker): void {
+  add(group: string, node: ReplicaNode, ticker: ReplicaTicker): void {
     if (!ticker.isDormant) return
     const { id } = node.config
     const replica = { group, node, ticker, agreeing: new Set<NodeId>() }
@@ -92,28 +92,28 @@ export class Dormancy {
   /** Returns the dormant groups that could elect a leader, each with the other hosts that would take part. */
   report(): LeaderReport['dormant'] {
     return [...this.#replicas.values()]
-      .filter(({ node }) => node.peers.needsNoLeader)
-      .map(({ group, node, agreeing }) => [group, Array.from(agreeing, (id) => node.peers.nameOf(id))])
+      .filter(({ node }) => node.view.needsNoLeader)
+      .map(({ group, node, agreeing }) => [group, Array.from(agreeing, (id) => node.view.nameOf(id))])
   }
 
   /** Returns the index of a replica that is idle, {@link needsLeader}, or `null` while it replays its log. */
   #position({ group, node, ticker }: DormantReplica): LogIndex | null {
-    const { core, applier, leaderTasks } = node
+    const { view } = node
     if (!ticker.isDormant) return needsLeader
-    const { role, commit, lastIndex, confState } = core.status()
-    if (applier.index < commit) return null
+    const { role, commit, lastIndex, confState } = view.status()
+    if (view.applied.index < commit) return null
     const hasWork =
-      leaderTasks.size > 0 ||
+      view.hasLeaderTasks ||
       // The commit index is stored lazily, so after a crash these entries may be writes that were acknowledged.
       commit < lastIndex ||
       // A sole voter campaigns when it starts.
       role !== 'follower' ||
-      !applier.isInitialized ||
-      applier.version < this.#options.agreedVersion() ||
+      !view.applied.isInitialized ||
+      view.applied.version < this.#options.agreedVersion() ||
       isJoint(confState) ||
       confState.learners.length > 0 ||
       this.#catalog.moving.has(group)
-    return hasWork ? needsLeader : applier.index
+    return hasWork ? needsLeader : view.applied.index
   }
 
   /** The new record also invalidates the responses that are in flight, which may predate an interruption. */
@@ -141,13 +141,13 @@ export class Dormancy {
       if (now < comparison.dueAt) continue
       // A host may wait a long time for the others, with thousands of replicas.
       comparison.dueAt = now + Math.min(electionTimeoutMs, (now - comparison.startedAt) / 2)
-      const { peers, applier, config } = replica.node
+      const { view, config } = replica.node
       const position = this.#update(replica)
       if (position === null) continue
-      const unknown = applier.membership.confState.voters.filter(
+      const unknown = view.applied.membership.confState.voters.filter(
         (id) => id !== config.id && !replica.agreeing.has(id),
       )
-      const reachable = unknown.filter((id) => this.#multiplexer.hasContact(peers.nameOf(id)))
+      const reachable = unknown.filter((id) => this.#multiplexer.hasContact(view.nameOf(id)))
       if (!hasQuorum(replica, reachable.length)) {
         // No election could succeed, so the groups of a host that starts long before the others stay dormant.
         comparison.missingAt = now + missingTimeouts * electionTimeoutMs
@@ -156,7 +156,7 @@ export class Dormancy {
         replica.ticker.resumeInTurn()
       } else
         for (const peer of reachable) {
-          const host = peers.nameOf(peer)
+          const host = view.nameOf(peer)
           if (!questions.has(host)) questions.set(host, [])
           questions.get(host)?.push({ replica, comparison, peer, position })
         }
@@ -197,13 +197,8 @@ export class Dormancy {
     const { node, ticker, agreeing } = replica
     const position = this.#position(replica)
     if (position === null) return null
-    if (ticker.isDormant) {
-      node.peers.setNeedsNoLeader(position !== needsLeader && hasQuorum(replica, 0))
-      if (node.peers.needsNoLeader) node.lifecycle.markCaughtUp()
-      node.health.onTimer()
-      node.events.flush()
-    }
-    const isComplete = agreeing.size + 1 >= node.applier.membership.confState.voters.length
+    if (ticker.isDormant) node.setNeedsNoLeader(position !== needsLeader && hasQuorum(replica, 0))
+    const isComplete = agreeing.size + 1 >= node.view.applied.membership.confState.voters.length
     if (position !== needsLeader && !isComplete) return position
     this.#endComparison(replica)
     this.check(node.config.id)
@@ -220,5 +215,5 @@ interface Question {
 
 /** Returns whether a replica, the peers that agree with it and `others` are a majority of the voters. */
 function hasQuorum({ node, agreeing }: DormantReplica, others: number): boolean {
-  return 2 * (1 + agreeing.size + others) > node.applier.membership.confState.voters.length
+  return 2 * (1 + agreeing.size + others) > node.view.applied.membership.confState.voters.length
 }

@@ -8,14 +8,13 @@
 
 import type { NodeId } from '../core/types.ts'
 import type { Health } from '../node/api/health.ts'
-import type { Reports } from '../node/cluster/reports.ts'
-import { membersOf } from '../node/state/membership.ts'
+import { type CatalogNode, membersOf } from '../node/embedding.ts'
 import type { CatalogClient } from './catalog-client.ts'
 
 const unfitHealth = /* @__PURE__ */ new Set<Health | undefined>(['disk-stalled', 'apply-stalled', 'stopped'])
 
 /** Returns whether a host is known to be unable to take a replica. */
-export function isUnfit(reports: Reports, id: NodeId): boolean {
+export function isUnfit(reports: CatalogNode['reports'], id: NodeId): boolean {
   return unfitHealth.has(reports.latest(id)?.health)
 }
 
@@ -36,7 +35,7 @@ export class FailedHosts {
     const { catalog, member } = this.#client
     if (catalog.spares.get(failed)?.includes(name) === true) return true
     if (2 * (catalog.load.get(name) ?? 0) > (catalog.load.get(failed) ?? 0)) return false
-    const { storageIds, names } = member.applier.membership
+    const { storageIds, names } = member.view.applied.membership
     const joined = Array.from(storageIds.keys(), (id) => names.get(id))
     return joined.indexOf(name) > joined.indexOf(failed)
   }
@@ -50,7 +49,7 @@ export class FailedHosts {
     removalTimeoutMs: number
   }): readonly string[] {
     const { catalog, member } = this.#client
-    const { config, applier, reports } = member
+    const { config, view, reports } = member
     const now = config.clock.now()
     const ids = this.#ids()
     const hosts = [...catalog.load.keys()]
@@ -67,7 +66,7 @@ export class FailedHosts {
         now - (this.#failingSince.get(name) ?? now),
         id === undefined ? 0 : reports.silenceMs(id),
       )
-      if (downMs >= removalTimeoutMs || applier.membership.revoked.has(name)) return true
+      if (downMs >= removalTimeoutMs || view.applied.membership.revoked.has(name)) return true
       return downMs >= voterTimeoutMs && this.#runningSpares(name).length > 0
     })
   }
@@ -92,13 +91,13 @@ export class FailedHosts {
   }
 
   #runningSpares(failed: string): readonly string[] {
-    const { applier, reports } = this.#client.member
-    return membersOf(applier.membership)
+    const { view, reports } = this.#client.member
+    return membersOf(view.applied.membership)
       .filter(({ id, name }) => this.isSpare(name, failed) && reports.isAlive(id) && !isUnfit(reports, id))
       .map(({ name }) => name)
   }
 
   #ids(): ReadonlyMap<string, NodeId> {
-    return new Map(membersOf(this.#client.member.applier.membership).map(({ name, id }) => [name, id]))
+    return new Map(membersOf(this.#client.member.view.applied.membership).map(({ name, id }) => [name, id]))
   }
 }

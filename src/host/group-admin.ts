@@ -3,10 +3,13 @@
 import { argumentError, OptionsError } from '../core/errors.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
-import { beginRequest, callOptionNames } from '../node/operations/call-options.ts'
-import type { StartedNode } from '../node/operations/start.ts'
-import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
-import { membersOf } from '../node/state/membership.ts'
+import {
+  callOptionNames,
+  type CatalogNode,
+  membersOf,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../node/embedding.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { activeHosts, type Catalog, type CatalogCommand, type Group } from './catalog.ts'
 import { GroupError } from './errors.ts'
@@ -65,7 +68,7 @@ export const defaultMoveTimeoutMs = 600_000
 
 export class GroupAdmin {
   readonly #client: CatalogClient
-  readonly #member: StartedNode
+  readonly #member: CatalogNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
@@ -83,7 +86,7 @@ export class GroupAdmin {
 
   async create(name: string, options: CreateGroupOptions): Promise<GroupInfo> {
     checkGroupName(name)
-    const context = beginRequest(this.#member, options, [
+    const context = this.#member.beginRequest(options, [
       ...callOptionNames,
       'hosts',
       'ifNotExists',
@@ -127,7 +130,7 @@ export class GroupAdmin {
 
   async delete(name: string, options: CallOptions): Promise<void> {
     checkGroupName(name)
-    const context = beginRequest(this.#member, options)
+    const context = this.#member.beginRequest(options)
     await this.#client.propose({ type: 'delete', group: name }, context).catch((error: unknown) => {
       if (!(error instanceof GroupError && error.reason === 'deleted')) throw error
     })
@@ -138,8 +141,7 @@ export class GroupAdmin {
 
   async moveReplica(name: string, options: MoveOptions): Promise<GroupInfo> {
     checkGroupName(name)
-    const context = beginRequest(
-      this.#member,
+    const context = this.#member.beginRequest(
       options,
       [...callOptionNames, 'from', 'to'],
       defaultMoveTimeoutMs,
@@ -157,7 +159,7 @@ export class GroupAdmin {
   async setReplicas(name: string, hosts: readonly string[], options: CallOptions): Promise<GroupInfo> {
     checkGroupName(name)
     checkHostNames(hosts)
-    const context = beginRequest(this.#member, options, callOptionNames, defaultMoveTimeoutMs)
+    const context = this.#member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
     await this.#client.read(options)
     return this.#move(
       { type: 'place', group: name, hosts: hosts.map((host) => this.#client.findHost(host)) },
@@ -166,7 +168,7 @@ export class GroupAdmin {
   }
 
   async removeHost(name: string, options: CallOptions): Promise<void> {
-    const context = beginRequest(this.#member, options)
+    const context = this.#member.beginRequest(options)
     await this.#member.reads.barrier('linearizable', context)
     const { id } = this.#client.findHost(name)
     this.#assertUnused(name)
@@ -258,7 +260,7 @@ export class GroupAdmin {
   }
 
   #defaultHosts(): readonly string[] {
-    const members = membersOf(this.#member.applier.membership)
+    const members = membersOf(this.#member.view.applied.membership)
     const names = members.map(({ name }) => name).sort()
     const index = names.indexOf(this.#name)
     const unfit = new Set(

@@ -2,9 +2,7 @@
 
 import { withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
-import { beginRequest, callOptionNames, requestContext } from '../node/operations/call-options.ts'
-import type { StartedNode } from '../node/operations/start.ts'
-import { type Cancellation, refusalError } from '../node/runtime/waiters.ts'
+import { type Cancellation, type CatalogNode, refusalError } from '../node/embedding.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { activeHosts, type Catalog, refusalToError } from './catalog.ts'
 import { GroupError } from './errors.ts'
@@ -12,7 +10,7 @@ import { checkGroupName } from './options.ts'
 import { type AnyNode, findReplica, type Replicas } from './replicas.ts'
 
 export class GroupLookup {
-  readonly #member: StartedNode
+  readonly #member: CatalogNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
   /** The name of this host. */
@@ -40,7 +38,7 @@ export class GroupLookup {
     checkGroupName(name)
     const { tasks, reads, lifecycle } = this.#member
     if (this.#isRetired()) return this.#retiredNode(name, options)
-    const context = beginRequest(this.#member, options)
+    const context = this.#member.beginRequest(options)
     const notStarted = (cancellation: Cancellation): Error =>
       refusalError(`The replica of group ${name} has not started`, cancellation)
     const state = this.#replicas.all.get(name)?.state
@@ -76,8 +74,8 @@ export class GroupLookup {
   }
 
   async #retiredNode(name: string, options: CallOptions): Promise<AnyNode> {
-    const { config, lifecycle, tasks } = this.#member
-    const context = requestContext(tasks, options, callOptionNames, config.timeoutMs)
+    const { lifecycle, tasks } = this.#member
+    const context = this.#member.beginLocalRequest(options)
     const node = await tasks.race(this.#replicas.startForBackup(name), context, (cancellation) =>
       refusalError(`The replica of group ${name} has not started`, cancellation),
     )

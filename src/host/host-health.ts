@@ -2,8 +2,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import type { Health } from '../node/api/health.ts'
-import { clusterStatusOf } from '../node/operations/cluster-status.ts'
-import type { StartedNode } from '../node/operations/start.ts'
+import type { CatalogNode } from '../node/embedding.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
 import { type FailedHosts, isUnfit } from './failed-hosts.ts'
 import { findReplica, type Replicas, type RunningReplica } from './replicas.ts'
@@ -30,7 +29,7 @@ export interface DegradedGroup {
 const maxStartTimeouts = 600
 
 export class HostHealth {
-  readonly #member: StartedNode
+  readonly #member: CatalogNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
   readonly #failedHosts: FailedHosts
@@ -41,7 +40,7 @@ export class HostHealth {
   #slowest: RunningReplica | null = null
   #areMostStalled = false
 
-  constructor(member: StartedNode, catalog: Catalog, replicas: Replicas, failedHosts: FailedHosts) {
+  constructor(member: CatalogNode, catalog: Catalog, replicas: Replicas, failedHosts: FailedHosts) {
     this.#failedHosts = failedHosts
     this.#member = member
     this.#startedAt = member.config.clock.now()
@@ -58,7 +57,7 @@ export class HostHealth {
       this.#scan()
     }
     // All replicas write to one disk, and an idle catalog would not notice that it has stalled.
-    if (this.#slowest?.health.value === 'disk-stalled') return 'disk-stalled'
+    if (this.#slowest?.view.health === 'disk-stalled') return 'disk-stalled'
     if (this.#areMostStalled) return 'apply-stalled'
     // One replica whose start or deletion hangs must not keep the host out of service.
     const isOverdue =
@@ -68,7 +67,7 @@ export class HostHealth {
   }
 
   degradedGroups(): readonly DegradedGroup[] {
-    const { members } = clusterStatusOf(this.#member)
+    const { members } = this.#member.clusterStatus()
     const live = members.filter(({ id, isAlive }) => isAlive && !isUnfit(this.#member.reports, id))
     const liveIds = new Set(live.map(({ id }) => id))
     const degraded: DegradedGroup[] = []
@@ -137,7 +136,7 @@ export class HostHealth {
   #staleness(group: Group): DegradedGroup['stale'] {
     const local = this.#replicas.all.get(group.name)
     if (local === undefined || findReplica(group, local.id)?.state !== 'active') return null
-    const health = local.state === 'running' ? (local.running as RunningReplica).health.value : local.state
+    const health = local.state === 'running' ? (local.running as RunningReplica).view.health : local.state
     return health === 'ready' ? null : health
   }
 
@@ -145,12 +144,12 @@ export class HostHealth {
   #works(group: string, { id, host }: Replica, liveIds: ReadonlySet<NodeId>): boolean {
     const local = this.#replicas.all.get(group)
     const running = local?.running ?? null
-    if (local?.id === id && (running === null || running.health.value === 'apply-stalled')) return false
+    if (local?.id === id && (running === null || running.view.health === 'apply-stalled')) return false
     if (
       running !== null &&
-      running.core.leader === local?.id &&
+      running.view.leader === local?.id &&
       id !== local.id &&
-      !running.peers.isActive(id)
+      !running.view.isActive(id)
     )
       return false
     return liveIds.has(host.id)
@@ -162,8 +161,8 @@ export class HostHealth {
     for (const { running } of this.#replicas.all.values()) {
       if (running === null) continue
       count++
-      if ((running.writes.age ?? -1) > (this.#slowest?.writes.age ?? -1)) this.#slowest = running
-      if (running.applier.hasBacklog && running.health.value === 'apply-stalled') stalled++
+      if ((running.view.writeAgeMs ?? -1) > (this.#slowest?.view.writeAgeMs ?? -1)) this.#slowest = running
+      if (running.view.applied.hasBacklog && running.view.health === 'apply-stalled') stalled++
     }
     // One group with a faulty state machine must not take all of its hosts out of service.
     this.#areMostStalled = 2 * stalled > count

@@ -1,7 +1,7 @@
 /** Starts the parts of a host, ticks them, and stops them in order. */
 
 import { RefusedError, ShutdownTimeoutError } from '../node/api/errors.ts'
-import { resolveStopOptions } from '../node/operations/call-options.ts'
+import { resolveStopOptions } from '../node/embedding.ts'
 import { detached } from '../node/util/async-context.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
 import type { AnyHostOptions } from './options.ts'
@@ -81,7 +81,7 @@ export class HostLifecycle {
 
   async #stop({ transfer, timeoutMs, writeTimeoutMs }: ResolvedStopOptions): Promise<void> {
     const { member, multiplexer, replicas, balancer } = this.#parts
-    const { lifecycle, tasks, core, config, admin, shutdown } = member
+    const { lifecycle, tasks, view, config, admin } = member
     const errors: unknown[] = []
     const attempt = (operation: () => unknown): Promise<unknown> =>
       promiseTry(operation).catch((error: unknown) => errors.push(error))
@@ -89,7 +89,7 @@ export class HostLifecycle {
       const context = tasks.context(timeoutMs)
       // If no other host can take over, the remaining ones hold ordinary elections.
       await balancer.drain(tasks.context(timeoutMs)).catch(() => {})
-      if (core.leader === config.id) await admin.transferAsLeader(null, context).catch(() => {})
+      if (view.leader === config.id) await admin.transferAsLeader(null, context).catch(() => {})
     }
     this.#parts.config.scheduler.remove(this.#tick)
     await attempt(async () => {
@@ -99,7 +99,7 @@ export class HostLifecycle {
       throw new ShutdownTimeoutError(config.name as string, writeTimeoutMs)
     })
     multiplexer.stop()
-    await attempt(() => shutdown.stop(timeoutMs, writeTimeoutMs))
+    await attempt(() => member.stop(timeoutMs, writeTimeoutMs))
     for (const cancel of this.#cancellations) cancel()
     if (this.#hasStarted) await attempt(() => detached(() => this.#onStopped?.()))
     if (lifecycle.failure === null) this.#stopped.resolve()

@@ -67,18 +67,18 @@ export function metricsOf({
     stateMismatches: 0,
     overloadedProposals: 0,
   }
-  let snapshotFailures = member.snapshots.failures
+  let { snapshotFailures } = member.view.counters
   for (const { id, state, running } of replicas.all.values()) {
     if (state === 'failed') counts.failed++
     if (running === null) continue
-    const { activeLeader, needsNoLeader } = running.peers
+    const { activeLeader, needsNoLeader, counters } = running.view
     if (activeLeader === id) counts.leaders++
     if (needsNoLeader) counts.dormant++
     else if (activeLeader === null) counts.leaderless++
     if (running.ticker.isQuiesced) counts.quiesced++
-    counts.stateMismatches += running.checksums.mismatches
-    counts.overloadedProposals += running.proposals.overloaded
-    snapshotFailures += running.snapshots.failures
+    counts.stateMismatches += counters.stateMismatches
+    counts.overloadedProposals += counters.overloadedProposals
+    snapshotFailures += counters.snapshotFailures
   }
   const { snapshotSlots, pendingBytes, latencies } = config
   const { taking, sending, receiving } = snapshotSlots

@@ -1,15 +1,8 @@
 /** Ticks the nodes of a host only as often as they need it. At full rate, the ticks of many groups would occupy the host. */
 
-import type { Peers } from '../node/cluster/peers.ts'
-import type { Config } from '../node/runtime/config.ts'
-import { type PendingWork, Ticker, type TickerParts } from '../node/runtime/ticker.ts'
-import type { Applier } from '../node/state/applier.ts'
+import { type Config, type HostTickerParts, type PendingWork, Ticker } from '../node/embedding.ts'
 
 export type HostTickerOptions = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
-export type HostTickerParts = TickerParts & {
-  readonly applier: Pick<Applier, 'membership'>
-  readonly peers: Peers
-}
 
 /** Runs the timer once per heartbeat interval, and at every tick only around elections and retries. */
 export class HostTicker extends Ticker {

@@ -53,7 +53,7 @@ export class MoveWatchdog {
       const group = catalog.groups.get(name) as Group
       const obstacle = this.#findObstacle(group)
       if (obstacle === null) continue
-      const confIndex = this.#replicas.all.get(name)?.running?.applier.membership.confIndex
+      const confIndex = this.#replicas.all.get(name)?.running?.view.applied.membership.confIndex
       const stall = previous.get(group)
       const ms = stall !== undefined && stall.confIndex === confIndex ? stall.ms : 0
       if (ms >= obstacle.limitMs) this.#report(group, obstacle)
@@ -73,15 +73,15 @@ export class MoveWatchdog {
         limitMs: failedTimeouts * this.#client.member.config.electionTimeoutMs,
         isExcused: false,
       }
-    if (running?.core.leader !== id) return null
+    if (running?.view.leader !== id) return null
     const replica = this.#mover.awaitedReplica(group, running)
     if (replica === undefined) return null
-    const problem = running.peers.isActive(replica.id) ? 'has not restored the state' : 'has not responded'
+    const problem = running.view.isActive(replica.id) ? 'has not restored the state' : 'has not responded'
     return {
       replica,
       reason: `the replica on host ${replica.host.name} ${problem} within stalledMoveTimeoutMs (${this.#stallTimeoutMs} ms)`,
       limitMs: this.#stallTimeoutMs,
-      isExcused: this.#mover.isQueued(group.name) || running.snapshots.isTransferring,
+      isExcused: this.#mover.isQueued(group.name) || running.view.isTransferringSnapshot,
     }
   }
 

@@ -6,9 +6,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
-import { type Slot, Slots } from '../node/runtime/slots.ts'
-import type { RequestContext } from '../node/runtime/waiters.ts'
-import type { Membership } from '../node/state/membership.ts'
+import { type Membership, type RequestContext, type Slot, Slots } from '../node/embedding.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import type { Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
@@ -61,7 +59,7 @@ export class Mover {
     for (const name of catalog.moving) {
       if (this.#steps.has(name) || now < (this.#retryAt.get(name) ?? now)) continue
       const running = this.#replicas.all.get(name)?.running ?? null
-      if (running === null || running.core.leader !== running.node.id) continue
+      if (running === null || running.view.leader !== running.node.id) continue
       const group = catalog.groups.get(name) as Group
       if (this.#canAdvance(group, running)) void this.#run(group, running)
     }
@@ -73,19 +71,19 @@ export class Mover {
   }
 
   /** Returns the replica that most likely keeps the target from taking over, or `undefined` if it has taken over. */
-  awaitedReplica(group: Group, { config, applier, peers }: RunningReplica): Replica | undefined {
+  awaitedReplica(group: Group, { config, view }: RunningReplica): Replica | undefined {
     const joining = inState(group, 'joining')
     if (joining.length === 0 && inState(group, 'active').length === group.target.length) return undefined
-    const isSilent = ({ id }: Replica): boolean => id !== config.id && !peers.isActive(id)
-    const [pending] = pendingReplicas(group, applier.membership)
+    const isSilent = ({ id }: Replica): boolean => id !== config.id && !view.isActive(id)
+    const [pending] = pendingReplicas(group, view.applied.membership)
     const target = targetReplicas(group)
     return pending ?? joining.find(isSilent) ?? target.find(isSilent) ?? target.at(-1)
   }
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
-  #canAdvance(group: Group, { applier }: RunningReplica): boolean {
+  #canAdvance(group: Group, { view }: RunningReplica): boolean {
     if (this.#removable(group).length > 0) return true
-    if (pendingReplicas(group, applier.membership).some(this.#isReachable)) return true
+    if (pendingReplicas(group, view.applied.membership).some(this.#isReachable)) return true
     return areEnough(group, targetReplicas(group).filter(this.#isReachable))
   }
 
@@ -109,7 +107,7 @@ export class Mover {
 
   async #run({ name, replicas }: Group, replica: RunningReplica): Promise<void> {
     const { catalog, member } = this.#client
-    const { config, tasks, core, node } = replica
+    const { config, tasks, view, node } = replica
     const { clock, electionTimeoutMs, heartbeatIntervalMs } = config
     // A host may be unable to take some groups only, so the retries of those do not delay its other moves.
     const destination = replicas.find(({ state }) => state === 'joining')?.host.name
@@ -125,7 +123,7 @@ export class Mover {
     const startedAt = clock.now()
     const context = tasks.context(stepTimeouts * electionTimeoutMs, controller.signal)
     try {
-      if (controller.signal.aborted || core.leader !== node.id) return
+      if (controller.signal.aborted || view.leader !== node.id) return
       await member.reads.barrier('linearizable', context)
       const group = catalog.groups.get(name)
       if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
@@ -137,7 +135,7 @@ export class Mover {
       if (controller.signal.aborted) return
       const pauseMs = Math.min(clock.now() - startedAt, electionTimeoutMs)
       this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, pauseMs))
-      if (core.leader === node.id)
+      if (view.leader === node.id)
         config.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
     } finally {
       node.off('termChanged', abort)
@@ -146,21 +144,18 @@ export class Mover {
     }
   }
 
-  async #addJoining(
-    group: Group,
-    { config, applier, rpc, admin }: RunningReplica,
-    context: RequestContext,
-  ): Promise<void> {
-    for (const { id, host } of pendingReplicas(group, applier.membership))
+  async #addJoining(group: Group, leader: RunningReplica, context: RequestContext): Promise<void> {
+    const { config, view, admin } = leader
+    for (const { id, host } of pendingReplicas(group, view.applied.membership))
       if (this.#multiplexer.isReachable(host.name))
         await admin.changeAsLeader({ add: id, name: host.name }, null, context)
-    if (pendingReplicas(group, applier.membership).length > 0) return
+    if (pendingReplicas(group, view.applied.membership).length > 0) return
     // The old replicas stop serving once this step is recorded. A replica that an earlier step promoted may have failed since,
     // or the target may consist of replicas that are down.
-    const request = { type: 'applied', index: applier.index } as const
+    const { index } = view.applied
     const confirmed: Replica[] = []
     const confirm = async (replica: Replica): Promise<void> => {
-      if (replica.id !== config.id) await rpc.request(replica.id, request, 3 * config.electionTimeoutMs)
+      if (replica.id !== config.id) await leader.awaitApplied(replica.id, index, 3 * config.electionTimeoutMs)
       confirmed.push(replica)
       if (!areEnough(group, confirmed)) throw new Error('too few replicas have confirmed')
     }
@@ -179,31 +174,27 @@ export class Mover {
   async #removeLeaving(
     group: Group,
     leaving: NodeId[],
-    { config, core, peers, reads, rpc, succession, stopHooks, admin }: RunningReplica,
+    leader: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
+    const { config, view, reads, admin } = leader
     const { id: self, electionTimeoutMs } = config
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
-      const successor = await succession.findTransferee(staying)
+      const successor = await leader.findTransferee(staying)
       if (successor !== null) return void (await admin.transferAsLeader(successor, context))
       // A draining host refuses a transfer, but still takes part in an election.
-      if (!staying.every((id) => peers.isActive(id)))
+      if (!staying.every((id) => view.isActive(id)))
         throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
     }
     // A replica cannot release its locks once it has been removed.
-    const request = { type: 'prepareToStop', timeoutMs: electionTimeoutMs } as const
-    const active = leaving.filter((id) => id === self || peers.isActive(id))
-    await Promise.allSettled(
-      active.map((id) =>
-        id === self ? stopHooks.run(electionTimeoutMs) : rpc.request(id, request, 2 * electionTimeoutMs),
-      ),
-    )
+    const active = leaving.filter((id) => id === self || view.isActive(id))
+    await Promise.allSettled(active.map((id) => leader.prepareToStop(id, electionTimeoutMs)))
     // An earlier step may have timed out after appending a change that adds one of these replicas.
-    await reads.barrier(core.status().lastIndex, context)
+    await reads.barrier(view.status().lastIndex, context)
     // Removing an active voter before an inactive one may leave no quorum.
-    const rank = (id: NodeId): number => (id === self ? 2 : Number(peers.isActive(id)))
+    const rank = (id: NodeId): number => (id === self ? 2 : Number(view.isActive(id)))
     leaving.sort((a, b) => rank(a) - rank(b))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
     await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)

@@ -11,15 +11,17 @@ import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import {
+  type CatalogNode,
   decodeRequest,
   decodeResponse,
   encodeErrorResponse,
   encodeRequest,
   encodeResponse,
-} from '../node/cluster/request-envelope.ts'
-import { nodeRequests, type RpcRequest } from '../node/cluster/rpc.ts'
-import type { StartedNode } from '../node/operations/start.ts'
-import { type Membership, membersOf } from '../node/state/membership.ts'
+  type Membership,
+  membersOf,
+  nodeRequests,
+  type RpcRequest,
+} from '../node/embedding.ts'
 import { detached } from '../node/util/async-context.ts'
 import { promiseTry } from '../node/util/async.ts'
 import { randomId } from '../node/util/clock.ts'
@@ -35,7 +37,6 @@ const requests = { ...nodeRequests, ...hostRequests }
 const maxHeaderBytes = 160
 
 type Answer = (query: HostQuery) => unknown
-type CatalogNode = Pick<StartedNode, 'applier' | 'identity' | 'incarnations' | 'formation' | 'reports'>
 
 /** A started replica. */
 interface Endpoint {
@@ -93,7 +94,7 @@ export class Multiplexer {
           ...handler,
           unreachable: (peer) => {
             handler.unreachable(peer)
-            this.#links.get(this.#catalog?.applier.membership.names.get(peer) ?? '')?.reportLoss()
+            this.#links.get(this.#catalog?.view.applied.membership.names.get(peer) ?? '')?.reportLoss()
           },
           handleRequest: (peer, request, peerName) =>
             detached(() => this.#serve(handler, peer, request, peerName)).catch(encodeErrorResponse),
@@ -265,7 +266,7 @@ export class Multiplexer {
 
   /** Returns the ids of the hosts by name. */
   #hostIds(): ReadonlyMap<string, NodeId> {
-    const membership = this.#catalog?.applier.membership ?? null
+    const membership = this.#catalog?.view.applied.membership ?? null
     if (membership !== this.#hosts.membership) {
       const members = membership === null ? [] : membersOf(membership)
       this.#hosts = { membership, ids: new Map(members.map(({ name, id }) => [name, id])) }
@@ -275,8 +276,8 @@ export class Multiplexer {
 
   /** Another cluster assigns the same replica ids, so each request names its cluster. */
   #encode(request: HostRequest, ...payloads: Uint8Array[]): Uint8Array {
-    const { cluster, incarnation } = this.#catalog?.identity ?? {}
-    return encodeRequest({ request, fingerprint: cluster?.id, incarnation: incarnation?.token, payloads })
+    const { clusterId, token } = this.#catalog?.view.identity ?? {}
+    return encodeRequest({ request, fingerprint: clusterId, incarnation: token, payloads })
   }
 
   #send(host: string, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
@@ -305,15 +306,13 @@ export class Multiplexer {
       requests,
     )
     if (!isHostRequest(request)) return catalog.handleRequest?.(peer, bytes, peerName) as Promise<Uint8Array>
-    const host = this.#catalog?.applier.membership.names.get(peer)
+    const host = this.#catalog?.view.applied.membership.names.get(peer)
     const link =
-      host === undefined || fingerprint !== this.#catalog?.identity.cluster?.id ? null : this.#link(host)
+      host === undefined || fingerprint !== this.#catalog?.view.identity.clusterId ? null : this.#link(host)
     if (link === null || host === undefined)
       throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
-    if (this.#catalog?.incarnations.accepts(peer, incarnation) === false) {
-      this.#catalog.formation.greet(peer)
+    if (this.#catalog?.checkIncarnation(peer, incarnation) === false)
       throw new RefusedError('no-leader', `Host ${this.#options.name} knows another process of host ${host}`)
-    }
     if (request.type === 'balance' || request.type === 'positions')
       return encodeResponse(await this.#answer(request))
     const [payload = new Uint8Array()] = payloads

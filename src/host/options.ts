@@ -13,9 +13,8 @@ import {
   resolveNodeOptions,
 } from '../node/api/options.ts'
 import type { DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
+import { emptyMembership, type NodeConfig } from '../node/embedding.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import type { NodeConfig } from '../node/runtime/config.ts'
-import { emptyMembership } from '../node/state/membership.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'

@@ -7,7 +7,7 @@
  * This limits a rate, because an election may never end. `wake-queue.ts` limits the groups that have a leader and a request.
  */
 
-import type { Scheduler } from '../node/runtime/scheduler.ts'
+import type { Scheduler } from '../node/embedding.ts'
 import type { HostLimits } from './limits.ts'
 
 type Limits = Pick<HostLimits, 'minResumesPerTick' | 'maxResumesPerTick' | 'maxTickingReplicas'>

@@ -4,8 +4,7 @@ import { OptionsError } from '../core/errors.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
-import { type Embedding, type StartedNode, startMember } from '../node/operations/start.ts'
-import { emptyMembership } from '../node/state/membership.ts'
+import { type CatalogNode, type Embedding, emptyMembership, startCatalogNode } from '../node/embedding.ts'
 import { Balancer } from './balancer.ts'
 import { CatalogClient, catalogLogName } from './catalog-client.ts'
 import { Catalog, type HostRef } from './catalog.ts'
@@ -28,7 +27,7 @@ export interface HostParts {
   readonly multiplexer: Multiplexer
   readonly catalog: Catalog
   /** The catalog's node. */
-  readonly member: StartedNode
+  readonly member: CatalogNode
   readonly client: CatalogClient
   readonly replicas: Replicas
   readonly balancer: Balancer
@@ -63,12 +62,12 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
     canEvict: ({ name }: Member) => !catalog.load.has(name),
     assertCanRemove(name: string, isRevoked: boolean): void {
       const isUp = ({ id }: HostRef): boolean =>
-        host !== null && (id === host.member.config.id || host.member.peers.isActive(id))
+        host !== null && (id === host.member.config.id || host.member.view.isActive(id))
       if (isRevoked) return catalog.assertQuorumsWithout(name, isUp)
       if (catalog.load.has(name)) throw new RefusedError('invalid-conf-change', `Host ${name} has replicas`)
     },
   }
-  const member = await startMember(catalogConfig, input, embedding, (assigned, parts) => {
+  const member = await startCatalogNode(catalogConfig, input, embedding, (assigned, parts) => {
     applier = parts.applier
     // The followers act on each entry, so they should learn soon that it is committed.
     parts.events.listen('on', 'applied', () => parts.loop.setRate('every-tick'))
@@ -77,12 +76,12 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   const config = {
     ...resolved.replica,
     maxMessageBytes,
-    agreedVersion: () => member.applier.version,
+    agreedVersion: () => member.view.applied.version,
     agreedTime: member.agreedTime,
   }
   const client = new CatalogClient(member, catalog)
   const replicas = new Replicas(input, config, catalog, multiplexer, member)
-  member.versions.onActivated = () => replicas.followVersion()
+  member.onVersionActivated(() => replicas.followVersion())
   const balancer = new Balancer(member, replicas, multiplexer)
   const mover = new Mover(client, replicas, multiplexer)
   const failedHosts = new FailedHosts(client)

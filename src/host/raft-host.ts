@@ -9,15 +9,15 @@ import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import {
-  beginRequest,
   callOptionNames,
+  type ClusterStatus,
+  type Embedding,
+  membersOf,
+  notEmbedded,
   resolveStopOptions,
   type StopOptions,
-} from '../node/operations/call-options.ts'
-import { type ClusterStatus, clusterStatusOf } from '../node/operations/cluster-status.ts'
-import { type Embedding, notEmbedded } from '../node/operations/start.ts'
+} from '../node/embedding.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { membersOf } from '../node/state/membership.ts'
 import {
   type CreateGroupOptions,
   defaultMoveTimeoutMs,
@@ -208,7 +208,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @returns the number of groups that each reachable host leads
    */
   async balanceLeaders(options: CallOptions = {}): Promise<Readonly<Record<string, number>>> {
-    const context = beginRequest(this.#parts.member, options, callOptionNames, defaultBalanceTimeoutMs)
+    const context = this.#parts.member.beginRequest(options, callOptionNames, defaultBalanceTimeoutMs)
     const reports = await this.#parts.balancer.balance(null, context)
     return Object.fromEntries(reports.map(({ host, groups }) => [host, groups.length]))
   }
@@ -220,7 +220,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @returns the groups that it still leads, because no other replica could take over
    */
   async drain(options: CallOptions = {}): Promise<readonly string[]> {
-    const context = beginRequest(this.#parts.member, options, callOptionNames, defaultBalanceTimeoutMs)
+    const context = this.#parts.member.beginRequest(options, callOptionNames, defaultBalanceTimeoutMs)
     return this.#parts.balancer.drain(context)
   }
 
@@ -244,7 +244,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @throws RefusedError (`quorum-at-risk`) if the catalog or a group would have no active quorum without that host
    */
   async revoke(name: string, options: CallOptions = {}): Promise<void> {
-    await this.#parts.member.admin.revoke(name, beginRequest(this.#parts.member, options))
+    await this.#parts.member.admin.revoke(name, this.#parts.member.beginRequest(options))
   }
 
   /**
@@ -252,7 +252,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * the groups on this host accept that version's commands.
    */
   async activateVersion(options: CallOptions = {}): Promise<number> {
-    return this.#parts.member.versions.activate(beginRequest(this.#parts.member, options))
+    return this.#parts.member.activateVersion(this.#parts.member.beginRequest(options))
   }
 
   /**
@@ -268,7 +268,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * ```
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    const context = beginRequest(this.#parts.member, options, callOptionNames, defaultMoveTimeoutMs)
+    const context = this.#parts.member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
     await this.#parts.client.read(options)
     this.#parts.replicas.markCatalogCurrent()
     await this.#parts.rereplicator.leave(context)
@@ -277,7 +277,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Returns the hosts of the cluster. Their `role` is that in the catalog's group. */
   hosts(): readonly Member[] {
-    return membersOf(this.#parts.member.applier.membership)
+    return membersOf(this.#parts.member.view.applied.membership)
   }
 
   /**
@@ -288,12 +288,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * {@link RaftHost.degradedGroups}.
    */
   health(): Health {
-    return this.#lifecycle.isStopping ? 'stopped' : this.#parts.member.health.value
+    return this.#lifecycle.isStopping ? 'stopped' : this.#parts.member.view.health
   }
 
   /** Describes all hosts, like {@link RaftNode.clusterStatus}. `failureTolerance` is that of the catalog. */
   clusterStatus(): ClusterStatus {
-    return clusterStatusOf(this.#parts.member)
+    return this.#parts.member.clusterStatus()
   }
 
   /**

@@ -5,7 +5,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import { withoutFix } from '../node/api/errors.ts'
-import type { RequestContext } from '../node/runtime/waiters.ts'
+import type { RequestContext } from '../node/embedding.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { activeHosts } from './catalog.ts'

@@ -6,12 +6,21 @@ import type { NodeId } from '../core/types.ts'
 import { isCorruption, RefusedError, VersionError } from '../node/api/errors.ts'
 import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
-import { Identity } from '../node/cluster/identity.ts'
-import { isEmpty, markCorrupt, markDeleted, type Metadata, readMetadata } from '../node/cluster/metadata.ts'
-import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
-import { type StartedNode, startNode } from '../node/operations/start.ts'
-import { RaftNode } from '../node/raft-node.ts'
-import { Slots } from '../node/runtime/slots.ts'
+import {
+  type CatalogNode,
+  createReplicaLog,
+  isEmpty,
+  markCorrupt,
+  markDeleted,
+  type Metadata,
+  readMetadata,
+  type ReplicaNode,
+  restoreBackup,
+  type RestoreOptions,
+  Slots,
+  startReplicaNode,
+} from '../node/embedding.ts'
+import type { RaftNode } from '../node/raft-node.ts'
 import { detached } from '../node/util/async-context.ts'
 import { promiseTry } from '../node/util/async.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
@@ -24,8 +33,9 @@ import { ReplicaTicker } from './replica-ticker.ts'
 
 export type AnyNode = RaftNode<unknown, unknown, unknown, unknown>
 
-export interface RunningReplica extends StartedNode {
+export interface RunningReplica extends ReplicaNode {
   readonly node: AnyNode
+  readonly ticker: ReplicaTicker
 }
 
 export interface LocalReplica {
@@ -44,8 +54,6 @@ export interface UnusableReplica {
   /** Whether the host still has its data, as after a repair of the catalog alone. */
   readonly isIntact: boolean
 }
-
-type CatalogNode = Pick<StartedNode, 'config' | 'lifecycle' | 'incarnations'>
 
 export class Replicas {
   /** Whether the replicas refuse leadership transfers. */
@@ -105,7 +113,7 @@ export class Replicas {
   followVersion(): void {
     const { pacer, agreedVersion } = this.#options
     for (const { id, running } of this.#replicas.values())
-      if (running?.core.leader === id && running.applier.version < agreedVersion())
+      if (running?.view.leader === id && running.view.applied.version < agreedVersion())
         pacer.add(() => running.ticker.recordActivity())
       else this.dormancy.check(id)
   }
@@ -200,10 +208,9 @@ export class Replicas {
     if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
     if (this.hasUnusable && this.#waitsForUnusable) return false
     for (const { running } of this.#replicas.values()) {
-      if (running === null || running.identity.cluster === null) continue
-      const health = running.health.value
-      if (running.peers.activeLeader === null && (health === 'starting' || health === 'electing'))
-        return false
+      if (running === null || running.view.identity.clusterId === undefined) continue
+      const health = running.view.health
+      if (running.view.activeLeader === null && (health === 'starting' || health === 'electing')) return false
     }
     return true
   }
@@ -299,13 +306,13 @@ export class Replicas {
     })
     const running = this.#replicas.get(name)?.running ?? null
     if (running === null) return null
-    const { lifecycle, tasks, core, applier, node } = running
+    const { lifecycle, tasks, view, node } = running
     // The commit index is stored lazily, so a crash may have lost that of the last acknowledged writes. The only voter
     // commits its whole log again once it has elected itself.
-    const { voters, votersOutgoing } = core.status().confState
+    const { voters, votersOutgoing } = view.status().confState
     if (lifecycle.shutOut === null && [...voters, ...votersOutgoing].every((id) => id === node.id))
       await tasks.when(
-        () => applier.index >= core.status().lastIndex || core.status().confState.voters.length !== 1,
+        () => view.applied.index >= view.status().lastIndex || view.status().confState.voters.length !== 1,
       )
     return node
   }
@@ -413,7 +420,7 @@ export class Replicas {
     const isInitialMember = !hasCluster && isListed && id < record.id + record.initialMembers.length
     // The log is created before the database. In the opposite order, a crash could leave a database without a log. If the
     // group were then deleted, nothing would tell the host to delete that database.
-    if (storage.metadata() === null) await Identity.open({ ...options, id, storage })
+    if (storage.metadata() === null) await createReplicaLog({ ...options, id, storage })
     const stateMachine = await this.#createStateMachine(replica)
     const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))
     const transport = this.#multiplexer.replicaTransport(id)
@@ -430,7 +437,8 @@ export class Replicas {
       assertCanLead: this.#assertCanLead,
       onStopped: () => this.#stopped(replica, started, release),
     }
-    let started: StartedNode
+    let started: ReplicaNode
+    let ticker!: ReplicaTicker
     try {
       assertStateMachine(stateMachine)
       const { version = options.version } = stateMachine
@@ -440,8 +448,8 @@ export class Replicas {
           `${version}, as the state machine of group ${group} declares`,
           options.version,
         )
-      started = await startNode(config, (_, parts) => {
-        const ticker = new ReplicaTicker(
+      started = await startReplicaNode(config, (_, parts) => {
+        ticker = new ReplicaTicker(
           config,
           parts,
           id === record?.id && record.initialMembers.length > 1 && isEmpty(storage),
@@ -455,20 +463,17 @@ export class Replicas {
       throw error
     }
     // A joining replica learns the membership only from its first snapshot.
-    started.peers.introduce(
+    started.introduce(
       (record?.replicas ?? []).map(({ id: peer, host }) => ({ id: peer, name: host.name, address: null })),
     )
-    watchCatchUp(started)
-    this.dormancy.add(group, started, started.ticker as ReplicaTicker)
+    this.dormancy.add(group, started, ticker)
     // All logs of a host are on one disk, so the others have been rolled back as well.
     const shutOutHost = (): void =>
-      void this.#member.incarnations.shutOut(
-        `the replica of group ${group} has lost entries that it acknowledged`,
-      )
+      void this.#member.shutOut(`the replica of group ${group} has lost entries that it acknowledged`)
     if (started.lifecycle.shutOut === null) started.lifecycle.onShutOut(shutOutHost)
     else shutOutHost()
-    const node: AnyNode = RaftNode.from(started)
-    replica.running = Object.assign(started, { node })
+    const node = started.createRaftNode()
+    replica.running = Object.assign(started, { node, ticker })
     replica.state = 'running'
     const { shutOut } = this.#member.lifecycle
     if (shutOut !== null) return started.lifecycle.markShutOut(shutOut)
@@ -482,8 +487,8 @@ export class Replicas {
 
   /** For a replica without a leader, returns the replicas that the catalog lists and its own membership does not. */
   #unknownPeers(replica: LocalReplica | undefined): readonly Replica[] {
-    if (replica?.running?.peers.activeLeader !== null) return []
-    const { confState } = replica.running.applier.membership
+    if (replica?.running?.view.activeLeader !== null) return []
+    const { confState } = replica.running.view.applied.membership
     const {
       replicas = [],
       initialMembers = [],
@@ -501,8 +506,8 @@ export class Replicas {
    */
   #greetUnknownPeers(replica: LocalReplica): void {
     for (const { id, host } of this.#unknownPeers(replica)) {
-      replica.running?.peers.introduce([{ id, name: host.name, address: null }])
-      replica.running?.formation.greet(id)
+      replica.running?.introduce([{ id, name: host.name, address: null }])
+      replica.running?.greet(id)
     }
   }
 
@@ -525,7 +530,7 @@ export class Replicas {
   }
 
   /** Runs when a node no longer uses its storage or its state machine. */
-  async #stopped(replica: LocalReplica, started: StartedNode, release: () => Promise<void>): Promise<void> {
+  async #stopped(replica: LocalReplica, started: ReplicaNode, release: () => Promise<void>): Promise<void> {
     this.dormancy.remove(replica.id)
     await release().catch((err: unknown) =>
       started.config.log('error', `onReplicaStopped threw: ${describeCause(err)}`, { err }),
@@ -604,15 +609,6 @@ export class Replicas {
 
 export function findReplica(group: Group | undefined, id: NodeId): Replica | undefined {
   return group?.replicas.find((replica) => replica.id === id)
-}
-
-/** Ends the `starting` health state. A single node confirms that with a read, which here would resume every group. */
-function watchCatchUp({ lifecycle, tasks, core, applier }: StartedNode): void {
-  tasks.watch(() => {
-    if (core.leader !== null && applier.term >= core.leaderTerm && !applier.hasBacklog)
-      lifecycle.markCaughtUp()
-    return lifecycle.hasCaughtUp
-  })
 }
 
 function logName({ group, id }: Pick<LocalReplica, 'group' | 'id'>): string {

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from '../core/types.ts'
 import { isNodeId, isUint } from '../core/validate.ts'
-import { isTimeout, type RequestTable } from '../node/cluster/request-envelope.ts'
+import { isTimeout, type RequestTable } from '../node/embedding.ts'
 
 export interface Transfer {
   readonly group: string

@@ -8,10 +8,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
-import { noQuorumTimeouts } from '../node/cluster/peers.ts'
-import { leaveCluster } from '../node/operations/leave.ts'
-import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
-import { findMember } from '../node/state/membership.ts'
+import { findMember, noQuorumTimeouts, type RequestContext, unknownOutcomeError } from '../node/embedding.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import { type CatalogCommand, failedReplica, type Group, type HostRef } from './catalog.ts'
@@ -64,7 +61,7 @@ export class Rereplicator {
   /** On the leader of the catalog, replaces the replicas of the hosts that are revoked or dead, and the new ones that have failed. */
   tick(): void {
     const { catalog, member } = this.#client
-    const { config, core } = member
+    const { config, view } = member
     const now = config.clock.now()
     if (config.autopilot === null || now < this.#dueAt) return
     this.#dueAt = now + config.electionTimeoutMs
@@ -72,7 +69,7 @@ export class Rereplicator {
     const hasFailed = (name: string): boolean =>
       failedReplica(catalog.groups.get(name) as Group) !== undefined
     if (
-      core.leader === config.id &&
+      view.leader === config.id &&
       (dead.length > 0 || catalog.spares.size > 0 || [...catalog.moving].some(hasFailed))
     )
       void this.#replace(dead)
@@ -90,7 +87,7 @@ export class Rereplicator {
           unknownOutcomeError('The replicas have moved, and are being deleted', cancellation),
         )
         try {
-          return await leaveCluster(member, context)
+          return await member.leave(context)
         } catch (error) {
           if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
           // A replica may have been placed on this host in the meantime.
@@ -195,7 +192,7 @@ export class Rereplicator {
       responses.flatMap(({ groups, dormant }) => [...groups, ...dormant].map(([group]) => group)),
     )
     const spares = responses.flatMap(({ host: name, isDraining }) => {
-      const id = findMember(member.applier.membership, name)?.id
+      const id = findMember(member.view.applied.membership, name)?.id
       if (id === undefined || isDraining || dead.includes(name)) return []
       if (isUnfit(member.reports, id)) return []
       return [{ host: { name, id }, load: catalog.load.get(name) ?? 0, joining: 0 }]

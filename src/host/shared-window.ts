@@ -11,8 +11,7 @@
  */
 
 import { overloadedError, type RefusedError } from '../node/api/errors.ts'
-import { Window } from '../node/requests/window.ts'
-import type { Config, WindowShare } from '../node/runtime/config.ts'
+import { type Config, Window, type WindowShare } from '../node/embedding.ts'
 import type { WakeQueue } from './wake-queue.ts'
 
 type Options = Config<'clock' | 'limits'> & { readonly wakeQueue: Pick<WakeQueue, 'refuse'> }

@@ -14,7 +14,7 @@
 
 import type { MsgPreVote } from '../core/messages.ts'
 import type { Status } from '../core/status.ts'
-import type { Config } from '../node/runtime/config.ts'
+import type { Config } from '../node/embedding.ts'
 
 export class TieBreaker {
   readonly #options: Config<'clock' | 'electionTimeoutMs'>

@@ -13,10 +13,7 @@
  */
 
 import type { RefusedError } from '../node/api/errors.ts'
-import { Admission } from '../node/requests/admission.ts'
-import type { Config } from '../node/runtime/config.ts'
-import type { RequestKind } from '../node/runtime/ticker.ts'
-import type { RequestContext } from '../node/runtime/waiters.ts'
+import { Admission, type Config, type RequestContext, type RequestKind } from '../node/embedding.ts'
 import type { Pacer } from './pacer.ts'
 
 /** Resumes a replica, and identifies it. */

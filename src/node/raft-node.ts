@@ -2,7 +2,7 @@
 
 /** The public, promise-based API of a Raft node. */
 
-import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
+import { assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
 import type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
@@ -468,12 +468,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws UsageError on the replica of a group. Call {@link RaftHost.clusterStatus} and {@link RaftHost.degradedGroups}
    */
   clusterStatus(): ClusterStatus {
-    if (!this.#node.config.watchesPeers)
-      throw argumentError(
-        'Cannot describe the members, because a replica leaves it to its host to watch them',
-        'Call `clusterStatus` or `degradedGroups` on the host',
-        undefined,
-      )
+    this.#node.config.assertCanDescribeCluster()
     return clusterStatusOf(this.#node)
   }
 

@@ -12,9 +12,7 @@ import type { Applier } from '../state/applier.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<
-  'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'environmentHealth' | 'diskLatencyMs'
->
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'environmentHealth' | 'diskLatencyMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -78,11 +76,15 @@ export class HealthCheck {
     return now - behindSince >= limitMs ? 'lagging' : this.#options.environmentHealth()
   }
 
-  onTimer(): void {
-    const { id, clock, watchesPeers } = this.#options
+  /** Starts to expect responses to this node's reports from each new leader. Without that, the health is never `network-stalled`. */
+  watchLeader(): void {
+    const { id, clock } = this.#options
     const { activeLeader } = this.#parts.peers
-    const leader = watchesPeers && activeLeader !== id ? activeLeader : null
+    const leader = activeLeader === id ? null : activeLeader
     if (leader !== this.#contact.leader) this.#contact = { leader, at: clock.now() }
+  }
+
+  onTimer(): void {
     this.#report()
   }
 

@@ -21,7 +21,7 @@ import { type Incarnation, type IncarnationList, outranks } from './incarnation.
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs' | 'watchesPeers' | 'dataWrites'>
+type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs' | 'dataWrites'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -74,13 +74,17 @@ export class Incarnations {
     return incarnation === null ? [] : [[this.#options.id, incarnation], ...this.#listPeers()]
   }
 
-  /** Durably begins a new incarnation, or resumes the shut-out state. The node must not have sent anything. */
-  async open(): Promise<void> {
-    const { clock, watchesPeers } = this.#options
+  /** Shuts the node out again if it was shut out before its restart. */
+  resumeShutOut(): void {
+    const { shutOutFor } = this.#parts.identity
+    if (shutOutFor !== null) this.#enterShutOut(shutOutFor)
+  }
+
+  /** Durably begins a new incarnation, unless the node is shut out. The node must not have sent anything. */
+  async begin(): Promise<void> {
+    const { clock } = this.#options
     const { identity } = this.#parts
-    if (identity.shutOutFor !== null) return this.#enterShutOut(identity.shutOutFor)
-    // The environment vouches for the storage of a node that does not watch its peers.
-    if (!watchesPeers) return
+    if (identity.shutOutFor !== null) return
     const { progress = 0, generation = 0 } = identity.incarnation ?? {}
     const startedAt = Math.max(0, Math.floor(clock.wallTime()))
     const incarnation = { progress, generation: generation + 1, startedAt, token: this.#token }
@@ -146,9 +150,9 @@ export class Incarnations {
 
   /** Stores what has changed, at most once per election timeout. An idle cluster writes nothing. */
   onTimer(): void {
-    const { clock, watchesPeers } = this.#options
+    const { clock } = this.#options
     const { tasks, applier, reports } = this.#parts
-    if (!watchesPeers || clock.now() < this.#saveAt) return
+    if (clock.now() < this.#saveAt) return
     const { confState, removed } = applier.membership
     // Learners hear of each other only through the voters.
     for (const id of memberIds(confState)) {

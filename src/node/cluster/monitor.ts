@@ -11,9 +11,7 @@ import { type Membership, membersOf } from '../state/membership.ts'
 import { noQuorumTimeouts, type Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<
-  'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs' | 'watchesPeers'
->
+type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -85,21 +83,24 @@ export class Monitor {
     log('info', `${subject} is the leader of term ${term}`, { leader: name, term })
   }
 
-  /** Reports a lost or restored quorum and, on a leader, lost and regained peers. */
+  /** Reports a lost or restored quorum. */
   onTimer(): void {
-    const { id, clock, log, electionTimeoutMs, watchesPeers } = this.#options
-    const { lifecycle, applier, peers, reports } = this.#parts
-    if (!lifecycle.isActive || lifecycle.isRemoved) return
-    if (watchesPeers) this.#reportBlockedLoop()
-    const { activeLeader: leader, hasNoQuorum } = peers
+    const { log, electionTimeoutMs } = this.#options
+    const { activeLeader: leader, hasNoQuorum } = this.#parts.peers
+    if (!this.#takesPart() || hasNoQuorum === this.#hasReportedNoQuorum) return
+    this.#hasReportedNoQuorum = hasNoQuorum
+    const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
+    if (leader === null) log('warn', problem)
+    else log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
+  }
+
+  /** On a leader, reports lost and regained peers. */
+  reportLostPeers(): void {
+    const { id, clock, log, electionTimeoutMs } = this.#options
+    const { applier, peers, reports } = this.#parts
+    if (!this.#takesPart() || peers.activeLeader !== id) return
+    if (clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
     const { membership } = applier
-    if (hasNoQuorum !== this.#hasReportedNoQuorum) {
-      this.#hasReportedNoQuorum = hasNoQuorum
-      const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
-      if (leader === null) log('warn', problem)
-      else log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
-    }
-    if (leader !== id || !watchesPeers || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
     for (const peer of memberIds(membership.confState)) {
       const isLost = peer !== id && !peers.isActive(peer)
       // A member that was added just now has not had the time to respond.
@@ -114,7 +115,8 @@ export class Monitor {
   }
 
   /** Warns from half of an election timeout on, so that the cause can be found before it costs an election. */
-  #reportBlockedLoop(): void {
+  reportBlockedLoop(): void {
+    if (!this.#takesPart()) return
     const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const durationMs = Math.round(clock.now() - this.#timerAt)
     const limitMs = Math.ceil(electionTimeoutMs / 2)
@@ -124,5 +126,10 @@ export class Monitor {
     log('warn', `${problem}; after ${electionTimeoutMs} ms the other members may elect a new leader`, {
       durationMs,
     })
+  }
+
+  #takesPart(): boolean {
+    const { isActive, isRemoved } = this.#parts.lifecycle
+    return isActive && !isRemoved
   }
 }

@@ -15,7 +15,7 @@ import type { Applier } from '../state/applier.ts'
 import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
 import type { RpcClient } from './rpc.ts'
 
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'watchesPeers' | 'maxMessageBytes'>
+type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'maxMessageBytes'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -39,7 +39,28 @@ const aliveTimeouts = 4
 /** The share of a response that is reserved for each relayed report. It leaves room for the sender's own. */
 const maxRelayedBytes = 640
 
-export class Reports {
+/** The reports as the other parts use them. `announceStop` returns `null` if there is nothing to wait for. */
+export interface Reports extends Omit<ReportExchange, 'announceStop'> {
+  announceStop(): Promise<void> | null
+}
+
+/** The reports of a node that exchanges none. */
+export const noReports: Reports = {
+  provide() {},
+  onReceived() {},
+  latest: () => null,
+  silenceMs: () => 0,
+  isAlive: () => false,
+  refresh() {},
+  announceStop: () => null,
+  hasStopped: () => false,
+  onTimer() {},
+  respond(peer) {
+    throw new RangeError(`Cannot answer the report of node ${peer}, because this node exchanges no reports`)
+  },
+}
+
+export class ReportExchange {
   readonly #options: Options
   readonly #parts: Parts
   readonly #providers: { [Name in keyof MemberReport]?: () => MemberReport[Name] } = {}
@@ -56,17 +77,16 @@ export class Reports {
 
   /** Sets the source of a field of this node's report, in place of any earlier one. */
   provide<Name extends keyof MemberReport>(name: Name, provider: () => MemberReport[Name]): void {
-    if (this.#options.watchesPeers) Object.assign(this.#providers, { [name]: provider })
+    Object.assign(this.#providers, { [name]: provider })
   }
 
   /** Calls `listener` for each report that comes directly from a member. */
   onReceived(listener: Listener): void {
-    if (this.#options.watchesPeers) this.#listeners.push(listener)
+    this.#listeners.push(listener)
   }
 
   /** Returns the latest report of a member, which may be this node. */
   latest(id: NodeId): MemberReport | null {
-    if (!this.#options.watchesPeers) return null
     return id === this.#options.id ? this.#own() : (this.#known.get(id)?.report ?? null)
   }
 
@@ -86,9 +106,9 @@ export class Reports {
 
   /** Starts an exchange with each peer that has none in flight. */
   refresh(): void {
-    const { id: self, clock, electionTimeoutMs, watchesPeers } = this.#options
+    const { id: self, clock, electionTimeoutMs } = this.#options
     const { lifecycle, core, applier } = this.#parts
-    if (!watchesPeers || !lifecycle.isActive || !lifecycle.isServing) return
+    if (!lifecycle.isActive || !lifecycle.isServing) return
     const { confState } = applier.membership
     const now = clock.now()
     this.#dueAt = now + electionTimeoutMs

@@ -1,14 +1,12 @@
 /** The revoked names that this node enforces. They are replicated with the membership, and are permanent. */
 
 import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { revokedBy } from '../state/membership.ts'
 
-type Options = Config<'storage' | 'transport' | 'watchesPeers' | 'limits'>
+type Options = Config<'storage' | 'transport' | 'limits'>
 
 interface Parts {
-  readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'index' | 'membership'>
 }
 
@@ -20,7 +18,6 @@ export class Revocations {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    if (options.watchesPeers) parts.lifecycle.onActive(() => this.#load())
   }
 
   has(name: string | undefined): boolean {
@@ -39,7 +36,7 @@ export class Revocations {
    * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that one of them
    * revokes could connect until then, so they are read ahead. The stored commit index covers each change that was applied.
    */
-  #load(): void {
+  load(): void {
     const { storage } = this.#options
     const { index, membership } = this.#parts.applier
     this.add(membership.revoked)

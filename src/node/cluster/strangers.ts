@@ -18,7 +18,7 @@ import { membersOf } from '../state/membership.ts'
 import { noQuorumTimeouts, type Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'watchesPeers'>
+type Options = Config<'id' | 'clock' | 'electionTimeoutMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -46,8 +46,7 @@ export class Strangers {
   accepts(peer: NodeId): boolean {
     const { lifecycle, core, applier, peers } = this.#parts
     const { confState, removed } = applier.membership
-    // An environment that watches the peers delivers only the input of those that it knows.
-    if (!this.#options.watchesPeers || isMember(confState, peer)) return true
+    if (isMember(confState, peer)) return true
     if (removed.has(peer)) return false
     if (peer === core.leader || this.#confirmed.includes(peer)) return true
     // A node that has just been added knows no members until its first snapshot.

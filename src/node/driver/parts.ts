@@ -9,10 +9,10 @@ import type { Identity } from '../cluster/identity.ts'
 import { Incarnations } from '../cluster/incarnations.ts'
 import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
-import { Reports } from '../cluster/reports.ts'
+import type { Reports } from '../cluster/reports.ts'
 import { Revocations } from '../cluster/revocations.ts'
 import { RpcClient } from '../cluster/rpc.ts'
-import { Strangers } from '../cluster/strangers.ts'
+import type { Strangers } from '../cluster/strangers.ts'
 import { Candidacy } from '../formation/candidacy.ts'
 import { Timekeeper } from '../cluster/timekeeper.ts'
 import { Formation } from '../formation/formation.ts'
@@ -30,7 +30,7 @@ import { CoreHandle } from '../runtime/core-handle.ts'
 import { Lifecycle } from '../runtime/lifecycle.ts'
 import { Loop } from '../runtime/loop.ts'
 import { Tasks } from '../runtime/tasks.ts'
-import { Ticker, type TickerParts } from '../runtime/ticker.ts'
+import { Ticker } from '../runtime/ticker.ts'
 import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
@@ -48,7 +48,7 @@ export interface Parts {
   readonly identity: Identity
   readonly revocations: Revocations
   readonly peers: Peers
-  readonly strangers: Strangers
+  readonly strangers: Pick<Strangers, 'accepts'>
   readonly ticker: Ticker
   readonly rpc: RpcClient
   readonly reports: Reports
@@ -74,14 +74,28 @@ export interface Parts {
   readonly periodic: readonly { onTimer(): void }[]
 }
 
+/** Decides whether a node watches its peers. See `profiles.ts`. */
+export interface Profile {
+  /** Creates the parts that watch the peers. */
+  createWatchers(
+    config: NodeConfig,
+    parts: Pick<Parts, 'lifecycle' | 'core' | 'applier' | 'revocations' | 'peers' | 'rpc'>,
+  ): Pick<Parts, 'reports' | 'strangers'>
+  /** Returns the work to do whenever the timer fires, in order. */
+  periodic(parts: Omit<Parts, 'periodic'>): Parts['periodic']
+  /** Runs once the state is loaded, before the node sends anything. */
+  open(parts: Parts): Promise<void>
+}
+
 export type CreateTicker = (
   config: NodeConfig,
-  parts: TickerParts & Pick<Parts, 'events' | 'applier' | 'peers'>,
+  parts: Pick<Parts, 'lifecycle' | 'events' | 'loop' | 'core' | 'applier' | 'peers'>,
 ) => Ticker
 
 export function createParts(
   config: NodeConfig,
   identity: Identity,
+  profile: Profile,
   createTicker: CreateTicker = (...args) => new Ticker(...args),
 ): Parts {
   const { id, clock, random, log } = config
@@ -99,12 +113,18 @@ export function createParts(
   const writes = new WriteQueue(config)
   const applier = new Applier(config, incarnation, identity)
 
-  const revocations = new Revocations(config, { lifecycle, applier })
+  const revocations = new Revocations(config, { applier })
   const peers = new Peers(config, { lifecycle, core, revocations })
   const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
   const rpc = new RpcClient(config, { tasks, identity, peers })
-  const reports = new Reports(config, { lifecycle, core, applier, rpc })
-  const strangers = new Strangers(config, { lifecycle, core, applier, peers, reports })
+  const { reports, strangers } = profile.createWatchers(config, {
+    lifecycle,
+    core,
+    applier,
+    revocations,
+    peers,
+    rpc,
+  })
   const health = new HealthCheck(config, { lifecycle, events, core, writes, applier, peers, reports })
   const incarnations = new Incarnations(config, incarnation, {
     lifecycle,
@@ -199,7 +219,7 @@ export function createParts(
   const candidacy =
     config.expectedSize === null ? null : new Candidacy(config, { lifecycle, tasks, identity, formation })
 
-  return {
+  const parts = {
     lifecycle,
     events,
     tasks,
@@ -231,17 +251,6 @@ export function createParts(
     candidacy,
     revocations,
     strangers,
-    periodic: [
-      peers,
-      reports,
-      health,
-      incarnations,
-      monitor,
-      checksums,
-      versions,
-      succession,
-      proposals,
-      formation,
-    ],
   }
+  return Object.assign(parts, { periodic: profile.periodic(parts) })
 }

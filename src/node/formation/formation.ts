@@ -45,7 +45,6 @@ type Options = Config<
   | 'limits'
   | 'initialMembers'
   | 'expectedSize'
-  | 'watchesPeers'
   | 'version'
   | 'replicatesInitialState'
   | 'maxCommandBytes'
@@ -218,9 +217,9 @@ export class Formation {
    * node, which may not have learned of the removal yet. It would wait for a leader forever, unless a peer tells it.
    */
   onTimer(): void {
-    const { clock, electionTimeoutMs, watchesPeers } = this.#options
+    const { clock, electionTimeoutMs } = this.#options
     const { lifecycle, applier, peers } = this.#parts
-    if (!watchesPeers || lifecycle.isRemoved || peers.activeLeader !== null) return
+    if (lifecycle.isRemoved || peers.activeLeader !== null) return
     const now = clock.now()
     if (now < this.#pollPeersAt) return
     this.#pollPeersAt = now + 2 * electionTimeoutMs

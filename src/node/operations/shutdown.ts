@@ -7,7 +7,7 @@ import type { Config } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { deferred, settlesWithin } from '../util/async.ts'
 
-type Options = Config<'id' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs' | 'watchesPeers'>
+type Options = Config<'id' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs'>
 type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers' | 'reports'>
 
 export const defaultWriteTimeoutMs = 10_000
@@ -39,12 +39,12 @@ export class Shutdown {
    * @throws ShutdownTimeoutError if the storage or the state machine is still in use after `writeTimeoutMs`
    */
   async stop(timeoutMs: number, writeTimeoutMs: number): Promise<void> {
-    const { clock, heartbeatIntervalMs, watchesPeers } = this.#options
+    const { clock, heartbeatIntervalMs } = this.#options
     const { lifecycle, tasks, reports } = this.#parts
     const deadline = clock.now() + timeoutMs
     lifecycle.beginStop()
-    if (watchesPeers && timeoutMs > 0)
-      await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop())
+    const announced = timeoutMs > 0 ? reports.announceStop() : null
+    if (announced !== null) await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), announced)
     await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })

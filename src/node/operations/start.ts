@@ -5,7 +5,8 @@ import type { TransportHandler } from '../../transport/transport.ts'
 import type { RaftNodeOptions } from '../api/options.ts'
 import { Identity } from '../cluster/identity.ts'
 import { Driver } from '../driver/driver.ts'
-import { createParts, type CreateTicker, type Parts } from '../driver/parts.ts'
+import { createParts, type CreateTicker, type Parts, type Profile } from '../driver/parts.ts'
+import { memberProfile } from '../driver/profiles.ts'
 import { describeCluster, type Description } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
@@ -50,14 +51,19 @@ export interface Embedding {
 export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 
 /** Starts a node that has its id. Unless it is an initial member, another node must add it to the membership. */
-export async function startNode(config: NodeConfig, createTicker?: CreateTicker): Promise<StartedNode> {
-  const parts = createParts(config, await Identity.open(config), createTicker)
+export async function startNode(
+  config: NodeConfig,
+  profile: Profile,
+  createTicker?: CreateTicker,
+): Promise<StartedNode> {
+  const parts = createParts(config, await Identity.open(config), profile, createTicker)
   const driver = new Driver(config, parts)
   const admin = new Admin(config, parts)
   const shutdown = new Shutdown(config, parts, driver)
   const server = new RpcServer(config, parts, driver, admin)
   await parts.formation.open()
-  await parts.incarnations.open()
+  parts.incarnations.resumeShutOut()
+  await profile.open(parts)
   // A transport may deliver in the context of the call that opened a connection, or in that of an HTTP request.
   const handler: TransportHandler = {
     receive: (message) => detached(() => driver.receive(message)),
@@ -92,7 +98,7 @@ export async function startMember(
   const isNew = rejoin === null && config.storage.lastIndex() === 0
   const clusterOfOne = soleMemberCluster(config)
   if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
-  const node = await startNode(config, createTicker)
+  const node = await startNode(config, memberProfile, createTicker)
   onStarted(node)
   const autopilot = new Autopilot(config, node, node.admin)
   try {

@@ -28,7 +28,6 @@ type Options = Config<
   | 'version'
   | 'holdVersion'
   | 'agreedVersion'
-  | 'watchesPeers'
   | 'maxCommandBytes'
   | 'electionTimeoutMs'
 >
@@ -146,11 +145,11 @@ export class Versions {
   }
 
   onTimer(): void {
-    const { id, version, watchesPeers } = this.#options
+    const { id, version } = this.#options
     const { core, applier } = this.#parts
     this.update()
     if (version === applier.version || core.leader === null) return
-    if (core.leader === id && watchesPeers) this.#confirm()
+    if (core.leader === id) this.#confirm()
     // Initial members that bootstrapped with different majorities may have agreed on a later version than the leader.
     else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateAgreed()
   }

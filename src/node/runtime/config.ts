@@ -26,11 +26,6 @@ interface Environment {
   }
   /** Returns this node's share of a window for all nodes in its process, or `null`. `wake` announces its turn. */
   readonly joinWindow: (wake: () => void) => WindowShare | null
-  /**
-   * Whether the node itself reports lost peers, and asks its peers why a leader is silent. Otherwise the environment
-   * detects failures, and stops a node that has been removed.
-   */
-  readonly watchesPeers: boolean
   /** Returns the version of the application that all present and future members are known to support. */
   readonly agreedVersion: () => number
   /**
@@ -46,6 +41,8 @@ interface Environment {
   readonly addressOf: (member: Omit<Member, 'role'>) => string | null
   /** Throws RefusedError to refuse a leadership transfer to this node. */
   readonly assertCanLead: () => void
+  /** Throws to refuse a call of `clusterStatus`. */
+  readonly assertCanDescribeCluster: () => void
   /** Throws to refuse a membership change that the application has requested. */
   readonly assertCanChangeMembership: (change: unknown) => void
   /**
@@ -120,12 +117,12 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
     joinWindow: () => null,
-    watchesPeers: true,
     agreedVersion: () => 1,
     replicatesInitialState: false,
     agreedTime: null,
     addressOf: ({ address }) => address,
     assertCanLead() {},
+    assertCanDescribeCluster() {},
     assertCanChangeMembership() {},
     assertCanRemove: null,
     environmentHealth: () => 'ready',

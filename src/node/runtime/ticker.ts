@@ -11,8 +11,8 @@ import type { RequestContext } from './waiters.ts'
 type Options = Config<'id' | 'clock' | 'tickMs' | 'raft'>
 
 export interface TickerParts {
-  readonly lifecycle: Lifecycle
-  readonly loop: Omit<Loop, 'attach'>
+  readonly lifecycle: Pick<Lifecycle, 'isActive' | 'shutOut'>
+  readonly loop: Pick<Loop, 'setRate'>
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
 }
 
