@@ -47,7 +47,7 @@ export interface CreateGroupOptions extends CallOptions {
    */
   readonly reuseName?: boolean | undefined
   /**
-   * The output of {@link RaftNode.backup}, as the initial state. This host restores it, so it must be among `hosts`; the
+   * The output of `RaftNode.backup`, as the initial state. This host restores it, so it must be among `hosts`; the
    * others then copy the state, as in a move, until `isMoving` is false. If the restore fails, the group is not created. After a crash or an
    * OutcomeUnknownError, repeat the call on the same host. The timeout does not apply to reading the backup.
    */

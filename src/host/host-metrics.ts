@@ -28,11 +28,11 @@ export interface HostMetrics {
   readonly leaderless: number
   /** The replicas that have stopped because of an error. Any value above 0 needs attention. */
   readonly failed: number
-  /** {@link Metrics.stateMismatches} over the running replicas. */
+  /** `Metrics.stateMismatches` over the running replicas. */
   readonly stateMismatches: number
-  /** {@link Metrics.overloadedProposals} over the running replicas. */
+  /** `Metrics.overloadedProposals` over the running replicas. */
   readonly overloadedProposals: number
-  /** {@link Metrics.snapshotFailures} over the running replicas and the catalog. */
+  /** `Metrics.snapshotFailures` over the running replicas and the catalog. */
   readonly snapshotFailures: number
   /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
   readonly pendingBytes: number
@@ -40,11 +40,11 @@ export interface HostMetrics {
   readonly snapshots: { readonly taking: number; readonly sending: number; readonly receiving: number }
   /** Counter: the messages that were dropped because their replica is deleted, stopped or not yet created on this host. */
   readonly undeliverableMessages: number
-  /** {@link Metrics.fsync} over all replicas. */
+  /** `Metrics.fsync` over all replicas. */
   readonly fsync: Latency
-  /** {@link Metrics.commit} over all replicas. */
+  /** `Metrics.commit` over all replicas. */
   readonly commit: Latency
-  /** {@link Metrics.apply} over all replicas. */
+  /** `Metrics.apply` over all replicas. */
   readonly apply: Latency
   /** The hosts that this one has exchanged messages with, in order of name. */
   readonly peers: readonly HostPeerMetrics[]

@@ -18,9 +18,9 @@ export interface MachineCallOptions extends CallOptions {
    * @defaultValue 'linearizable'
    */
   readonly consistency?: Consistency | undefined
-  /** Applies to commands: a repeated command returns the first result. See {@link ProposeOptions.idempotencyKey}. */
+  /** Applies to commands: a repeated command returns the first result. See `ProposeOptions.idempotencyKey`. */
   readonly idempotencyKey?: string | undefined
-  /** Applies to commands. See {@link ProposeOptions.priority}. */
+  /** Applies to commands. See `ProposeOptions.priority`. */
   readonly priority?: 'normal' | 'high' | undefined
 }
 
@@ -57,7 +57,7 @@ export interface ClientContext {
   readonly clock: Clock
   /** The `random` option of the node. */
   readonly random: Random
-  /** Like {@link RaftNode.time}. */
+  /** Like `RaftNode.time`. */
   readonly time: () => ClusterTime
   /** Writes to the logger of the node. */
   readonly log: (level: keyof Logger, message: string, fields?: Readonly<Record<string, unknown>>) => void

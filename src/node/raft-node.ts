@@ -367,7 +367,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 
   /**
    * Activates the latest version of the application that a member runs, regardless of `holdVersion`. Earlier code cannot start
-   * afterwards. For the groups of a host, call {@link RaftHost.activateVersion} instead.
+   * afterwards. For the groups of a host, call `RaftHost.activateVersion` instead.
    * @returns the version in effect
    * @throws RefusedError (`version-blocked`) if a member is still down or runs an earlier version when the call times out
    */
@@ -465,7 +465,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Returns the role, health and lag of every member, and how many more failures the cluster tolerates. It sends no request,
    * so it also works without a quorum.
-   * @throws UsageError on the replica of a group. Call {@link RaftHost.clusterStatus} and {@link RaftHost.degradedGroups}
+   * @throws UsageError on the replica of a group. Call `RaftHost.clusterStatus` and `RaftHost.degradedGroups`
    */
   clusterStatus(): ClusterStatus {
     this.#node.config.assertCanDescribeCluster()

@@ -7,7 +7,7 @@ import { abortCancellation, refusalError, type RequestContext } from '../runtime
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'
 
-/** Options of {@link RaftNode.stop} and {@link RaftHost.stop}. */
+/** Options of {@link RaftNode.stop} and `RaftHost.stop`. */
 export interface StopOptions {
   /**
    * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout.
