@@ -251,10 +251,15 @@ export function assertPositive(name: string, value: unknown): void {
 
 /** Throws unless the option has all of `methods`. */
 export function assertMethods(name: string, value: unknown, methods: readonly string[]): void {
-  for (const method of methods) {
-    if (typeof (value as Record<string, unknown> | null | undefined)?.[method] !== 'function')
-      throw new OptionsError(name, `an object with a method ${method}()`, value, `Implement ${method}()`)
-  }
+  const [method] = missingMethods(value, methods)
+  if (method !== undefined)
+    throw new OptionsError(name, `an object with a method ${method}()`, value, `Implement ${method}()`)
+}
+
+/** Returns the `methods` that `value` does not have. */
+export function missingMethods(value: unknown, methods: readonly string[]): string[] {
+  const object = value as Record<string, unknown> | null | undefined
+  return methods.filter((method) => typeof object?.[method] !== 'function')
 }
 
 /** Throws unless the argument is a valid node ID. */

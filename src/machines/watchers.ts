@@ -37,7 +37,7 @@ export interface Watched<Event> {
 /** What a watcher needs from the node. */
 export interface WatchSource {
   readonly slice: TimeSlice
-  barrier(options: { readonly signal: AbortSignal | undefined }): Promise<unknown>
+  barrier(options: { readonly signal: AbortSignal }): Promise<unknown>
   /** Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with the error. */
   onEnd(listener: (error: Error | null) => void): () => void
 }
@@ -96,12 +96,13 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   readonly isPrefix: boolean
   readonly #feed: Feed
   readonly #source: WatchSource
-  readonly #signal: AbortSignal | undefined
   readonly #cleanUp: () => void
   /** The sequence number from which to read, or `null` while the watcher is waiting. */
   #next: number | null = null
   /** Pending until the position in `after` has been checked. */
   #started: Promise<void> | null = null
+  /** Cancels the barrier that the check may need. */
+  #catchUp: AbortController | null = null
   #changed: Deferred<void> | null = null
   #isEnded = false
   #error: unknown = null
@@ -118,7 +119,6 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     const signal = checkSignal(options.signal) ?? undefined
     this.#feed = feed
     this.#source = source
-    this.#signal = signal
 
     const abort = (): void => this.#end(null)
     const unsubscribe = source.onEnd((error) => this.#end(error))
@@ -178,7 +178,10 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     const { name, history } = this.#feed
     const sequence = sequenceOf(position)
     // The position may come from a member that is ahead of this one.
-    if (sequence !== null && sequence > history.last) await this.#source.barrier({ signal: this.#signal })
+    if (sequence !== null && sequence > history.last) {
+      this.#catchUp = new AbortController()
+      await this.#source.barrier({ signal: this.#catchUp.signal })
+    }
     if (this.#isEnded) return
     const summary = `Cannot watch ${name} after the position ${describeValue(position)}`
     if (sequence !== null && sequence > 0 && sequence < history.first)
@@ -207,6 +210,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     this.#isEnded = true
     this.#error = error
     this.#feed.waiting.delete(this)
+    this.#catchUp?.abort()
     this.#cleanUp()
     this.#notify()
   }

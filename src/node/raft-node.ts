@@ -519,7 +519,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     assertKnownOptions('options', options, ['buffer', 'signal'])
     const { buffer = 1024, signal } = options
     if (buffer !== Infinity) assertInteger('buffer', buffer, 1)
-    return this.#node.events.stream(buffer, this.stopped, checkSignal(signal))
+    return this.#node.events.stream(buffer, checkSignal(signal))
   }
 
   /**

@@ -60,6 +60,8 @@ export interface Storage extends LogReader {
  * - Writes may overlap. They take effect and resolve in call order, and may share one fsync.
  * - A write becomes visible to reads when it resolves, and not before.
  * - An invalid write is rejected. After a failed write, all later writes are rejected.
+ *
+ * A node uses this interface if the storage has all four `write` methods, and {@link Storage} otherwise.
  */
 export interface AsyncStorage extends LogReader {
   /** See {@link Storage.snapshotStore}. */

@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, vi } from 'vitest'
@@ -144,4 +145,18 @@ clusterTest('watchers with a backlog yield to the event loop', async (cluster) =
   const readWhenTimerFired = new Promise((resolve) => clock.defer(() => resolve(read)))
   for (; read < 50; read++) await watcher.next().then(() => clock.advance(1))
   expect(await readWhenTimerFired).toBeLessThan(10)
+})
+
+clusterTest('return() ends a watcher that is waiting to catch up with its position', async (cluster) => {
+  const on = await start(cluster, { values: map<number>() })
+  cluster.partition([1, 2], [3])
+  await on(1).values.set('a', 1)
+  const { signal } = new AbortController()
+  const watcher = on(3).values.watch({ after: (await on(1).values.list()).position, signal })
+  const next = watcher.next()
+  const returnedAt = cluster.time.now
+  await watcher.return?.()
+  expect(getEventListeners(signal, 'abort')).toEqual([])
+  expect(await next).toMatchObject({ done: true })
+  expect(cluster.time.now).toBe(returnedAt)
 })

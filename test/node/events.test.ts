@@ -1,6 +1,8 @@
+import { getEventListeners } from 'node:events'
 import type { NodeEvent } from 'quorate'
 import { expect, vi } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
+import { countRetained } from '../support/gc.ts'
 import { range } from './helpers.ts'
 
 async function collect(stream: AsyncIterable<NodeEvent>): Promise<NodeEvent[]> {
@@ -63,6 +65,30 @@ clusterTest('return() and an aborted signal end a pending next()', async (cluste
   await streams[0]?.return()
   controller.abort()
   expect((await Promise.all(pending)).map(({ done }) => done)).toEqual([true, true, true])
+})
+
+for (const method of ['return', 'abort'])
+  clusterTest(`the node does not retain a stream that ${method}() has ended`, async (cluster) => {
+    const node = await cluster.bootstrap(1)
+    const openAndEnd = async (): Promise<WeakRef<object>> => {
+      const controller = new AbortController()
+      const stream = node.events({ signal: controller.signal })
+      if (method === 'return') await stream.return()
+      else controller.abort()
+      expect(getEventListeners(controller.signal, 'abort')).toEqual([])
+      return new WeakRef(controller.signal)
+    }
+    expect(await countRetained(await Promise.all(range(10).map(openAndEnd)))).toBe(0)
+  })
+
+clusterTest('streams that are opened before and after a stop end, and release their signal', async (cluster) => {
+  const node = await cluster.bootstrap(1)
+  const { signal } = new AbortController()
+  const before = collect(node.events({ signal }))
+  await node.stop()
+  await before
+  expect(await collect(node.events({ signal }))).toEqual([])
+  expect(getEventListeners(signal, 'abort')).toEqual([])
 })
 
 clusterTest('on, once and off manage listeners', async (cluster) => {

@@ -1,5 +1,6 @@
 import type { Logger } from 'quorate'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { OutcomeUnknownError, StateMachineError } from '../../src/node/api/errors.ts'
 import { createLog } from '../../src/node/api/logger.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
@@ -42,4 +43,35 @@ test.each([
   const log = createLog('a', new VirtualTime().createClock(), logger)
   for (const level of levels) log(level, level, { term: 1 })
   expect(spies.flatMap(({ mock }) => mock.calls)).toEqual(expected)
+})
+
+/** Returns what the default logger prints for an error. */
+function printed(level: 'warn' | 'error', err: unknown): unknown {
+  const spy = vi.spyOn(console, level).mockImplementation(() => {})
+  onTestFinished(() => spy.mockRestore())
+  createLog('a', new VirtualTime().createClock(), undefined)(level, 'failed', { err })
+  return spy.mock.lastCall?.join()
+}
+
+const refused = Object.assign(new Error('connect ECONNREFUSED'), { syscall: 'connect' })
+
+test('the default logger prints the stack of an error and of each cause once, and no other property', () => {
+  const inner = new TypeError('inner', { cause: 'text' })
+  const all = new AggregateError([inner, refused], 'all')
+  const outer = Object.assign(new Error('outer', { cause: all }), { password: 'secret' })
+  all.cause = outer
+  const stacks = [outer.stack, all.stack, inner.stack, refused.stack, '"text"']
+  expect(printed('error', outer)).toBe(`quorate: node a: failed\n${stacks.join('\nCaused by: ')}`)
+})
+
+test('the default logger prints the stack of an exception in a warning', () => {
+  const bug = new TypeError('bug')
+  for (const err of [bug, new StateMachineError('snapshot', bug)]) expect(printed('warn', err)).toContain(bug.stack)
+})
+
+test('the default logger omits the stack of an operational error only in a warning', () => {
+  for (const err of [refused, new OutcomeUnknownError('no response', new Error('reset'))]) {
+    expect(printed('warn', err)).toBe('quorate: node a: failed')
+    expect(printed('error', err)).toContain(err.stack)
+  }
 })

@@ -1,13 +1,14 @@
 import { MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
-import { expect, test } from 'vitest'
-import { ListMachine } from '../support/driver-cluster.ts'
+import { expect, test, vi } from 'vitest'
+import { toAsyncStorage } from '../../src/node/api/options.ts'
+import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
 
 const minimalTransport = { start() {}, send() {}, stop() {} }
 
 test.each<[string, object]>([
   ['id', { id: 0 }],
   ['stateMachine', { stateMachine: { apply() {} } }],
-  ['stateMachine', { stateMachine: Object.assign(new ListMachine(), { load() {}, commit() {} }) }],
+  ['stateMachine', { stateMachine: Object.assign(new ListMachine(), { load() {}, begin() {}, commit() {}, rollback() {} }) }],
   ['name', { id: undefined }],
   ['name', { id: undefined, name: 'a/b' }],
   ['id', { name: 'a' }],
@@ -17,7 +18,10 @@ test.each<[string, object]>([
   ['members', { id: undefined, name: 'a', members: { a: 'x', b: 'x' } }],
   ['role', { id: undefined, name: 'a', role: 'learner' }],
   ['checksumIntervalMs', { checksumIntervalMs: 0 }],
+  ['stateMachine', { stateMachine: Object.assign(new ListMachine(), { checksum: 0 }) }],
   ['storage', { storage: {} }],
+  ['storage', { storage: Object.assign(new MemStorage(), { saveMetadata: undefined }) }],
+  ['storage', { storage: { ...toAsyncStorage(new MemStorage()), writeConfState: undefined } }],
   ['transport', { transport: undefined }],
   ['transport', { transport: minimalTransport }],
   ['clock', { clock: { now: () => 0 } }],
@@ -59,3 +63,27 @@ test.each<[string, object]>([
     option,
   })
 })
+
+clusterTest('a Storage may have helpers that are named like methods of AsyncStorage', async (cluster) => {
+  const helper = vi.fn()
+  const storage = Object.assign(new MemStorage(), { write: helper, writeSnapshot: helper, writeMetadata: helper })
+  const node = await cluster.start(1, { bootstrap: { voters: [1] }, storage })
+  await node.propose('a')
+  await node.snapshot()
+  expect(helper).not.toHaveBeenCalled()
+})
+
+test('an AsyncStorage that extends a Storage is written asynchronously', () => {
+  const { write, writeSnapshot, writeConfState, writeMetadata } = { ...toAsyncStorage(new MemStorage()) }
+  const storage = Object.assign(new MemStorage(), { write, writeSnapshot, writeConfState, writeMetadata })
+  expect(toAsyncStorage(storage)).toBe(storage)
+})
+
+for (const names of [['load', 'commit'], ['begin', 'commit', 'rollback'], ['attachNode']])
+  clusterTest(`a state machine may have helpers named ${names.join(', ')}`, async (cluster) => {
+    const helper = vi.fn()
+    const helpers = Object.fromEntries(names.map((name) => [name, helper]))
+    const node = await cluster.bootstrap(1, { machine: () => Object.assign(new ListMachine(), helpers) })
+    await node.propose('a')
+    expect(helper).not.toHaveBeenCalled()
+  })

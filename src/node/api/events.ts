@@ -105,7 +105,10 @@ export class EventQueue {
   readonly #onListenerError: (error: unknown) => void
   readonly #guarded = new WeakMap<object, AnyListener>()
   readonly #queue: NodeEvent[] = []
+  /** Ends each open stream. Reactions on the node's `stopped` promise cannot be removed, and would retain closed streams. */
+  readonly #streams = new Set<() => void>()
   #sequence = 0
+  #isClosed = false
 
   constructor(node: { readonly id: NodeId }, clock: Clock, onListenerError: (error: unknown) => void) {
     this.#node = node
@@ -172,10 +175,10 @@ export class EventQueue {
   }
 
   /**
-   * Returns a stream of all future events that ends when `stopped` settles or `signal` is aborted.
+   * Returns a stream of all future events that ends when the queue is closed or `signal` is aborted.
    * @param capacity - the number of events buffered for a slow reader; the oldest are dropped beyond it
    */
-  stream(capacity: number, stopped: Promise<void>, signal: AbortSignal | null): EventStream {
+  stream(capacity: number, signal: AbortSignal | null): EventStream {
     const buffer: NodeEvent[] = []
     let changed = deferred()
     let isEnded = false
@@ -190,14 +193,15 @@ export class EventQueue {
     }
     const end = (): void => {
       isEnded = true
+      this.#streams.delete(end)
       this.#emitter.off(allEvents, listener)
       signal?.removeEventListener('abort', end)
       notify()
     }
     this.#emitter.on(allEvents, listener)
     signal?.addEventListener('abort', end)
-    if (signal?.aborted === true) end()
-    stopped.then(end, end)
+    this.#streams.add(end)
+    if (this.#isClosed || signal?.aborted === true) end()
     return {
       async next() {
         for (;;) {
@@ -208,7 +212,6 @@ export class EventQueue {
         }
       },
       return() {
-        // The reaction on `stopped` keeps the buffer reachable for as long as the node runs.
         buffer.length = 0
         end()
         return this.next()
@@ -217,6 +220,12 @@ export class EventQueue {
         return this
       },
     }
+  }
+
+  /** Ends all current and future streams. Their readers still receive the buffered events. */
+  close(): void {
+    this.#isClosed = true
+    for (const end of this.#streams) end()
   }
 
   /** Wraps a listener so that its exceptions affect neither the node nor other listeners. */

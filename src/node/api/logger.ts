@@ -1,9 +1,11 @@
 /** Diagnostic output. */
 
-import { OptionsError } from '../../core/errors.ts'
+import { describeValue, InvariantError, isRaftError, OptionsError } from '../../core/errors.ts'
+import { isObject } from '../../core/validate.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import type { Clock } from '../util/clock.ts'
+import { StateMachineError } from './errors.ts'
 
 /** The structured data of a log message. */
 export type LogFields = Readonly<Record<string, unknown>>
@@ -51,7 +53,7 @@ export function createLog(
   const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
     const line = `quorate: node ${node}: ${format.prefix(fields ?? {})}${message}`
     if (logger === undefined) {
-      if (level !== 'info') console[level](line)
+      if (level !== 'info') console[level](line + formatTrace(level, fields?.['err']))
     } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
     else if (logger !== false) return logger[level]({ node, ...fields }, message)
   }
@@ -68,4 +70,37 @@ export function createLog(
     detached(() => promiseTry(() => write(level, message, fields))).catch(() => {})
     return true
   }
+}
+
+/**
+ * Returns the stack traces of an error and its causes, for the default logger. Other properties of an error are omitted,
+ * because they may hold a whole request with its credentials.
+ */
+function formatTrace(level: keyof Logger, error: unknown): string {
+  if (!isObject(error)) return ''
+  // Iterating over a Set also visits the elements that are added meanwhile, and ends although the causes form a cycle.
+  const chain = new Set<unknown>([error])
+  for (const link of chain) {
+    if (link instanceof AggregateError) for (const inner of link.errors) chain.add(inner)
+    const cause = (link as Partial<Error> | null | undefined)?.cause
+    if (cause !== undefined) chain.add(cause)
+  }
+  if (level === 'warn' && isOperational(error) && ![...chain].some(indicatesBug)) return ''
+  return `\n${[...chain].map(stackOf).join('\nCaused by: ')}`
+}
+
+/** Returns whether the message of an error says all there is to know, as for a refused connection or a full disk. */
+function isOperational(error: object): boolean {
+  return isRaftError(error) || 'syscall' in error
+}
+
+function indicatesBug(error: unknown): boolean {
+  return error instanceof StateMachineError || error instanceof InvariantError
+}
+
+function stackOf(error: unknown): string {
+  const { name, message, stack } = (error ?? {}) as Partial<Error>
+  if (typeof stack !== 'string') return describeValue(error)
+  // Only V8 starts the stack with the message.
+  return stack.includes(message ?? '') ? stack : `${name}: ${message}\n${stack}`
 }

@@ -11,6 +11,7 @@ import {
   assertNodeId,
   assertPositive,
   isObject,
+  missingMethods,
   validateConfState,
   withDefaults,
 } from '../../core/validate.ts'
@@ -26,7 +27,7 @@ import {
   type AnyStateMachine,
   type Codec,
   type DurableStateMachine,
-  isDurable,
+  durableMethods,
   type StateMachine,
 } from './state-machine.ts'
 
@@ -223,7 +224,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
    * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
    * `info`. A repeated message is logged at most once a minute.
-   * @defaultValue writes warnings and errors to stderr
+   * @defaultValue writes warnings and errors to stderr, with the stack traces and causes of exceptions
    */
   readonly logger?: Logger | false | undefined
   /**
@@ -434,11 +435,19 @@ export function assertStateMachine(machine: AnyStateMachine): void {
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
   if (machine.version !== undefined) assertInteger('stateMachine.version', machine.version, 1)
-  for (const method of ['commandVersion', 'migrate'] as const)
+  for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
-  if (isDurable(machine))
-    assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
+  // A few of these names may be helpers of an in-memory state machine. If only one is missing, it was probably forgotten, and
+  // the node would apply commands to a database without transactions.
+  const [missing, ...others] = missingMethods(machine, durableMethods)
+  if (missing !== undefined && others.length === 0)
+    throw new OptionsError(
+      'stateMachine',
+      `a DurableStateMachine with a method ${missing}()`,
+      machine,
+      `Implement ${missing}(). If the state is in memory, rename one of the other methods among ${durableMethods.join(', ')}`,
+    )
 }
 
 type Placement = Pick<ResolvedNodeOptions, 'id' | 'initialMembers' | 'seeds'>
@@ -579,9 +588,28 @@ function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageByt
   return { ...raft, maxSizePerMsg, maxInflightBytes }
 }
 
-/** Adapts a synchronous storage to the asynchronous interface. */
+const syncWrites = ['append', 'createSnapshot', 'saveConfState', 'saveMetadata']
+const asyncWrites = ['write', 'writeSnapshot', 'writeConfState', 'writeMetadata']
+
+/** One method does not identify the interface, because a synchronous storage may have a helper such as `write`. */
+function isAsyncStorage(storage: AsyncStorage | Storage): storage is AsyncStorage {
+  return missingMethods(storage, asyncWrites).length === 0
+}
+
+/**
+ * Adapts a synchronous storage to the asynchronous interface.
+ * @throws OptionsError if the storage implements neither interface completely
+ */
 export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
-  if ('write' in storage) return storage
+  if (isAsyncStorage(storage)) return storage
+  const missing = missingMethods(storage, syncWrites)
+  if (missing.length > 0)
+    throw new OptionsError(
+      'storage',
+      'a Storage or an AsyncStorage',
+      storage,
+      `Implement ${missing.join(', ')} for a Storage, or ${missingMethods(storage, asyncWrites).join(', ')} for an AsyncStorage`,
+    )
   const { snapshotStore } = storage
   return {
     ...(snapshotStore !== undefined && { snapshotStore }),

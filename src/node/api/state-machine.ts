@@ -1,6 +1,7 @@
 /** Interfaces that the application implements (§2). */
 
 import type { LogIndex, Term } from '../../core/types.ts'
+import { missingMethods } from '../../core/validate.ts'
 
 /** Tells a state machine which version of the application its state has. */
 export interface VersionContext {
@@ -150,6 +151,8 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  * opaque records that hold the applied index, the membership and the deduplication state, so that these always match
  * the data. Queries and snapshots run only between batches.
  *
+ * The node treats a state machine as durable if it has all five methods that this interface adds.
+ *
  * `snapshot` is called only when a peer or a backup needs one. It may include or omit the records. `restoreFrom` need not
  * be atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is open.
  *
@@ -216,6 +219,8 @@ export interface Codec<T> {
 export type AnyStateMachine = StateMachine<unknown, unknown, unknown, unknown>
 export type AnyDurableStateMachine = DurableStateMachine<unknown, unknown, unknown, unknown>
 
+export const durableMethods: readonly string[] = ['load', 'begin', 'commit', 'rollback', 'sync']
+
 export function isDurable(machine: AnyStateMachine): machine is AnyDurableStateMachine {
-  return 'load' in machine && 'commit' in machine
+  return missingMethods(machine, durableMethods).length === 0
 }

@@ -73,6 +73,7 @@ export class Shutdown {
 
   readonly #settle = (): void => {
     const { failure } = this.#parts.lifecycle
+    this.#parts.events.close()
     if (failure === null) this.#stopped.resolve()
     else this.#stopped.reject(failure)
   }

@@ -185,7 +185,7 @@ export class Snapshots {
     encode: (
       contents: Pick<BackupInfo, 'index' | 'term' | 'version' | 'bytes'>,
       data: AsyncIterable<Uint8Array>,
-    ) => AsyncIterable<Uint8Array>,
+    ) => AsyncGenerator<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     const { lifecycle, tasks, core, applier, peers } = this.#parts
     // After a restart, the state is that of the last snapshot until the node has replayed its log.
@@ -212,20 +212,37 @@ export class Snapshots {
       ...(await this.#snapshotter.takeCopy()),
       bytes: this.#snapshotter.lastSize,
     }))
-    try {
-      const snapshot = await tasks.race(copy, context, incomplete)
-      const contents = { index: snapshot.index, term: snapshot.term, version, bytes: snapshot.bytes }
-      for await (const chunk of encode(contents, this.#snapshotter.store.read(snapshot.data))) {
-        if (context.signal?.aborted === true) throw incomplete(abortCancellation(context.signal))
-        yield chunk
-      }
-    } finally {
+    const { signal } = context
+    const assertNotAborted = (): void => {
+      if (signal?.aborted === true) throw incomplete(abortCancellation(signal))
+    }
+    let chunks: AsyncGenerator<Uint8Array> | null = null
+    let isDiscarded = false
+    const discard = (): void => {
+      if (isDiscarded) return
+      isDiscarded = true
       void tasks.spawn(
         copy.then(
           ({ data }) => this.#snapshotter.discard(data),
           () => {},
         ),
       )
+    }
+    // A reader that has aborted may never resume this generator, so `finally` alone would leave the copy on disk.
+    const abort = (): void => void chunks?.return(undefined).then(discard, discard)
+    signal?.addEventListener('abort', abort)
+    try {
+      const snapshot = await tasks.race(copy, context, incomplete)
+      const contents = { index: snapshot.index, term: snapshot.term, version, bytes: snapshot.bytes }
+      chunks = encode(contents, this.#snapshotter.store.read(snapshot.data))
+      for await (const chunk of chunks) {
+        assertNotAborted()
+        yield chunk
+      }
+      assertNotAborted()
+    } finally {
+      signal?.removeEventListener('abort', abort)
+      discard()
     }
   }
 
