@@ -135,7 +135,6 @@ export {
   StateMachineError,
   StateMismatchError,
   VersionError,
-  WipedNodeError,
   ShutdownTimeoutError,
   ShutOutError,
 } from './node/api/errors.ts'

@@ -25,11 +25,13 @@ const checkStatus = 'Run `quorate status`'
 
 /** The advice for an operator, by `reason` or else by `code`. The library's own advice names methods and options. */
 const advice: Readonly<Record<string, string>> = {
-  'no-leader': checkStatus,
+  starting: 'Retry in a moment, or pass another member in --endpoints',
   timeout: checkStatus,
   'quorum-at-risk': 'Nothing has changed. Restore the unreachable voters first',
+  'transferee-not-ready': `${checkStatus}, and retry when a voter is ready`,
   'version-blocked': 'Upgrade, start or remove those members',
   'host-in-use': 'See `quorate group list` and `quorate group move`',
+  'already-hosted': 'See `quorate group list`',
   'unknown-host': 'See `quorate member list`',
   exists: 'Choose another name, or run `quorate group delete` first',
   unknown: 'See `quorate group list`',
@@ -57,6 +59,6 @@ export function toCommandError(error: unknown): CommandError {
     'ERR_TRANSPORT_REQUEST_FAILED',
   ].includes(code)
   const exitCode = isFailure ? exitCodes.failure : exitCodes.cannotRun
-  const keepsAdvice = !isRaftError(error) || code === 'ERR_WAL_VERSION'
+  const keepsAdvice = !isRaftError(error) || code === 'ERR_UNSUPPORTED_FORMAT'
   return fromFailure({ code, message: keepsAdvice ? message : withoutFix(error) }, exitCode)
 }

@@ -12,7 +12,6 @@ export type RaftErrorCode =
   | 'ERR_INVALID_MESSAGE'
   | 'ERR_LOCAL_MESSAGE'
   | 'ERR_UNKNOWN_PEER'
-  | 'ERR_EMPTY_PROPOSAL'
   | 'ERR_ALREADY_BOOTSTRAPPED'
   | 'ERR_CONF_CHANGE'
   | 'ERR_READY_MISUSE'
@@ -23,6 +22,7 @@ export type RaftErrorCode =
   | 'ERR_LOG_LOST'
   | 'ERR_SHUT_OUT'
   | 'ERR_STORAGE'
+  | 'ERR_UNSUPPORTED_FORMAT'
   | 'ERR_CODEC'
   | 'ERR_INVARIANT'
   | 'ERR_REFUSED'
@@ -31,6 +31,7 @@ export type RaftErrorCode =
   | 'ERR_SHUTDOWN_TIMEOUT'
   | 'ERR_STATE_MACHINE'
   | 'ERR_STATE_MISMATCH'
+  | 'ERR_INITIAL_STATE'
   | 'ERR_APP_VERSION'
   | 'ERR_COMMAND_REJECTED'
   | 'ERR_JOIN'
@@ -51,7 +52,6 @@ export type RaftErrorCode =
   | 'ERR_TRANSPORT_STOPPED'
   | 'ERR_WAL_CORRUPT'
   | 'ERR_WAL_ID_MISMATCH'
-  | 'ERR_WAL_VERSION'
   | 'ERR_WAL_LOCKED'
   | 'ERR_WAL_FULL'
   | 'ERR_WAL_FAILED'
@@ -128,7 +128,7 @@ export class UsageError extends RaftError {
 
 /**
  * A message was rejected and had no effect. `ERR_UNKNOWN_PEER` is normal for a late response from a removed member.
- * `ERR_INVALID_MESSAGE`, `ERR_LOCAL_MESSAGE` and `ERR_EMPTY_PROPOSAL` indicate a faulty peer or transport.
+ * `ERR_INVALID_MESSAGE` and `ERR_LOCAL_MESSAGE` indicate a faulty peer or transport.
  */
 export class MessageError extends RaftError {
   static override readonly name = 'MessageError'
@@ -153,7 +153,6 @@ export type ConfChangeRule =
   | 'not-joint'
   | 'no-voters-before'
   | 'no-voters-left'
-  | 'simple-in-joint'
   | 'more-than-one-voter'
 
 const confChangeRules: Readonly<Record<ConfChangeRule, [summary: string, fix: string]>> = {
@@ -161,10 +160,6 @@ const confChangeRules: Readonly<Record<ConfChangeRule, [summary: string, fix: st
   'not-joint': ['There is no joint configuration to leave', 'No action is needed'],
   'no-voters-before': ['A configuration without voters cannot become joint', 'Add a voter first'],
   'no-voters-left': ['The change removes every voter', 'Keep at least one voter'],
-  'simple-in-joint': [
-    'A simple change is not allowed in a joint configuration',
-    'Propose an empty change to leave it first',
-  ],
   'more-than-one-voter': ['A simple change may add or remove one voter only', 'Use transition `implicit`'],
 }
 
@@ -178,23 +173,22 @@ export class ReadyMisuseError extends RaftError {
 }
 
 /**
- * Fatal: this node no longer has entries that it acknowledged to the leader (`ERR_LOG_LOST`). Its disk lost durable
- * data, so its votes and acknowledgments cannot be trusted. The node stops.
+ * Fatal: this node has lost data that it had stored durably (`ERR_LOG_LOST`). Its votes and acknowledgments can no longer be
+ * trusted, so it must not take part under the same id (thesis §3.8). A `RaftNode` with a `name` takes a new id instead.
  */
 export class LogLostError extends RaftError {
   static override readonly name = 'LogLostError'
-  declare readonly commit: LogIndex
-  declare readonly lastIndex: LogIndex
+  /** The index up to which the node had acknowledged entries, or `null` if that is unknown because its storage is empty. */
+  declare readonly commit: LogIndex | null
 
-  constructor(commit: LogIndex, lastIndex: LogIndex) {
+  constructor(problem: string, commit: LogIndex | null) {
     super(
       'ERR_LOG_LOST',
-      `This node acknowledged entries up to ${commit}, but its log ends at ${lastIndex}`,
-      'Do not restart it; remove it from the cluster and add it under a new ID',
+      problem,
+      'Do not restart it on this storage. Start it on its intact storage, or remove it from the cluster and add it under a new ID',
       commit,
     )
     this.commit = commit
-    this.lastIndex = lastIndex
   }
 }
 
@@ -220,6 +214,14 @@ export class InvariantError extends RaftError {
       cause,
     )
   }
+}
+
+/** The advice for `ERR_UNSUPPORTED_FORMAT`. */
+export const unsupportedFormatFix = 'Run the version of quorate that wrote it, or a later one'
+
+/** Returns the error for data in a format that this version of quorate cannot read. */
+export function unsupportedFormatError(problem: string, cause?: unknown): RaftError {
+  return new RaftError('ERR_UNSUPPORTED_FORMAT', problem, unsupportedFormatFix, undefined, cause)
 }
 
 /** Returns an `ERR_INVALID_ARGUMENT` error. */

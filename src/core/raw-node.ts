@@ -505,12 +505,7 @@ function entriesOfBatch(batch: unknown): readonly ProposedEntry[] {
   if (!Array.isArray(batch))
     throw unexpectedArgumentError('batch', 'an array', 'Pass an array of Uint8Array', batch)
   if (batch.length === 0)
-    throw new UsageError(
-      'ERR_EMPTY_PROPOSAL',
-      'Expected at least one entry, got none',
-      'Do not propose an empty batch',
-      batch,
-    )
+    throw argumentError('Expected at least one entry, got none', 'Do not propose an empty batch', batch)
   const entries: ProposedEntry[] = []
   for (const data of batch as unknown[]) {
     checkBytes(`batch[${entries.length}]`, data)

@@ -30,7 +30,7 @@ export type DropReason =
   /** The node knows of no leader. */
   | 'no-leader'
   /** The node is a follower and `disableProposalForwarding` is set. */
-  | 'forwarding-disabled'
+  | 'not-leader'
   /** Leadership is being transferred. */
   | 'transferring'
   /** `maxUncommittedSize` is reached. */
@@ -45,7 +45,7 @@ export type DropReason =
 /** The reason the leader replaced a proposed configuration change with an empty entry. */
 export type ConfChangeRefusal =
   | 'conf-change-in-progress'
-  | 'still-joint'
+  | 'already-joint'
   | 'not-joint'
   | 'invalid-conf-change'
 

@@ -105,7 +105,7 @@ function checkProposal(m: MsgProp): void {
   if (!Array.isArray(entries)) throw invalidField(m, 'entries', 'an array')
   if (entries.length === 0)
     throw new MessageError(
-      'ERR_EMPTY_PROPOSAL',
+      'ERR_INVALID_MESSAGE',
       'Expected at least one entry, got none',
       senderAdvice,
       entries,

@@ -276,7 +276,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       ]
     if (hasDestination)
       return [
-        'host-in-use',
+        'already-hosted',
         `Cannot move group ${name} to host ${to.name}, which already has a replica`,
         'Choose another host',
       ]
@@ -344,6 +344,16 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   #newReplica(host: HostRef, state: Replica['state']): Replica {
     return { id: this.#nextId++, host, state }
+  }
+
+  /** @throws RefusedError if the host has a replica */
+  assertUnused(name: string): void {
+    for (const group of this.load.has(name) ? this.groups.values() : [])
+      if (group.replicas.some(({ host }) => host.name === name))
+        throw new RefusedError(
+          'host-in-use',
+          `Cannot remove host ${name}, which has a replica of group ${group.name} (${this.load.get(name)} in total)`,
+        )
   }
 
   /** @throws RefusedError if a group on that host would have no quorum without it, before or after its current move */

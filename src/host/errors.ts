@@ -14,7 +14,9 @@ export class GroupError extends RaftError {
    * - `unknown-host`: a host is not a member of the cluster.
    * - `moving`: the host is still removing an earlier replica of the group.
    * - `move-failed`: a new replica has failed or made no progress, so the move was undone. The message gives the cause.
-   * - `host-in-use`: the host has a replica that the request requires it not to have, or one that `leave` cannot move.
+   * - `already-hosted`: the destination of a move has a replica of the group.
+   * - `no-quorum`: `leave` cannot move a replica, because its group has no leader.
+   * - `no-spare-host`: `leave` cannot move a replica, because no other host can take it.
    */
   readonly reason:
     | 'exists'
@@ -26,7 +28,9 @@ export class GroupError extends RaftError {
     | 'unknown-host'
     | 'moving'
     | 'move-failed'
-    | 'host-in-use'
+    | 'already-hosted'
+    | 'no-quorum'
+    | 'no-spare-host'
   /** For `not-hosted` and `stopped`, the other hosts that have a replica of the group. Otherwise empty. */
   readonly hosts: readonly string[]
   /** The request was not applied and never will be. */

@@ -1,7 +1,7 @@
 /** Carries out the calls that create, delete and move groups, and that remove hosts. `RaftHost` documents them. */
 
 import { argumentError, OptionsError } from '../core/errors.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import { OutcomeUnknownError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import {
   callOptionNames,
@@ -171,16 +171,9 @@ export class GroupAdmin {
     const context = this.#member.beginRequest(options)
     await this.#member.reads.barrier('linearizable', context)
     const { id } = this.#client.findHost(name)
-    this.#assertUnused(name)
-    try {
-      await this.#member.admin.changeMembership({ remove: id }, null, context)
-    } catch (error) {
-      if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
-      // A replica may have been placed on the host in the meantime.
-      await this.#member.reads.barrier('linearizable', context)
-      this.#assertUnused(name)
-      throw error
-    }
+    // The leader checks this too, but it pauses all proposals of the catalog to do so.
+    this.#catalog.assertUnused(name)
+    await this.#member.admin.changeMembership({ remove: id }, null, context)
   }
 
   async #restore({ name, id }: Group, backup: NonNullable<CreateGroupOptions['backup']>): Promise<GroupInfo> {
@@ -247,16 +240,6 @@ export class GroupAdmin {
       null,
       'Check `groups()`',
     )
-  }
-
-  #assertUnused(name: string): void {
-    for (const group of this.#catalog.load.has(name) ? this.#catalog.groups.values() : [])
-      if (group.replicas.some(({ host }) => host.name === name))
-        throw new GroupError(
-          'host-in-use',
-          `Cannot remove host ${name}, which has a replica of group ${group.name} (${this.#catalog.load.get(name)} in total)`,
-          'Call `leave` on that host, or move its replicas with `moveReplica` first',
-        )
   }
 
   #defaultHosts(): readonly string[] {

@@ -186,7 +186,7 @@ export class Mover {
       if (successor !== null) return void (await admin.transferAsLeader(successor, context))
       // A draining host refuses a transfer, but still takes part in an election.
       if (!staying.every((id) => view.isActive(id)))
-        throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
+        throw new RefusedError('transferee-not-ready', 'No remaining replica can take over as leader')
     }
     // A replica cannot release its locks once it has been removed.
     const active = leaving.filter((id) => id === self || view.isActive(id))

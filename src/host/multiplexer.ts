@@ -312,7 +312,10 @@ export class Multiplexer {
     if (link === null || host === undefined)
       throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
     if (this.#catalog?.checkIncarnation(peer, incarnation) === false)
-      throw new RefusedError('no-leader', `Host ${this.#options.name} knows another process of host ${host}`)
+      throw new RefusedError(
+        'unknown-sender',
+        `Host ${this.#options.name} knows another process of host ${host}`,
+      )
     if (request.type === 'balance' || request.type === 'positions')
       return encodeResponse(await this.#answer(request))
     const [payload = new Uint8Array()] = payloads

@@ -1,7 +1,6 @@
 /** Starts the catalog's node, and creates the parts of a host, each from those before it. */
 
 import { OptionsError } from '../core/errors.ts'
-import { RefusedError } from '../node/api/errors.ts'
 import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import { type CatalogNode, type Embedding, emptyMembership, startCatalogNode } from '../node/embedding.ts'
@@ -63,8 +62,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
     assertCanRemove(name: string, isRevoked: boolean): void {
       const isUp = ({ id }: HostRef): boolean =>
         host !== null && (id === host.member.config.id || host.member.view.isActive(id))
-      if (isRevoked) return catalog.assertQuorumsWithout(name, isUp)
-      if (catalog.load.has(name)) throw new RefusedError('invalid-conf-change', `Host ${name} has replicas`)
+      if (isRevoked) catalog.assertQuorumsWithout(name, isUp)
+      else catalog.assertUnused(name)
     },
   }
   const member = await startCatalogNode(catalogConfig, input, embedding, (assigned, parts) => {

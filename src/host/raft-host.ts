@@ -232,7 +232,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first. Of this
    * call and a concurrent one that places a replica on the host, at most one succeeds.
-   * @throws GroupError (`unknown-host`, `host-in-use`)
+   * @throws GroupError (`unknown-host`) if no host has the name
+   * @throws RefusedError (`host-in-use`) if the host has replicas
    */
   removeHost(name: string, options: CallOptions = {}): Promise<void> {
     return this.#parts.admin.removeHost(name, options)
@@ -259,7 +260,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * Moves this host's replicas to the other hosts, leaves the cluster like {@link RaftNode.leave}, and stops. Each group
    * keeps its number of replicas. Once it resolves, the machine may be switched off. After a failure the host keeps running.
    * The timeout is 10 minutes by default.
-   * @throws GroupError (`host-in-use`) if a group has no quorum or no other host to move to. Nothing has moved then
+   * @throws GroupError (`no-quorum`, `no-spare-host`) if a replica cannot be moved. Nothing has moved then
    * @throws OutcomeUnknownError if the moves are not complete in time. They continue
    * @example
    * ```ts

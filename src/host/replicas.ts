@@ -513,7 +513,7 @@ export class Replicas {
 
   readonly #assertCanLead = (): void => {
     if (this.isDraining)
-      throw new RefusedError('invalid-transferee', `Host ${this.#options.name} is draining`)
+      throw new RefusedError('transferee-not-ready', `Host ${this.#options.name} is draining`)
   }
 
   async #createStateMachine({ group, id }: LocalReplica): Promise<AnyStateMachine> {

@@ -77,7 +77,7 @@ export class Rereplicator {
 
   /** Moves this host's replicas away, and takes it out of the cluster. See `RaftHost.leave`. */
   async leave(context: RequestContext): Promise<void> {
-    const { catalog, member } = this.#client
+    const { member } = this.#client
     this.#balancer.leaveCalls++
     try {
       for (;;) {
@@ -89,10 +89,9 @@ export class Rereplicator {
         try {
           return await member.leave(context)
         } catch (error) {
-          if (!(error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
-          // A replica may have been placed on this host in the meantime.
+          if (!(error instanceof RefusedError && error.reason === 'host-in-use')) throw error
+          // A replica has been placed on this host in the meantime. The next round must see it.
           await member.reads.barrier('linearizable', context)
-          if (!catalog.load.has(member.config.name as string)) throw error
         }
       }
     } finally {
@@ -117,14 +116,16 @@ export class Rereplicator {
       )
       // A group without a leader may only be holding an election.
       const obstacle = blocked.find(({ problem }) => problem !== 'has no leader' || clock.now() >= electedAt)
-      if (obstacle !== undefined && !hasMoved)
-        throw new GroupError(
-          'host-in-use',
-          `Host ${name} cannot leave, because group ${obstacle.group} ${obstacle.problem}`,
-          obstacle.problem === 'has no leader'
-            ? 'Start a majority of its replicas, or delete it'
-            : 'Start another host, or reduce the number of its replicas with `setReplicas`',
-        )
+      if (obstacle !== undefined && !hasMoved) {
+        const problem = `Host ${name} cannot leave, because group ${obstacle.group} ${obstacle.problem}`
+        throw obstacle.problem === 'has no leader'
+          ? new GroupError('no-quorum', problem, 'Start a majority of its replicas, or delete it')
+          : new GroupError(
+              'no-spare-host',
+              problem,
+              'Start another host, or reduce the number of its replicas with `setReplicas`',
+            )
+      }
       hasMoved ||= blocked.length === 0
       if (hasMoved) await this.#record(moves, context)
       const nextAt = clock.now() + electionTimeoutMs

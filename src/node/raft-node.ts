@@ -138,7 +138,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
    * @throws VersionError if the cluster has activated a later version than that of the state machine
-   * @throws WipedNodeError if a node with an `id` has already stopped with this error on this storage
+   * @throws RaftError (`ERR_INITIAL_STATE`) if an initial member restarts with another initial state before it has stored one
+   * @throws LogLostError if a node with an `id` has already stopped with this error on this storage
    */
   static start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
@@ -361,7 +362,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const context = this.#begin(options)
     if (typeof target === 'string') await this.#node.reads.barrier('linearizable', context)
     const id =
-      target === undefined ? null : resolveMember(this.#node.applier.membership, target, 'invalid-transferee')
+      target === undefined ? null : resolveMember(this.#node.applier.membership, target, 'not-a-voter')
     return this.#node.admin.transferLeadership(id, context)
   }
 

@@ -175,7 +175,7 @@ export class AdminService {
           type,
         )
       if (this.member === null)
-        throw new RefusedError('no-leader', `${this.#name} is still loading its data or joining its cluster`)
+        throw new RefusedError('starting', `${this.#name} is still loading its data or joining its cluster`)
       // The default logger omits `info`.
       if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })
       const result = await handler.run(this.member, args as never, { timeoutMs, signal }, call)

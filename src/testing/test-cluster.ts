@@ -1,11 +1,11 @@
-import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { argumentError, describeValue, OptionsError, RaftError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, isObject } from '../core/validate.ts'
 import type { MachineCall } from '../machines/call.ts'
 import type { Machines } from '../machines/definition.ts'
 import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { systemClock } from '../node/util/clock.ts'
-import { RefusedError, StateMismatchError } from '../node/api/errors.ts'
+import { RefusedError } from '../node/api/errors.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { RaftNode } from '../node/raft-node.ts'
@@ -60,7 +60,7 @@ export interface TestCluster<
   /**
    * Stops all nodes. If the state machine has a `checksum`, as `machines` do, it then compares the nodes that were running and
    * have applied the same commands.
-   * @throws StateMismatchError if their states differ
+   * @throws RaftError (`ERR_CONFORMANCE`) if their states differ
    * @throws the error of `checksum`, such as that for a class instance in the state of a machine
    */
   stop(): Promise<void>
@@ -205,7 +205,8 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       const other = checksums.get(key) ?? { name, checksum }
       checksums.set(key, other)
       if (other.checksum !== checksum)
-        throw new StateMismatchError(
+        throw new RaftError(
+          'ERR_CONFORMANCE',
           `The states of ${other.name} and ${name} differ at index ${appliedIndex}`,
           'Look for a command that reads a clock, a random number or outside data, or a query that changes the state. `simulate` shows the first command that differs',
         )
@@ -235,7 +236,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
         }
         await new Promise<void>((resolve) => clock.setTimer(heartbeatIntervalMs, resolve))
       } while (clock.now() < deadline)
-      throw new RefusedError('no-leader', `The cluster has had no leader for ${timeoutMs} ms`)
+      throw new RefusedError('timeout', `The cluster has had no leader for ${timeoutMs} ms`)
     },
     async stopNode(name) {
       await slotOf(name).node?.stop({ transfer: false })

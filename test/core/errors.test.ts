@@ -32,7 +32,7 @@ const errors = [
   [new MessageError('ERR_LOCAL_MESSAGE', 'Summary', 'Fix', 1), 'MessageError', 'ERR_LOCAL_MESSAGE'],
   [new ConfChangeError('not-joint', null), 'ConfChangeError', 'ERR_CONF_CHANGE'],
   [new ReadyMisuseError('Summary', 'Fix'), 'ReadyMisuseError', 'ERR_READY_MISUSE'],
-  [new LogLostError(9, 5), 'LogLostError', 'ERR_LOG_LOST'],
+  [new LogLostError('Summary', 9), 'LogLostError', 'ERR_LOG_LOST'],
   [new StorageError('Summary', 3, new Error('boom')), 'StorageError', 'ERR_STORAGE'],
   [new InvariantError('something holds'), 'InvariantError', 'ERR_INVARIANT'],
 ] as const
@@ -71,18 +71,11 @@ describe('error details', () => {
     expect(new OptionsError('preVote', 'true or false', 1, 'Do this').message).toMatch(/Do this$/)
   })
 
-  test('LogLostError reports the commit and last indexes', () => {
-    const error = new LogLostError(9, 5)
-    expect(error.message).toMatch(/up to 9, but its log ends at 5/)
-    expect([error.commit, error.lastIndex]).toEqual([9, 5])
-  })
-
   test.each([
     'already-joint',
     'not-joint',
     'no-voters-before',
     'no-voters-left',
-    'simple-in-joint',
     'more-than-one-voter',
   ] as const)('ConfChangeError describes the rule %s', (rule) => {
     const error = new ConfChangeError(rule, 'x')

@@ -499,12 +499,7 @@ const invalidEnvelopes: readonly Row[] = [
       { code: 'ERR_UNKNOWN_PEER' },
     ],
   ),
-  [
-    'MsgProp without entries',
-    malformed('MsgProp', { entries: [] }),
-    /at least one entry/,
-    { code: 'ERR_EMPTY_PROPOSAL' },
-  ],
+  ['MsgProp without entries', malformed('MsgProp', { entries: [] }), /at least one entry/],
   [
     'MsgProp with string data',
     malformed('MsgProp', { entries: [{ type: 'EntryNormal', data: 'x' }] }),

@@ -529,7 +529,7 @@ const proposalRows: readonly Row[] = [
     {
       act: ({ node }) => node.proposeBatch([]),
       error: UsageError,
-      code: 'ERR_EMPTY_PROPOSAL',
+      code: 'ERR_INVALID_ARGUMENT',
       pattern: /at least one entry, got none/,
     },
   ],

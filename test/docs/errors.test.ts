@@ -36,3 +36,10 @@ test('the error reference explains each reason for an unknown outcome', () => {
   for (const reason of union('src/node/api/errors.ts', /class OutcomeUnknownError .*?readonly reason:/))
     expect(page).toMatch(new RegExp(`ERR_OUTCOME_UNKNOWN.*\`${reason}\``))
 })
+
+test('each row of the error reference describes one name, and says whether a retry can help', () => {
+  const rows = page.match(/^\| `.*(?=\n(?!\|---))/gm) ?? []
+  expect(rows).not.toEqual([])
+  for (const row of rows)
+    expect(row).toMatch(/^\| `[\w-]+`(<br>`\w+Error`)? \| [^|]+ \| (Yes|No|See)\b[^|]* \|$/)
+})

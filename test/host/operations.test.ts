@@ -49,7 +49,7 @@ describe('moving replicas', () => {
     const [, b] = await cluster.bootstrap(groupNames(3))
     await cluster.start('d')
     cluster.crash('a')
-    await expect(b.removeHost('a')).rejects.toMatchObject({ reason: 'host-in-use' })
+    await expect(b.removeHost('a')).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'host-in-use' })
     await Promise.all(groupNames(3).map((name) => b.moveReplica(name, { from: 'a', to: 'd' })))
     await b.removeHost('a')
     expect(b.hosts().map(({ name }) => name)).toEqual(['b', 'c', 'd'])
@@ -180,7 +180,9 @@ describe('moving replicas', () => {
     await a.createGroup('h')
     await expect(a.moveReplica('g', { from: 'b', to: 'c' })).rejects.toMatchObject({ reason: 'not-hosted' })
     await expect(a.moveReplica('g', { from: 'z', to: 'a' })).rejects.toMatchObject({ reason: 'unknown-host' })
-    await expect(a.moveReplica('h', { from: 'a', to: 'b' })).rejects.toMatchObject({ reason: 'host-in-use' })
+    await expect(a.moveReplica('h', { from: 'a', to: 'b' })).rejects.toMatchObject({
+      reason: 'already-hosted',
+    })
     await expect(a.setReplicas('g', [])).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
     await expect((await a.group('h')).changeMembership({ remove: 'b' })).rejects.toThrow(/setReplicas/)
   })

@@ -370,7 +370,12 @@ describe('leave', () => {
     const [a, b] = await cluster.bootstrap(groupNames(3))
     await a.createGroup('sole', { hosts: ['a'] })
     await (await a.group('sole')).propose('x')
-    await expect(a.leave()).rejects.toThrow(/cannot leave, because group g0 has no other host to move to/)
+    await expect(a.leave()).rejects.toMatchObject({
+      reason: 'no-spare-host',
+      message: expect.stringContaining(
+        'cannot leave, because group g0 has no other host to move to',
+      ) as string,
+    })
     expect(placement(a).at(-1)).toBe('a')
     await add(cluster, 'd')
     const left = a.leave()
@@ -383,12 +388,22 @@ describe('leave', () => {
     expect(await cluster.leader('sole')?.read(null)).toEqual(['x'])
   })
 
+  hostTest('is refused for the only host', async (cluster) => {
+    const [a, b, c] = await cluster.bootstrap()
+    await b.leave()
+    await c.leave()
+    await expect(a.leave()).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'no-voters-left' })
+  })
+
   hostTest('is refused if a group has no quorum', async (cluster) => {
     const [a, b] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a', 'b'] })
     await b.stopGroup('g')
     await cluster.sleep(3000)
-    await expect(a.leave()).rejects.toThrow(/group g has no leader/)
+    await expect(a.leave()).rejects.toMatchObject({
+      reason: 'no-quorum',
+      message: expect.stringContaining('group g has no leader') as string,
+    })
     expect([placement(a), a.health()]).toEqual([['ab'], 'ready'])
   })
 })

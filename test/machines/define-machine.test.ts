@@ -156,7 +156,10 @@ test('the test cluster reports a command that is not deterministic', async () =>
   })
   const cluster = await startTestCluster({ machines: { bad } })
   await (await cluster.leader()).machines.bad.add()
-  await expect(cluster.stop()).rejects.toThrow('The states of node-1 and node-2 differ')
+  await expect(cluster.stop()).rejects.toMatchObject({
+    code: 'ERR_CONFORMANCE',
+    message: expect.stringContaining('The states of node-1 and node-2 differ') as string,
+  })
   expect(cluster.nodes).toEqual([])
 })
 

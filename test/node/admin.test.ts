@@ -99,7 +99,7 @@ describe('changeMembership', () => {
     await cluster.sleep(400)
     expect(await outcomeOf(leader.changeMembership({ remove: 2 }))).toBe('quorum-at-risk')
     for (const remove of [3, 2]) await leader.changeMembership({ remove })
-    expect(await outcomeOf(leader.changeMembership({ remove: 1 }))).toBe('invalid-conf-change')
+    expect(await outcomeOf(leader.changeMembership({ remove: 1 }))).toBe('no-voters-left')
   })
 
   clusterTest('confIndex survives a restart from a snapshot', async (cluster) => {
@@ -263,8 +263,9 @@ describe('transferLeadership', () => {
     const leader = await cluster.bootstrap(3)
     await cluster.join(4, 'learner')
     cluster.network.isolate(3)
-    for (const target of [3, 4, 9])
-      expect(await outcomeOf(leader.transferLeadership(target))).toBe('invalid-transferee')
+    expect(await outcomeOf(leader.transferLeadership(3))).toBe('transferee-not-ready')
+    for (const target of [4, 9])
+      expect(await outcomeOf(leader.transferLeadership(target))).toBe('not-a-voter')
     expect(await leader.transferLeadership()).toBe(2)
   })
 
@@ -274,7 +275,7 @@ describe('transferLeadership', () => {
     await cluster.until(() =>
       leader.status().progress.every(({ match }) => match === leader.status().lastIndex),
     )
-    expect(await outcomeOf(leader.transferLeadership(2))).toBe('invalid-transferee')
+    expect(await outcomeOf(leader.transferLeadership(2))).toBe('transferee-not-ready')
     expect(await leader.transferLeadership()).toBe(3)
   })
 
@@ -283,7 +284,7 @@ describe('transferLeadership', () => {
     stallDisk(cluster.host(2))
     await leader.propose('a')
     await cluster.sleep(200)
-    expect(await outcomeOf(leader.transferLeadership(2))).toBe('invalid-transferee')
+    expect(await outcomeOf(leader.transferLeadership(2))).toBe('transferee-not-ready')
     expect(await leader.transferLeadership()).toBe(3)
   })
 

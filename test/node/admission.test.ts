@@ -312,7 +312,7 @@ clusterTest(
     const start = cluster.time.now
     for (const _ of range(30)) await fill(leader, 10)
     expect(cluster.time.now - start).toBeLessThan(200)
-    expect(await outcomeOf(leader.transferLeadership(3))).toBe('invalid-transferee')
+    expect(await outcomeOf(leader.transferLeadership(3))).toBe('transferee-not-ready')
   },
 )
 

@@ -252,8 +252,8 @@ describe('leave', () => {
   clusterTest('if all members leave at once, the last one is refused', async (cluster) => {
     await bootstrap(cluster, 4)
     const outcomes = await Promise.all(cluster.ids.map((host) => outcomeOf(cluster.node(host).leave())))
-    expect(outcomes.toSorted()).toEqual(['invalid-conf-change', 'ok', 'ok', 'ok'])
-    expect(await cluster.converged([outcomes.indexOf('invalid-conf-change') + 1])).toEqual(['a'])
+    expect(outcomes.toSorted()).toEqual(['no-voters-left', 'ok', 'ok', 'ok'])
+    expect(await cluster.converged([outcomes.indexOf('no-voters-left') + 1])).toEqual(['a'])
   })
 })
 

@@ -76,14 +76,16 @@ clusterTest('any truncation or changed byte is refused, and the storage stays em
   await node.propose('a')
   const backup = await concatChunks(node.backup())
   const storage = new MemStorage()
-  const damaged = range(backup.length).flatMap((i) => [
-    backup.subarray(0, i),
-    backup.with(i, (backup[i] as number) ^ 1),
-  ])
-  for (const bytes of [...damaged, Uint8Array.of(...backup, 0)])
-    expect(
-      await rejectionOf(restoreBackup(storage, { backup: bytes, clock: cluster.host(1).clock })),
-    ).toMatchObject({ code: 'ERR_BACKUP' })
+  const errorOf = (bytes: Uint8Array) =>
+    rejectionOf(restoreBackup(storage, { backup: bytes, clock: cluster.host(1).clock }))
+  const versionOffset = 'QRTB'.length
+  for (const i of range(backup.length)) {
+    expect(await errorOf(backup.subarray(0, i))).toMatchObject({ code: 'ERR_BACKUP' })
+    expect(await errorOf(backup.with(i, (backup[i] as number) ^ 1))).toMatchObject({
+      code: i === versionOffset ? 'ERR_UNSUPPORTED_FORMAT' : 'ERR_BACKUP',
+    })
+  }
+  expect(await errorOf(Uint8Array.of(...backup, 0))).toMatchObject({ code: 'ERR_BACKUP' })
   expect(storage.lastIndex()).toBe(0)
   await expect(restore(cluster, 2, backup.subarray(0, -1))).rejects.toThrow('truncated')
   expect(cluster.host(2).snapshotFiles).toEqual([])

@@ -78,7 +78,7 @@ describe('initial states', () => {
       cluster.host(1).machine.snapshot = () => new Promise(() => {})
       await cluster.start(2)
       await cluster.until(() => cluster.node(1).status().clusterId !== null)
-      await expect(cluster.restart(1, { machine })).rejects.toMatchObject({ code: 'ERR_STATE_MISMATCH' })
+      await expect(cluster.restart(1, { machine })).rejects.toMatchObject({ code: 'ERR_INITIAL_STATE' })
       await cluster.restart(1)
       expect(await cluster.converged()).toEqual([])
     },

@@ -1,4 +1,4 @@
-import { MemNetwork, MemStorage, MemTransport, WipedNodeError } from 'quorate'
+import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate'
 import { expect, test } from 'vitest'
 import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
 import { Identity } from '../../src/node/cluster/identity.ts'
@@ -38,8 +38,8 @@ test.each(['before', 'after'])(
     const early = order === 'before' && handshake.receive(1, hello, emptyMembership)
     const joined = handshake.join(cluster)
     const late = order === 'after' && handshake.receive(1, hello, emptyMembership)
-    await expect(joined).rejects.toBeInstanceOf(WipedNodeError)
+    await expect(joined).rejects.toBeInstanceOf(LogLostError)
     await Promise.all([early, late])
-    await expect(Identity.open(standalone(options))).rejects.toBeInstanceOf(WipedNodeError)
+    await expect(Identity.open(standalone(options))).rejects.toBeInstanceOf(LogLostError)
   },
 )

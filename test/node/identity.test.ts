@@ -1,4 +1,4 @@
-import { MemStorage, type NodeId, WipedNodeError } from 'quorate'
+import { MemStorage, type NodeId, LogLostError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { clusterTest, TestCluster } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, recordRequests, rejectionOf, track } from './helpers.ts'
@@ -195,7 +195,7 @@ describe('wiped storage', () => {
         cluster.wipe(3)
         await cluster.restart(2)
         await cluster.start(3, { bootstrap })
-        expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
+        expect(await cluster.failure(3)).toBeInstanceOf(LogLostError)
         expect(cluster.host(3).storage.hardState()).toBeNull()
       },
     )
@@ -210,7 +210,7 @@ describe('wiped storage', () => {
         await cluster.failure(id)
       }
       cluster.crash(1)
-      for (const id of [2, 3]) await expect(cluster.restart(id)).rejects.toThrow(WipedNodeError)
+      for (const id of [2, 3]) await expect(cluster.restart(id)).rejects.toThrow(LogLostError)
     },
   )
 
@@ -222,7 +222,7 @@ describe('wiped storage', () => {
     cluster.intercept = ({ from, to }, send) =>
       from === 1 || to === 1 ? cluster.sleep(200).then(send) : send()
     await startAll(cluster, [2, 3])
-    expect(await cluster.failure(2)).toBeInstanceOf(WipedNodeError)
+    expect(await cluster.failure(2)).toBeInstanceOf(LogLostError)
     expect(await cluster.converged()).toEqual(['a'])
   })
 
@@ -236,7 +236,7 @@ describe('wiped storage', () => {
       await cluster.converged()
       cluster.wipe(3)
       await Promise.all([1, 2, 3].map((id) => cluster.restart(id)))
-      expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
+      expect(await cluster.failure(3)).toBeInstanceOf(LogLostError)
     },
   )
 
@@ -248,7 +248,7 @@ describe('wiped storage', () => {
       if (source === 'snapshot') for (const id of [1, 2, 3]) await cluster.node(id).snapshot()
       cluster.wipe(4)
       await Promise.all([1, 2, 3, 4].map((id) => cluster.restart(id)))
-      expect(await cluster.failure(4)).toBeInstanceOf(WipedNodeError)
+      expect(await cluster.failure(4)).toBeInstanceOf(LogLostError)
       await cluster.node(1).changeMembership({ remove: 4 })
       await cluster.join(5)
     })

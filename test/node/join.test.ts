@@ -167,7 +167,7 @@ clusterTest('members are given by name', async (cluster) => {
   await leader.changeMembership({ remove: 'n3' })
   expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n4 voter host-4'])
   await expect(leader.changeMembership({ remove: 'n3' })).rejects.toThrow('No member is named "n3"')
-  expect(await outcomeOf(leader.transferLeadership('n3'))).toBe('invalid-transferee')
+  expect(await outcomeOf(leader.transferLeadership('n3'))).toBe('not-a-voter')
 })
 
 clusterTest('the storage of another member is refused', async (cluster) => {

@@ -45,7 +45,7 @@ describe('errors', () => {
   })
 
   test.each([
-    [{ mayHaveArrived: false }, 'no-leader'],
+    [{ mayHaveArrived: false }, 'unreachable'],
     [{ mayHaveArrived: true }, 'OutcomeUnknownError'],
     [{}, 'OutcomeUnknownError'],
   ])('a transport error with %j ends with %s', async (fields, outcome) => {

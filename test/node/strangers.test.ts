@@ -49,7 +49,9 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       ...position,
     })
     const snapshot = { type: 'snapshot', transfer: 1, term: term + 1, index: 9, offset: 0, last: null }
-    expect(await respond(cluster, to, snapshot)).toContain('is not known as a member')
+    expect(await respond(cluster, to, snapshot)).toMatch(
+      /is not known as a member","reason":"unknown-sender"/,
+    )
     const { cluster: identity } = JSON.parse(Buffer.from(storage.metadata() ?? []).toString()) as {
       cluster: object
     }

@@ -88,7 +88,7 @@ test('rejects `leader` without a quorum, and an unknown name', async () => {
   const cluster = await startTestCluster({ stateMachine: counter, size: 1, timeoutMs: 300 })
   onTestFinished(() => cluster.stop())
   await cluster.stopNode('node-1')
-  await expect(cluster.leader()).rejects.toMatchObject({ reason: 'no-leader' })
+  await expect(cluster.leader()).rejects.toMatchObject({ reason: 'timeout' })
   await expect(cluster.restartNode('node-2')).rejects.toThrow('The cluster has no node "node-2"')
   expect(() => cluster.network.isolate('node1')).toThrow('The cluster has no node "node1"')
   expect(() => cluster.network.cut('node-1', 2)).toThrow('The cluster has no node 2')

@@ -26,7 +26,7 @@ export function confChangeHandler(): Handler {
       progress.reconfigure(config, step.fresh, Math.max(lastIndex, 1), true)
       return `${describeConfig(config)}\n${describeProgressMap(progress.all.map(toProgressView))}`
     } catch (error) {
-      return errorText(error)
+      return errorText(error, command.command)
     } finally {
       lastIndex++
     }

@@ -27,14 +27,17 @@ const byRule: Readonly<Record<ConfChangeRule, string>> = {
   'not-joint': "can't leave a non-joint config",
   'no-voters-before': "can't make a zero-voter config joint",
   'no-voters-left': 'removed all voters',
-  'simple-in-joint': "can't apply simple config change in joint config",
   'more-than-one-voter': 'more than one voter changed without entering joint config',
 }
 
-/** Returns the script output for an error. */
-export function errorText(error: unknown): string {
+/** Returns the script output for an error of `command`. */
+export function errorText(error: unknown, command?: string): string {
   if (error instanceof CommandError) return error.message
-  if (error instanceof ConfChangeError) return byRule[error.rule]
+  // etcd/raft has two messages for the rule `already-joint`.
+  if (error instanceof ConfChangeError)
+    return error.rule === 'already-joint' && command === 'simple'
+      ? "can't apply simple config change in joint config"
+      : byRule[error.rule]
   const etcdMessage =
     error instanceof OptionsError
       ? byOption.get(error.option)

@@ -48,7 +48,7 @@ export const requiredCoverage = [
   'proposal dropped: no-leader',
   'proposal dropped: overloaded',
   'proposal dropped: transferring',
-  'proposal dropped: forwarding-disabled',
+  'proposal dropped: not-leader',
   'inflight window full',
 
   // Snapshots (§7).
@@ -76,7 +76,7 @@ export const requiredCoverage = [
   'response from an ended replication session ignored',
   'invalid membership change skipped',
   'membership change refused: conf-change-in-progress',
-  'membership change refused: still-joint',
+  'membership change refused: already-joint',
 
   // Reads and clients (§8, thesis §6.4).
   'read waits for its index',

@@ -325,14 +325,14 @@ const reasonLabels: Readonly<Record<string, string>> = {
   'in-progress': 'the transfer is already in progress',
   // Proposals and reads
   'no-leader': 'there is no leader',
-  'forwarding-disabled': 'it is not the leader, and forwarding is disabled',
+  'not-leader': 'it is not the leader, and forwarding is disabled',
   transferring: 'a leadership transfer is in progress',
   overloaded: 'too many entries are uncommitted',
   removed: 'it is no longer a member',
   'leadership-lost': 'it is no longer the leader',
   // Membership changes
   'conf-change-in-progress': 'another change is not applied yet',
-  'still-joint': 'the cluster must leave the joint configuration first (§6)',
+  'already-joint': 'the cluster must leave the joint configuration first (§6)',
   'not-joint': 'the configuration is not joint',
   'invalid-conf-change': 'the resulting configuration would be invalid',
   // Simulator

@@ -29,7 +29,7 @@ export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[
 
 /** Applies changes that add or remove one voter at most, so that old and new majorities overlap (thesis §4.1). */
 export function simple(config: ConfState, changes: readonly ConfChangeSingle[]): ConfigStep {
-  if (isJoint(config)) throw new ConfChangeError('simple-in-joint', changes)
+  if (isJoint(config)) throw new ConfChangeError('already-joint', changes)
   const step = applyChanges(config, changes, config.autoLeave)
   const before = config.voters
   const after = step.config.voters

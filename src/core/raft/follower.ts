@@ -58,7 +58,7 @@ export function stepFollower(raft: Raft, self: Follower, m: RoleMessage): DropRe
 /** Forwards a proposal to the leader (§8). The leader sends no response. */
 function forwardProposal(raft: Raft, self: Follower, m: MsgProp): DropReason | null {
   const dropped =
-    self.leader === null ? 'no-leader' : raft.options.disableProposalForwarding ? 'forwarding-disabled' : null
+    self.leader === null ? 'no-leader' : raft.options.disableProposalForwarding ? 'not-leader' : null
   if (dropped === null)
     raft.outbox.send({ type: 'MsgProp', from: m.from, to: self.leader as number, entries: m.entries })
   else trace(raft, { type: 'proposalDropped', reason: dropped })

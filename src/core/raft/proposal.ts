@@ -122,7 +122,7 @@ function confChangeRefusal(
   // nodes that have applied both form {3,4,5}. `pendingConfIndex` also covers changes from a previous leader.
   if (pendingConfIndex > raft.log.applied) return 'conf-change-in-progress'
   const leavesJoint = change === null || (change.version === 2 && change.changes.length === 0)
-  if (isJoint(raft.config) && !leavesJoint) return 'still-joint'
+  if (isJoint(raft.config) && !leavesJoint) return 'already-joint'
   if (!isJoint(raft.config) && leavesJoint) return 'not-joint'
   // No other change is pending, so this one will apply to the current configuration. Validate it with a dry run.
   try {

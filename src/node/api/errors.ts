@@ -3,14 +3,12 @@
  * safe to retry, and a request with an unknown outcome is not.
  */
 
-import { describeCause, isRaftError, RaftError } from '../../core/errors.ts'
+import { describeCause, isRaftError, LogLostError, RaftError } from '../../core/errors.ts'
 import type { Status } from '../../core/status.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 
 /** The reason for a {@link RefusedError}. */
 export type RefusalReason =
-  /** No leader is known. An election may be in progress. */
-  | 'no-leader'
   /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
   | 'not-leader'
   /** The request could not complete within its timeout at the current throughput, or too many requests are waiting. */
@@ -27,10 +25,16 @@ export type RefusalReason =
   | 'learner-behind'
   /** The change is not valid for the current configuration. */
   | 'invalid-conf-change'
+  /** The change would remove the last voter. */
+  | 'no-voters-left'
+  /** The host to remove has replicas. */
+  | 'host-in-use'
   /** The new configuration would not have a quorum of recently active voters. */
   | 'quorum-at-risk'
-  /** The target of a leadership transfer cannot become leader. */
-  | 'invalid-transferee'
+  /** The target of a leadership transfer is not a voter. */
+  | 'not-a-voter'
+  /** No target of a leadership transfer has confirmed that it can take over now. */
+  | 'transferee-not-ready'
   /** A member with the same name is running. */
   | 'name-in-use'
   /** The idempotency key was used with a different command. */
@@ -45,19 +49,32 @@ export type RefusalReason =
   | 'timeout'
   /** The signal was aborted before submission. */
   | 'aborted'
+  /** The member is still loading its data or joining its cluster. */
+  | 'starting'
   /** The node is stopping or has stopped. */
   | 'stopped'
   /** The node has been removed from the cluster. */
   | 'removed'
   /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
   | 'shut-out'
+  /** The transport could not deliver the request to a peer. */
+  | 'unreachable'
+  /** The peer does not recognize the sending process as a member of its cluster. */
+  | 'unknown-sender'
+  /** The sender cannot become a member with its kind, credentials or address. */
+  | 'join-rejected'
+  /** The peer does not accept this part of a snapshot, so the transfer must start again. */
+  | 'snapshot-rejected'
 
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
-  'no-leader': 'Check that a quorum of voters is running, then retry',
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',
-  'invalid-transferee': 'Choose an active voter',
+  'no-voters-left': 'Add another voter first',
+  'host-in-use': 'Call `leave` on that host, or move its replicas with `moveReplica` first',
+  'not-a-voter': 'Choose a voter; see members()',
+  'transferee-not-ready': 'Retry later, or choose another voter',
+  'join-rejected': 'Correct the configuration of the joining node',
   'name-in-use': 'Choose another name, or stop that member first',
   'idempotency-key-reused':
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
@@ -72,9 +89,10 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   removed: 'Stop this node, and send the request to a member',
 }
 
-/** Refusals caused by a change of leadership. A later attempt, possibly on another node, can succeed. */
+/** Refusals that show that the request has not reached a working leader. A later attempt, possibly on another node, can succeed. */
 const retryableReasons: ReadonlySet<RefusalReason> = new Set([
-  'no-leader',
+  'unreachable',
+  'unknown-sender',
   'not-leader',
   'leadership-lost',
   'transferring',
@@ -237,22 +255,12 @@ export class ShutdownTimeoutError extends RaftError {
   }
 }
 
-/**
- * Fatal: the storage is empty, but a peer knows this node as an existing member (`ERR_LOG_LOST`). A node that has lost
- * its vote and its acknowledged entries cannot safely rejoin under the same id (thesis §3.8). A node with a `name` takes a
- * new id instead.
- */
-export class WipedNodeError extends RaftError {
-  static override readonly name = 'WipedNodeError'
-
-  constructor(id: NodeId, peer: NodeId) {
-    super(
-      'ERR_LOG_LOST',
-      `The storage of node ${id} is empty, but the peer with id ${peer} knows it as a current or former member`,
-      'Start it on its old storage, or remove it and add it under a new id',
-      id,
-    )
-  }
+/** Returns the error for a node whose storage is empty, although `peer` knows it as a member. */
+export function wipedError(id: NodeId, peer: NodeId): LogLostError {
+  return new LogLostError(
+    `The storage of node ${id} is empty, but the peer with id ${peer} knows it as a current or former member`,
+    null,
+  )
 }
 
 /**

@@ -3,7 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import { WipedNodeError } from '../api/errors.ts'
+import { wipedError } from '../api/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import { randomId } from '../util/clock.ts'
@@ -40,7 +40,7 @@ export class Identity {
   /**
    * Reads the identity, or creates one in an empty storage.
    * @throws OptionsError if the storage belongs to another node, or has a log but no identity
-   * @throws WipedNodeError if an earlier start found that this storage replaces a lost one
+   * @throws LogLostError if an earlier start found that this storage replaces a lost one
    */
   static async open(options: Options): Promise<Identity> {
     const { id, name, storage, random } = options
@@ -48,7 +48,7 @@ export class Identity {
     const hadSeenCluster = hasSeenCluster(metadata)
     // A named node may take another id for as long as it is not part of a cluster.
     if (metadata?.node !== id) metadata = null
-    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy)
+    if (metadata?.wipeReportedBy !== undefined) throw wipedError(id, metadata.wipeReportedBy)
     if ((metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
@@ -162,14 +162,14 @@ export class Identity {
 
   /**
    * Durably makes this node part of a cluster.
-   * @throws WipedNodeError if a peer has reported a wipe in the meantime. The log must then stay empty
+   * @throws LogLostError if a peer has reported a wipe in the meantime. The log must then stay empty
    */
   async join(cluster: Cluster): Promise<void> {
     await this.updateCluster(() => cluster)
     // A report that arrived during the write is queued behind it.
     await this.#updates
     const { node, wipeReportedBy } = this.#metadata
-    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy)
+    if (wipeReportedBy !== undefined) throw wipedError(node, wipeReportedBy)
   }
 
   /** The latest version of the application with which this node would bootstrap a cluster. */

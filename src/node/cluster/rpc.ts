@@ -198,7 +198,7 @@ export class RpcClient {
       const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       throw mayHaveArrived === false
-        ? new RefusedError('no-leader', problem, null, error)
+        ? new RefusedError('unreachable', problem, null, error)
         : new OutcomeUnknownError(problem, error)
     })
     if (payloads.length > 0) await this.#awaitArrival(peer, controller.signal, delivery, timeoutMs / 4)

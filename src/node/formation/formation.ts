@@ -7,8 +7,9 @@
  */
 
 import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
+import { RaftError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { assertVersion, RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
+import { assertVersion, RefusedError, wipedError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, isSameCluster, replicatedState } from '../cluster/cluster-record.ts'
@@ -237,7 +238,7 @@ export class Formation {
     } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
       // The peer is of another kind. Any other failure is transient.
-      if (error instanceof RefusedError && error.reason === 'invalid-conf-change')
+      if (error instanceof RefusedError && error.reason === 'join-rejected')
         this.reportMismatch(peer, withoutFix(error))
       return null
     })
@@ -257,7 +258,7 @@ export class Formation {
     const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
     if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
-    if (verdict.type === 'wiped' && !choosesId) throw new WipedNodeError(id, peer)
+    if (verdict.type === 'wiped' && !choosesId) throw wipedError(id, peer)
     if (verdict.type === 'wiped')
       return this.takeNewId(`node ${peers.nameOf(peer)} knows id ${id} as a current or former member`)
     const haveOneCluster =
@@ -334,7 +335,8 @@ export class Formation {
     if (expected === null || applier.database?.isInitialized === true) return
     const actual = this.#handshake.initialState ?? (await this.#describeInitialState())
     if (actual !== expected)
-      throw new StateMismatchError(
+      throw new RaftError(
+        'ERR_INITIAL_STATE',
         `The initial state of this node (checksum ${actual}) differs from the one that the initial members agreed on (${expected})`,
         'Start the node with its earlier state, or delete its data and let it rejoin',
       )

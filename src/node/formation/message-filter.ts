@@ -74,7 +74,10 @@ export class MessageFilter {
     this.#greet(peer)
     if (applier.membership.removed.has(peer))
       throw new RefusedError('removed', `Node ${peers.nameOf(peer)} has been removed from the cluster`)
-    throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known to be in the same cluster`)
+    throw new RefusedError(
+      'unknown-sender',
+      `Node ${peers.nameOf(peer)} is not known to be in the same cluster`,
+    )
   }
 
   /** Returns whether this node and the peer are both part of the cluster with this fingerprint. */

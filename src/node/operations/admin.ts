@@ -141,7 +141,7 @@ export class Admin {
     try {
       transport.validateAddress?.(id, address)
     } catch (error) {
-      throw this.#refusal('invalid-conf-change', withoutFix(error))
+      throw this.#refusal('join-rejected', withoutFix(error))
     }
     this.#assertNotRemoved(id)
     const namesake = findMember(applier.membership, name)
@@ -239,7 +239,7 @@ export class Admin {
     this.#assertLeader()
     if (target === id) return id
     if (target !== null && !applier.membership.confState.voters.includes(target))
-      throw this.#refusal('invalid-transferee', `Node ${this.#nameOf(target)} is not a voter`)
+      throw this.#refusal('not-a-voter', `Node ${this.#nameOf(target)} is not a voter`)
     const transferee = await tasks.race(
       succession.findTransferee(target === null ? null : [target]),
       context,
@@ -248,13 +248,13 @@ export class Admin {
     this.#assertLeader()
     if (transferee === null)
       throw this.#refusal(
-        'invalid-transferee',
+        'transferee-not-ready',
         `${target === null ? 'Every other voter' : `Node ${this.#nameOf(target)}`} is unreachable, stopping or behind`,
       )
     const { refused } = core.request((raw) => raw.transferLeadership(transferee))
     if (refused !== undefined && refused !== 'in-progress')
       throw this.#refusal(
-        'invalid-transferee',
+        refused === 'not-a-voter' ? refused : 'transferee-not-ready',
         `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
       )
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
@@ -527,7 +527,7 @@ export class Admin {
       if (type === 'AddNode') voters.add(nodeId)
       else if (type !== 'UpdateNode') voters.delete(nodeId)
     }
-    if (voters.size === 0) throw this.#refusal('invalid-conf-change', 'The change removes every voter')
+    if (voters.size === 0) throw this.#refusal('no-voters-left', 'The change removes every voter')
     // The leader may not have heard from every voter since its last quorum check.
     const deadline = clock.now() + 2 * electionTimeoutMs
     const hasQuorum = (): boolean => {

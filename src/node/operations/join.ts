@@ -166,7 +166,7 @@ export async function joinCluster(
       } catch (error) {
         if (
           error instanceof RefusedError &&
-          (error.reason === 'name-in-use' || error.reason === 'invalid-conf-change')
+          ['name-in-use', 'join-rejected', 'invalid-conf-change'].includes(error.reason)
         )
           throw new JoinError(
             error.reason === 'name-in-use' ? error.reason : 'rejected',

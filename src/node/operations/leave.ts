@@ -33,7 +33,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
       const voters = votersAfterLeaving(parts)
       if (voters.length === 0)
         throw new RefusedError(
-          'invalid-conf-change',
+          'no-voters-left',
           `Node ${name ?? self} cannot leave, because it is the only voter and no learner can take over`,
         )
       const change = name === null ? { remove: self } : { evict: self, voters }
@@ -48,7 +48,9 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
   } catch (error) {
     lifecycle.isLeaving = false
     stopHooks.reset()
-    const isDecided = !(error instanceof RefusedError) || error.reason === 'invalid-conf-change'
+    const isDecided =
+      !(error instanceof RefusedError) ||
+      ['no-voters-left', 'host-in-use', 'invalid-conf-change'].includes(error.reason)
     throw isDecided ? error : (doubt ?? error)
   }
 }

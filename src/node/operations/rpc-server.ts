@@ -67,13 +67,13 @@ export class RpcServer {
       throw new RefusedError('removed', `The name ${peerName} has been revoked`)
     // These requests come from nodes that are not part of the cluster yet.
     if ((request.type === 'hello' || request.type === 'join') && request.kind !== kind)
-      throw new RefusedError('invalid-conf-change', `A ${request.kind} cannot join a cluster of ${kind}s`)
+      throw new RefusedError('join-rejected', `A ${request.kind} cannot join a cluster of ${kind}s`)
     if (request.type === 'hello') return formation.handleHello(peer, request.hello)
     if (request.type === 'join') {
       const { name, address, timeoutMs } = request
       // Otherwise, any node with a certificate could take the place of another.
       if (name !== (peerName ?? name))
-        throw new RefusedError('invalid-conf-change', `The credentials of node ${name} are for ${peerName}`)
+        throw new RefusedError('join-rejected', `The credentials of node ${name} are for ${peerName}`)
       return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
     }
     // A report introduces a restarted member whose hello was lost.
@@ -82,7 +82,7 @@ export class RpcServer {
     filter.authorize(peer, fingerprint, incarnation)
     // A leader that has just left asks whether its successors have applied that. The request changes nothing.
     if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))
-      throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known as a member`)
+      throw new RefusedError('unknown-sender', `Node ${peers.nameOf(peer)} is not known as a member`)
     // These requests come from a leader, which a lagging node may not know as a member yet.
     if (request.type === 'snapshot') {
       const message = await snapshots.receive(peer, request, payloads)

@@ -121,11 +121,11 @@ export class Succession {
     timekeeper.learn(index, elapsed)
     assertCanLead()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
-      throw new RefusedError('invalid-transferee', `Node ${peers.nameOf(id)} is waiting for its storage`)
+      throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is waiting for its storage`)
     // If the same command stalls every member, they would otherwise pass leadership around.
     if (applier.stalledMs >= electionTimeoutMs)
       throw new RefusedError(
-        'invalid-transferee',
+        'transferee-not-ready',
         `Node ${peers.nameOf(id)} is waiting for its state machine`,
       )
     backlog.expectTakeover()

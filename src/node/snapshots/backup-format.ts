@@ -10,6 +10,7 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
+import { unsupportedFormatError } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { BackupError } from '../api/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../util/chunks.ts'
@@ -58,6 +59,7 @@ export async function* encodeBackup(
 /**
  * Reads the start of a backup. `data` yields the snapshot data, each chunk after it has been verified.
  * @throws BackupError, also from `data`, if the backup is truncated or corrupt
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has another format version
  */
 export async function decodeBackup(
   backup: Chunks,
@@ -67,7 +69,9 @@ export async function decodeBackup(
   if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== magic)
     throw new BackupError('it is empty, or is not a quorate backup')
   if (prefix.at(-1) !== version)
-    throw new BackupError(`it has format version ${prefix.at(-1)}, and this release reads version ${version}`)
+    throw unsupportedFormatError(
+      `Cannot read the backup: it has format version ${prefix.at(-1)}, and this release reads version ${version}`,
+    )
   const data = readFrames(reader, prefix.length)
   const first = await data.next()
   if (first.done === true) throw new BackupError('it has no contents')

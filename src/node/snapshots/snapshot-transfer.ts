@@ -147,7 +147,7 @@ export class SnapshotReceiver {
     if (offset === 0 && term >= (this.#transfer?.term ?? 0)) this.#begin(peer, id, term, index)
     const transfer = this.#transfer
     if (transfer?.peer !== peer || transfer.id !== id || transfer.offset !== offset)
-      throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
+      throw new RefusedError('snapshot-rejected', 'The snapshot transfer was superseded or has timed out')
     const written = deferred<null>()
     transfer.offset = null
     transfer.next.resolve({ payloads, isLast: last !== null, written })
@@ -207,7 +207,7 @@ export class SnapshotReceiver {
     for (;;) {
       const part = await transfer.next.promise
       if (part === null || this.#transfer !== transfer)
-        throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
+        throw new RefusedError('snapshot-rejected', 'The snapshot transfer was superseded or has timed out')
       transfer.next = deferred()
       slot.progress()
       yield* part.payloads

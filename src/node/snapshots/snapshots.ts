@@ -431,7 +431,7 @@ export class Snapshots {
     if (term < core.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
     if (offset === 0 && writes.snapshots.length > 0)
-      throw new RefusedError('aborted', `Node ${peers.nameOf(id)} is restoring an earlier snapshot`)
+      throw new RefusedError('snapshot-rejected', `Node ${peers.nameOf(id)} is restoring an earlier snapshot`)
     const data = await this.#receiver.receive(peer, request, payloads).catch((err: unknown) => {
       if (!(err instanceof RefusedError))
         log('warn', `could not store a snapshot from node ${peers.nameOf(peer)}: ${describeCause(err)}`, {

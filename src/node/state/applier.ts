@@ -3,7 +3,14 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { payloadSize } from '../../core/entry-size.ts'
-import { ConfChangeError, describeValue, invariant, UsageError } from '../../core/errors.ts'
+import {
+  ConfChangeError,
+  describeCause,
+  describeValue,
+  invariant,
+  unsupportedFormatError,
+  UsageError,
+} from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
 import {
@@ -538,7 +545,10 @@ export class Applier {
     try {
       envelopes = decodeEnvelopes(data)
     } catch (cause) {
-      throw new StateMachineError('apply', cause, { index: state.index, term: state.term })
+      throw unsupportedFormatError(
+        `This version of quorate cannot decode the entry at index ${state.index} (term ${state.term}): ${describeCause(cause)}`,
+        cause,
+      )
     }
     if (envelopes.some(({ operation }) => hasTime(operation))) {
       state.timestamp = Math.max(state.timestamp, timestampOf(data))

@@ -265,7 +265,7 @@ export function isEviction(value: unknown): boolean {
 export function resolveMember(
   membership: Membership,
   reference: NodeId | string,
-  reason: 'invalid-conf-change' | 'invalid-transferee',
+  reason: 'invalid-conf-change' | 'not-a-voter',
 ): NodeId {
   const id = typeof reference === 'string' ? findMember(membership, reference)?.id : reference
   if (id === undefined) throw new RefusedError(reason, `No member is named ${JSON.stringify(reference)}`)

@@ -1,8 +1,8 @@
-import { describeCause, RaftError, type RaftErrorCode } from '../../core/errors.ts'
+import { describeCause, RaftError, type RaftErrorCode, unsupportedFormatFix } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 
 /** The codes of a {@link WalError}. */
-export type WalErrorCode = Extract<RaftErrorCode, `ERR_WAL_${string}`>
+export type WalErrorCode = Extract<RaftErrorCode, `ERR_WAL_${string}` | 'ERR_UNSUPPORTED_FORMAT'>
 
 /** The location of a {@link WalError}. */
 export interface WalErrorLocation {
@@ -18,7 +18,7 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
   ERR_WAL_CORRUPT:
     'No files were changed. Examine the log with `npx quorate inspect DIR`, then replace this member with one that has a new id. `openNode` and `openHost` do that at the next start',
   ERR_WAL_ID_MISMATCH: 'Check the `directory`, `cluster` and `node` options',
-  ERR_WAL_VERSION: 'Run the version of quorate that wrote it, or a later one',
+  ERR_UNSUPPORTED_FORMAT: unsupportedFormatFix,
   ERR_WAL_LOCKED: 'Stop the process that holds the lock, or use another directory',
   ERR_WAL_FULL: 'Nothing was written. Free some disk space and retry',
   ERR_WAL_FAILED:
@@ -31,7 +31,7 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
  *
  * - `ERR_WAL_CORRUPT`: durable data is damaged or missing. No files were changed.
  * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node, or to a host instead of a node or vice versa.
- * - `ERR_WAL_VERSION`: the format version is not supported.
+ * - `ERR_UNSUPPORTED_FORMAT`: the format version is not supported.
  * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
  * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
  * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the same error.

@@ -314,7 +314,7 @@ function readHeader<Content>(
     })
   const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
   if (version !== formatVersion)
-    throw new WalError('ERR_WAL_VERSION', `Expected format version ${formatVersion}, got ${version}`, {
+    throw new WalError('ERR_UNSUPPORTED_FORMAT', `Expected format version ${formatVersion}, got ${version}`, {
       file,
     })
   return read(new ByteReader(bytes.subarray(12)))

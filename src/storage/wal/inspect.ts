@@ -73,7 +73,7 @@ function* inspectManifest(
       if (name.endsWith('.wal') && !known.has(name)) lines.push(`${name}: not in the manifest`)
     return manifest
   } catch (error) {
-    if (error instanceof WalError && error.code === 'ERR_WAL_VERSION') throw error
+    if (error instanceof WalError && error.code === 'ERR_UNSUPPORTED_FORMAT') throw error
     lines.push(`${manifestFile}: DAMAGED: ${describeCause(error)}`)
     return null
   }

@@ -6,7 +6,7 @@ export type TransportErrorCode = Extract<RaftErrorCode, `ERR_TRANSPORT_${string}
 /**
  * An error from the TCP transport. `code` is one of:
  *
- * - `ERR_TRANSPORT_LISTEN`: the transport cannot listen or accept connections.
+ * - `ERR_TRANSPORT_LISTEN`: the transport cannot listen on its address.
  * - `ERR_TRANSPORT_INSECURE`: a non-loopback address was used without `secret`, `tls` or `insecure: true`.
  * - `ERR_TRANSPORT_HANDSHAKE`: the peer has the wrong identity, secret, certificate or protocol.
  * - `ERR_TRANSPORT_CONNECTION`: a connection failed, timed out or delivered an invalid frame.

@@ -98,7 +98,7 @@ export class Listener {
         this.#server.on('error', (cause: Error) =>
           this.#context.report(
             new TransportError(
-              'ERR_TRANSPORT_LISTEN',
+              'ERR_TRANSPORT_CONNECTION',
               `Cannot accept a connection: ${cause.message}`,
               'Check the file descriptor and memory limits',
               { cause },

@@ -76,7 +76,7 @@ describe('a simple change (thesis §4.1)', () => {
     ['replacing a voter', confState(), [add(4), remove(3)], 'more-than-one-voter'],
     ['removing the last voter', confState({ voters: [1] }), [remove(1)], 'no-voters-left'],
     ['demoting the last voter', confState({ voters: [1] }), [addLearner(1)], 'no-voters-left'],
-    ['any change in a joint configuration', joint, [add(5)], 'simple-in-joint'],
+    ['any change in a joint configuration', joint, [add(5)], 'already-joint'],
   ] as const)('rejects %s', (_, config, changes, rule) => {
     expect(() => simple(config, changes)).toThrow(ConfChangeError)
     expect(() => simple(config, changes)).toThrow(expect.objectContaining({ rule, code: 'ERR_CONF_CHANGE' }))

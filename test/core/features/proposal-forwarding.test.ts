@@ -28,8 +28,8 @@ test('with disableProposalForwarding, a follower drops proposals and reports the
   const c = new Cluster({ disableProposalForwarding: true })
   c.elect(1)
 
-  expect(c.propose(2, 'x')).toEqual({ dropped: 'forwarding-disabled' })
-  expect(c.proposeChange(2, confChange('RemoveNode', 3))).toEqual({ dropped: 'forwarding-disabled' })
+  expect(c.propose(2, 'x')).toEqual({ dropped: 'not-leader' })
+  expect(c.proposeChange(2, confChange('RemoveNode', 3))).toEqual({ dropped: 'not-leader' })
   c.stabilize()
 
   expect(c.sentOf('MsgProp')).toEqual([])
@@ -37,7 +37,7 @@ test('with disableProposalForwarding, a follower drops proposals and reports the
     node: 2,
     term: 1,
     type: 'proposalDropped',
-    reason: 'forwarding-disabled',
+    reason: 'not-leader',
   })
   expect(c.propose(1, 'x')).toEqual({ index: 3, term: 1 })
 })

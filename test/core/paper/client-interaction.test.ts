@@ -247,7 +247,7 @@ test('with forwarding disabled, a follower drops proposals and reports the leade
   expect(c.propose(2, 'x')).toEqual({ dropped: 'no-leader' })
   c.elect(1)
 
-  expect(c.propose(2, 'x')).toEqual({ dropped: 'forwarding-disabled' })
+  expect(c.propose(2, 'x')).toEqual({ dropped: 'not-leader' })
   expect(c.status(2).leader).toBe(1)
 })
 

@@ -226,9 +226,9 @@ test('other changes are rejected during a joint transition (thesis §4.3)', () =
   })
   c.stabilize()
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({ refused: 'still-joint' })
+  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({ refused: 'already-joint' })
   expect(c.proposeChange(1, confChangeV2('explicit', ['AddNode', 5]))).toMatchObject({
-    refused: 'still-joint',
+    refused: 'already-joint',
   })
   c.stabilize()
 

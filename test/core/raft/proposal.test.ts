@@ -86,7 +86,7 @@ describe('a membership change', () => {
 
   test.each([
     ['while another is unapplied', [v1('AddNode', 4)], { pending: 2 }, 'conf-change-in-progress'],
-    ['in a joint configuration', [v1('AddNode', 4)], { config: joint }, 'still-joint'],
+    ['in a joint configuration', [v1('AddNode', 4)], { config: joint }, 'already-joint'],
     ['if it leaves a configuration that is not joint', [emptyChange()], {}, 'not-joint'],
     ['if it auto-leaves a configuration that is not joint', [v2(null)], {}, 'not-joint'],
     ['if it is empty and explicit', [emptyChange('explicit')], {}, 'not-joint'],

@@ -245,7 +245,10 @@ describe('a commit index past the end of the log', () => {
   test('throws LogLostError in a heartbeat, without changing the term', () => {
     for (const term of [4, 5]) {
       expect(heartbeatError(term, 4)).toBeInstanceOf(LogLostError)
-      expect(heartbeatError(term, 4)).toMatchObject({ commit: 4, lastIndex: 3 })
+      expect(heartbeatError(term, 4)).toMatchObject({
+        commit: 4,
+        message: expect.stringContaining('up to 4, but its log ends at 3') as string,
+      })
       expect(heartbeatError(term, 3)).toBeNull()
     }
   })

@@ -13,7 +13,7 @@ import { temporaryDirectory } from '../../support/temporary.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 
-const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_WAL_VERSION', 'ERR_WAL_ID_MISMATCH'])
+const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_UNSUPPORTED_FORMAT', 'ERR_WAL_ID_MISMATCH'])
 /** Distance between corrupted bytes. Set `QUORATE_FLIPS=1` to corrupt every byte. */
 const stride = process.env['QUORATE_FLIPS'] === undefined ? 7 : 1
 
@@ -365,7 +365,7 @@ test.each(['MANIFEST', '.wal'])(
     const before = filesIn(directory)
 
     const opened = WalStorage.open(options)
-    await expect(opened).rejects.toMatchObject({ code: 'ERR_WAL_VERSION' })
+    await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
     await expect(opened).rejects.toThrow(/version 1, got 2 .*Run the version of quorate that wrote it/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)

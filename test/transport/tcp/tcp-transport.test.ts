@@ -1,8 +1,8 @@
-import { connect, type Socket } from 'node:net'
+import { connect, Server, type Socket } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { RaftError, type TransportHandler } from 'quorate'
 import { type PeerAddress, type TcpOptions, TcpTransport, TransportError } from 'quorate/tcp'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { heartbeat, Recorder, until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
@@ -42,6 +42,14 @@ describe('options', () => {
 })
 
 describe('lifecycle', () => {
+  test('reports a failure to accept a connection as an error of that connection', async () => {
+    const listen = vi.spyOn(Server.prototype, 'listen')
+    onTestFinished(() => listen.mockRestore())
+    const { errors } = await startNode(1)
+    ;(listen.mock.contexts.at(-1) as Server).emit('error', new Error('accept EMFILE'))
+    expect(errors).toMatchObject([{ code: 'ERR_TRANSPORT_CONNECTION' }])
+  })
+
   test('fails to start on a port in use, and can retry', async () => {
     // Avoid an ephemeral port, which the system could reassign between the two attempts.
     const [port = 0] = await freePorts(1)

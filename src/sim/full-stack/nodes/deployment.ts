@@ -1,10 +1,10 @@
 /** One cluster of single `RaftNode`s, one on each computer. */
 
-import { isRaftError } from '../../../core/errors.ts'
+import { isRaftError, LogLostError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { isCorruption, JoinError, StateMachineError, WipedNodeError } from '../../../node/api/errors.ts'
+import { isCorruption, JoinError, StateMachineError } from '../../../node/api/errors.ts'
 import { withInternals } from '../../../node/api/internals.ts'
 import type { Cluster } from '../../../node/cluster/cluster-record.ts'
 import type { RaftNodeOptions } from '../../../node/api/options.ts'
@@ -352,7 +352,7 @@ export class NodeProcess extends Process implements MessageObserver {
     super.failed(error)
     if (error instanceof JoinError) this.computer.joinError = error
     if (isCorruption(error) && this.name === undefined) this.computer.disk.restoreFiles()
-    if (error instanceof WipedNodeError) this.computer.isOff = true
+    if (isWipeDetected(error)) this.computer.isOff = true
     if (isRaftError(error) && error.code === 'ERR_WAL_FAILED' && this.node !== null && !this.isStopping)
       this.#checkFailStop()
   }
@@ -363,7 +363,7 @@ export class NodeProcess extends Process implements MessageObserver {
     if (error instanceof JoinError)
       return isJoinExcused(error, hasOperatorMistake || wire.revoked.has(this.name ?? ''))
     if (error instanceof StateMachineError) return error.cause === injectedFailure
-    return error instanceof WipedNodeError
+    return isWipeDetected(error)
       ? this.name === undefined && (this.computer.wasWiped || histories.length > 1)
       : super.isExpected(error)
   }
@@ -452,4 +452,9 @@ export class NodeProcess extends Process implements MessageObserver {
       )
     this.world.spawn(Promise.resolve(write).then(accepted, () => {}))
   }
+}
+
+/** A node must detect a wipe before it takes part. If its core finds that entries are missing, that check has failed. */
+function isWipeDetected(error: unknown): boolean {
+  return error instanceof LogLostError && error.commit === null
 }

@@ -22,7 +22,7 @@ export const requiredCoverage: readonly string[] = [
   'corrupt member replaced',
   'evicted member rejoined',
   'fatal: WalError ERR_WAL_CORRUPT',
-  'fatal: WipedNodeError ERR_LOG_LOST',
+  'fatal: LogLostError ERR_LOG_LOST',
   'forged input from a removed node',
   'forged input from a revoked name',
   'forged input from a stranger',
