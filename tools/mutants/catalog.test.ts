@@ -1,13 +1,19 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { mutants, suiteMutants } from './catalog.ts'
-import { mutate, InvalidMutantError } from './inject.ts'
+import { mutate, InvalidMutantError, readSource } from './inject.ts'
+import { withSwitches } from './schemata.ts'
 
 const root = new URL('../../', import.meta.url)
 
 test.each(mutants)('mutant $id matches its source file exactly once', (mutant) => {
-  const source = readFileSync(new URL(mutant.file, root), 'utf8')
+  const source = readSource(mutant.file)
   expect(mutate(source, mutant)).not.toBe(source)
+})
+
+test('every mutant for a simulator can be switched on at run time', () => {
+  for (const mutant of mutants.filter((one) => !('suites' in one)))
+    expect(withSwitches(readSource(mutant.file), [mutant])).toContain(`'${mutant.id}'`)
 })
 
 test('mutant ids are unique', () => {

@@ -10,7 +10,7 @@ export interface Mutant {
   readonly description: string
   /** Path relative to the repository root. */
   readonly file: string
-  /** Source text to replace. Must occur exactly once in the file. */
+  /** Source text to replace. Must occur exactly once in the file and, except in a suite mutant, within a function body. */
   readonly find: string
   readonly replace: string
 }
@@ -1663,10 +1663,9 @@ export const hostMutants: readonly Mutant[] = [
   {
     id: 'H09',
     description: 'a leader keeps its lease while keepalives replace its ticks',
-    file: 'src/host/replica-ticker.ts',
-    find: '  protected override maxOverdueTicks(): number {\n',
-    replace:
-      '  override catchUp(): void {\n    if (this.#isTicking) super.catchUp()\n    else this.lastTickAt = this.#options.clock.now()\n  }\n  protected override maxOverdueTicks(): number {\n',
+    file: 'src/node/runtime/ticker.ts',
+    find: 'if (overdue > limit) core.timing.releaseLease()',
+    replace: 'if (overdue > limit && limit > 0) core.timing.releaseLease()',
   },
   {
     id: 'H10',

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import type { Mutant } from './catalog.ts'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
+export const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** A mutant is out of date with the source or the tests, so its result would be meaningless. */
 export class InvalidMutantError extends Error {
@@ -23,20 +23,36 @@ export function mutate(source: string, { id, file, find, replace }: Mutant): str
   return source.replace(find, () => replace)
 }
 
+/** Rejects a failure caused by a stale identifier in `replace`. Such a crash does not show that the bug was detected. */
+export function assertNoUndefinedName({ id }: Mutant, failureMessage: string): void {
+  const match = /\S+ is not (?:defined|a function)/.exec(failureMessage)
+  if (match !== null)
+    throw new InvalidMutantError(`${id}: the mutated code uses an undefined name: ${match[0]}`)
+}
+
+/** Returns the unmodified content of a file, whose path is relative to the repository root. */
+export function readSource(file: string): string {
+  return readFileSync(join(root, file), 'utf8')
+}
+
 /** Bundles `program` into `outfile` with the mutant applied, or unmodified if `mutant` is null. */
-export async function bundle(
-  mutant: Mutant | null,
+export async function bundle(mutant: Mutant | null, outfile: string, program: string): Promise<void> {
+  const sources = new Map(mutant && [[mutant.file, mutate(readSource(mutant.file), mutant)]])
+  await bundleWith(sources, outfile, program)
+}
+
+/** Bundles `program` into `outfile`, with the contents in `sources` in place of those files. */
+export async function bundleWith(
+  sources: ReadonlyMap<string, string>,
   outfile: string,
-  program = 'tools/mutants/search.ts',
+  program: string,
 ): Promise<void> {
-  // Mutate before the build: esbuild would wrap an error thrown by a plugin.
-  const contents = mutant === null ? '' : mutate(readFileSync(join(root, mutant.file), 'utf8'), mutant)
   const plugin: Plugin = {
     name: 'mutant',
     setup(bundler) {
       bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-        if (mutant === null || relative(root, path) !== mutant.file) return undefined
-        return { contents, loader: 'ts' }
+        const contents = sources.get(relative(root, path))
+        return contents === undefined ? undefined : { contents, loader: 'ts' }
       })
     },
   }
@@ -54,6 +70,6 @@ export async function bundle(
     // CommonJS packages, such as commander, need `require`.
     banner: { js: `const require = (await import('node:module')).createRequire(import.meta.url)` },
   })
-  if (mutant !== null && !(mutant.file in metafile.inputs))
-    throw new InvalidMutantError(`${mutant.id}: ${program} does not import ${mutant.file}`)
+  for (const file of sources.keys())
+    if (!(file in metafile.inputs)) throw new InvalidMutantError(`${program} does not import ${file}`)
 }

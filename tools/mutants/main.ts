@@ -1,182 +1,119 @@
 /** `npm run mutants`: injects each seeded bug and checks that the simulator or a test suite detects it. */
 
-import { execFile, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import { Argument } from 'commander'
-import { createProgram, integerArg } from '../../examples/arguments.ts'
-import type { SimulatorName } from '../sim/simulators.ts'
-import { fullStackMutants, hostMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
-import { bundle, InvalidMutantError } from './inject.ts'
-import type { Detection } from './search.ts'
+import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
+import { type Mutant, mutants, type SuiteMutant } from './catalog.ts'
+import { type Detection, readDetections, recordDetection } from './detections.ts'
+import { InvalidMutantError, mutate, readSource } from './inject.ts'
+import { type Job, runJobs } from './schedule.ts'
+import { bundleSchemata } from './schemata.ts'
+import { Search } from './search.ts'
+import { findFailingTest } from './suites.ts'
+import { SimulatorThread } from './thread.ts'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
+const description = `Injects each named mutant (default: all) and searches for a simulator run or a test that fails because of it.
+The search starts with the last detection in tools/mutants/detections.ndjson, and updates that file.
 
-const description = `Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
-Mutants in the core run under the RawNode simulator, and those in RaftNode and the WAL (N*, W*) under the full-stack one.
-Mutants in RaftHost, quiescence and the shared WAL (H*) run under the full-stack simulator with hosts.
-Mutants in code that no simulator reaches, such as the TCP transport (T*), run once against the tests of that component.
-
-Exit code: 0 if every search detected its mutant, 1 if a mutant survived, 2 for invalid arguments or an invalid mutant.`
-
-interface Options {
-  readonly bases?: number
-  readonly seeds?: number
-  readonly seconds: number
-  readonly workers: number
-  readonly shrink?: true
-}
-
-interface VitestReport {
-  readonly testResults: readonly {
-    readonly name: string
-    readonly message: string
-    readonly assertionResults: readonly {
-      readonly status: string
-      readonly fullName: string
-      readonly failureMessages: readonly string[]
-    }[]
-  }[]
-}
+Exit code: 0 if every mutant was detected, 1 if one survived or a run failed without a mutant, 2 for invalid arguments or an invalid mutant.`
 
 const command = createProgram('npm run mutants --')
   .description(description)
   .addArgument(new Argument('[mutants...]').choices(mutants.map(({ id }) => id)))
-  .option('--bases <count>', 'searches per mutant (default: 20, or 1 for the full stack)', integerArg(1))
-  .option(
-    '--seeds <count>',
-    'maximum seeds per search (default: 2000, or 1000 for the full stack)',
-    integerArg(1),
-  )
-  .option('--seconds <count>', 'simulated seconds of fault injection per seed', integerArg(1), 10)
-  .option('--workers <count>', 'parallel processes', integerArg(1), availableParallelism())
-  .option('--shrink', 'shrink each failing run and report its number of events')
+  .option('--minutes <count>', 'time after which no further run starts', integerArg(1), 20)
+  .option('--seed <integer>', 'first seed to try if the recorded run passes', seedArg, 1)
+  .option('--workers <count>', 'number of parallel runs', integerArg(1, 256), availableParallelism())
   .parse()
+const options = command.opts<{ minutes: number; seed: number; workers: number }>()
 
-process.exitCode = await main(command.args, command.opts<Options>())
+const selected = mutants.filter(({ id }) => command.args.length === 0 || command.args.includes(id))
+const recorded = readDetections()
+const searches = new Map(
+  selected
+    .filter((mutant) => !('suites' in mutant))
+    .map((mutant) => [mutant, new Search(mutant, recorded.get(mutant.id)?.run, options.seed)]),
+)
+const detected = new Set<Mutant>()
+const invalid = new Set<Mutant>()
+const tempDir = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
+const program = join(tempDir, 'worker.mjs')
+const threads = Array.from({ length: options.workers }, () => new SimulatorThread(program))
 
-async function main(ids: readonly string[], options: Options): Promise<0 | 1 | 2> {
-  const selected = mutants.filter(({ id }) => ids.length === 0 || ids.includes(id))
-  const tempDir = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
-  try {
-    printRow('mutant', 'detected', 'median', 'max', 'events', 'detected by', 'description')
-    let killed = 0
-    const allEventCounts: number[] = []
-    for (const mutant of selected) {
-      if ('suites' in mutant) {
-        const failedTest = runSuites(mutant, tempDir)
-        printRow(mutant.id, failedTest === null ? '0/1' : '1/1', '-', '-', '-', 'test', mutant.description)
-        if (failedTest === null) continue
-        console.log(`        ${failedTest}`)
-        killed++
-      } else {
-        const search = searchFor(mutant, options)
-        const detections = await runSimulator(mutant, search, tempDir, options)
-        const seedCounts = detections.map(({ seedsTried }) => seedsTried)
-        const eventCounts = detections.flatMap(({ events }) => events ?? [])
-        printRow(
-          mutant.id,
-          `${detections.length}/${search.bases}`,
-          formatMedian(seedCounts),
-          seedCounts.length === 0 ? '-' : `${Math.max(...seedCounts)}`,
-          formatMedian(eventCounts),
-          [...new Set(detections.map(({ invariant }) => invariant))].sort().join(' '),
-          mutant.description,
-        )
-        allEventCounts.push(...eventCounts)
-        if (detections.length === search.bases) killed++
+try {
+  // Vitest would report a pattern that does not match as a failure of the tests.
+  for (const mutant of selected) mutate(readSource(mutant.file), mutant)
+  await bundleSchemata([...searches.keys()], program, 'tools/mutants/worker.ts')
+  await runJobs(selected.map(jobFor), threads, options.minutes * 60_000)
+  process.exitCode = printSummary()
+} catch (error) {
+  console.error(error instanceof InvalidMutantError ? `error: ${error.message}` : error)
+  process.exitCode = 2
+} finally {
+  await Promise.all(threads.map((thread) => thread.stop()))
+  rmSync(tempDir, { recursive: true })
+}
+
+function jobFor(mutant: Mutant): Job<SimulatorThread> {
+  const search = searches.get(mutant)
+  return {
+    maxSteps: search === undefined ? 1 : Infinity,
+    isFinished: () => isFinished(mutant),
+    async step(thread) {
+      try {
+        await (search === undefined ? runSuites(mutant as SuiteMutant) : simulate(mutant, search, thread))
+      } catch (error) {
+        if (!(error instanceof InvalidMutantError)) throw error
+        invalid.add(mutant)
+        console.error(`error: ${error.message}`)
       }
-    }
-    if (allEventCounts.length > 0) console.log(`shrunk to ${formatMedian(allEventCounts)} events (median)`)
-    console.log(`${killed} of ${selected.length} mutants detected in every search`)
-    return killed === selected.length ? 0 : 1
-  } catch (error) {
-    if (!(error instanceof InvalidMutantError)) throw error
-    process.stderr.write(`error: ${error.message}\n`)
-    return 2
-  } finally {
-    rmSync(tempDir, { recursive: true })
+    },
   }
 }
 
-interface Search {
-  readonly simulator: SimulatorName
-  readonly bases: number
-  readonly seeds: number
+function isFinished(mutant: Mutant): boolean {
+  return detected.has(mutant) || invalid.has(mutant)
 }
 
-function searchFor(mutant: Mutant, { bases, seeds }: Options): Search {
-  if (hostMutants.includes(mutant)) return { simulator: 'hosts', bases: bases ?? 1, seeds: seeds ?? 1000 }
-  return fullStackMutants.includes(mutant)
-    ? { simulator: 'nodes', bases: bases ?? 1, seeds: seeds ?? 1000 }
-    : { simulator: 'raw-node', bases: bases ?? 20, seeds: seeds ?? 2000 }
+async function runSuites(mutant: SuiteMutant): Promise<void> {
+  const test = await findFailingTest(mutant, recorded.get(mutant.id)?.test, tempDir)
+  if (test !== null) onDetected(mutant, { test }, test.file)
 }
 
-/** Runs one search per base seed and returns the results of the searches that found a failure. */
-async function runSimulator(
-  mutant: Mutant,
-  { simulator, bases, seeds }: Search,
-  tempDir: string,
-  options: Options,
-): Promise<Detection[]> {
-  const { seconds, workers, shrink } = options
-  const program = join(tempDir, `${mutant.id}.mjs`)
-  await bundle(mutant, program)
-  const detections: Detection[] = []
-  let nextBase = 1
-  const runWorker = async (): Promise<void> => {
-    while (nextBase <= bases) {
-      const firstSeed = 1 + (nextBase++ - 1) * seeds
-      const args = [simulator, firstSeed, seeds, seconds, shrink ? 1 : 0].map(String)
-      const { stdout } = await promisify(execFile)(process.execPath, [program, ...args])
-      const detection = JSON.parse(stdout) as Detection | null
-      if (detection !== null) detections.push(detection)
-    }
+async function simulate(mutant: Mutant, search: Search, thread: SimulatorThread): Promise<void> {
+  const result = await search.step(thread)
+  if (result !== null)
+    onDetected(mutant, { run: result.run }, `${result.failure?.invariant} in run ${search.runs}`)
+}
+
+function onDetected(mutant: Mutant, detection: Detection, cause: string): void {
+  // Another worker may have been first.
+  if (isFinished(mutant)) return
+  detected.add(mutant)
+  recordDetection(mutant.id, detection)
+  console.log(`✔ ${mutant.id.padEnd(5)} ${mutant.description}: ${cause}`)
+}
+
+/** Prints the survivors and the failures of the unmodified code, and returns the exit code. */
+function printSummary(): 0 | 1 | 2 {
+  const survivors = selected.filter((mutant) => !isFinished(mutant))
+  for (const mutant of survivors) {
+    const { id } = mutant
+    const search = searches.get(mutant)
+    const runs = search === undefined ? '' : ` ${search.runs} runs, of which ${search.timeouts} timed out`
+    console.log(`✗ ${id} survived${runs}: ${mutant.description}`)
+    console.log(`  continue: npm run mutants -- ${id}${search ? ` --seed ${search.nextSeed}` : ''}`)
   }
-  await Promise.all(Array.from({ length: workers }, runWorker))
-  for (const { message } of detections) assertNoUndefinedName(mutant, message)
-  return detections
-}
-
-/** Runs the mutant's suites and returns the title of the first failing test, or null if all pass. */
-function runSuites(mutant: SuiteMutant, tempDir: string): string | null {
-  const { id, suites } = mutant
-  const reportFile = join(tempDir, `${id}.json`)
-  const vitest = join(root, 'node_modules/vitest/vitest.mjs')
-  const flags = ['--config=tools/mutants/vitest.config.ts', '--reporter=json', `--outputFile=${reportFile}`]
-  const { error } = spawnSync(process.execPath, [vitest, 'run', ...flags, ...suites], {
-    cwd: root,
-    env: { ...process.env, QUORATE_MUTANT: id },
-    stdio: 'ignore',
-  })
-  if (error !== undefined) throw error
-  const { testResults } = JSON.parse(readFileSync(reportFile, 'utf8')) as VitestReport
-  const tests = testResults.flatMap(({ assertionResults }) => assertionResults)
-  const failed = tests.find(({ status }) => status === 'failed')
-  if (failed !== undefined) {
-    assertNoUndefinedName(mutant, failed.failureMessages.join('\n'))
-    return failed.fullName
+  const failures = [...searches].flatMap(([{ id }, { simulatorFailures }]) =>
+    simulatorFailures.map((result) => ({ id, ...result })),
+  )
+  for (const { id, run, failure } of failures) {
+    console.log(`✗ a run for ${id} fails without the mutant: ${failure?.invariant}: ${failure?.message}`)
+    console.log(`  run: ${JSON.stringify(run)}`)
   }
-  if (!tests.some(({ status }) => status === 'passed'))
-    throw new InvalidMutantError(`${id}: no test ran: ${testResults[0]?.message ?? 'no test files found'}`)
-  return null
-}
-
-/** Rejects a failure caused by a stale identifier in `replace`. Such a crash does not show that the bug was detected. */
-function assertNoUndefinedName({ id }: Mutant, failureMessage: string): void {
-  const match = /\S+ is not (?:defined|a function)/.exec(failureMessage)
-  if (match !== null)
-    throw new InvalidMutantError(`${id}: the mutated code uses an undefined name: ${match[0]}`)
-}
-
-function formatMedian(values: readonly number[]): string {
-  return `${values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? '-'}`
-}
-
-function printRow(...cells: readonly string[]): void {
-  const widths = [7, 9, 7, 6, 7, 28]
-  console.log(cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' '))
+  const seconds = Math.round(performance.now() / 1000)
+  console.log(`${detected.size} of ${selected.length} mutants detected in ${seconds} s`)
+  if (invalid.size > 0) return 2
+  return survivors.length + failures.length > 0 ? 1 : 0
 }
