@@ -81,15 +81,18 @@ for (const method of ['return', 'abort'])
     expect(await countRetained(await Promise.all(range(10).map(openAndEnd)))).toBe(0)
   })
 
-clusterTest('streams that are opened before and after a stop end, and release their signal', async (cluster) => {
-  const node = await cluster.bootstrap(1)
-  const { signal } = new AbortController()
-  const before = collect(node.events({ signal }))
-  await node.stop()
-  await before
-  expect(await collect(node.events({ signal }))).toEqual([])
-  expect(getEventListeners(signal, 'abort')).toEqual([])
-})
+clusterTest(
+  'streams that are opened before and after a stop end, and release their signal',
+  async (cluster) => {
+    const node = await cluster.bootstrap(1)
+    const { signal } = new AbortController()
+    const before = collect(node.events({ signal }))
+    await node.stop()
+    await before
+    expect(await collect(node.events({ signal }))).toEqual([])
+    expect(getEventListeners(signal, 'abort')).toEqual([])
+  },
+)
 
 clusterTest('on, once and off manage listeners', async (cluster) => {
   const node = await cluster.bootstrap(1)

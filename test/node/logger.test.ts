@@ -66,7 +66,8 @@ test('the default logger prints the stack of an error and of each cause once, an
 
 test('the default logger prints the stack of an exception in a warning', () => {
   const bug = new TypeError('bug')
-  for (const err of [bug, new StateMachineError('snapshot', bug)]) expect(printed('warn', err)).toContain(bug.stack)
+  for (const err of [bug, new StateMachineError('snapshot', bug)])
+    expect(printed('warn', err)).toContain(bug.stack)
 })
 
 test('the default logger omits the stack of an operational error only in a warning', () => {

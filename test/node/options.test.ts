@@ -8,7 +8,10 @@ const minimalTransport = { start() {}, send() {}, stop() {} }
 test.each<[string, object]>([
   ['id', { id: 0 }],
   ['stateMachine', { stateMachine: { apply() {} } }],
-  ['stateMachine', { stateMachine: Object.assign(new ListMachine(), { load() {}, begin() {}, commit() {}, rollback() {} }) }],
+  [
+    'stateMachine',
+    { stateMachine: Object.assign(new ListMachine(), { load() {}, begin() {}, commit() {}, rollback() {} }) },
+  ],
   ['name', { id: undefined }],
   ['name', { id: undefined, name: 'a/b' }],
   ['id', { name: 'a' }],
@@ -66,7 +69,11 @@ test.each<[string, object]>([
 
 clusterTest('a Storage may have helpers that are named like methods of AsyncStorage', async (cluster) => {
   const helper = vi.fn()
-  const storage = Object.assign(new MemStorage(), { write: helper, writeSnapshot: helper, writeMetadata: helper })
+  const storage = Object.assign(new MemStorage(), {
+    write: helper,
+    writeSnapshot: helper,
+    writeMetadata: helper,
+  })
   const node = await cluster.start(1, { bootstrap: { voters: [1] }, storage })
   await node.propose('a')
   await node.snapshot()
@@ -74,8 +81,8 @@ clusterTest('a Storage may have helpers that are named like methods of AsyncStor
 })
 
 test('an AsyncStorage that extends a Storage is written asynchronously', () => {
-  const { write, writeSnapshot, writeConfState, writeMetadata } = { ...toAsyncStorage(new MemStorage()) }
-  const storage = Object.assign(new MemStorage(), { write, writeSnapshot, writeConfState, writeMetadata })
+  const methods = { write: vi.fn(), writeSnapshot: vi.fn(), writeConfState: vi.fn(), writeMetadata: vi.fn() }
+  const storage = Object.assign(new MemStorage(), methods)
   expect(toAsyncStorage(storage)).toBe(storage)
 })
 

@@ -26,6 +26,7 @@ import { type Application, execute, type Machine } from './application.ts'
 import type { CommandLog, Source, TaggedCommand } from './command-log.ts'
 import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
+import { afterGracePeriod } from './grace-period.ts'
 import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
 import type { World } from './world.ts'
 
@@ -303,7 +304,7 @@ export class ObservedMachine {
         try {
           this.#maybeFailSnapshot()
         } catch (error) {
-          this.#owner.clock.setTimer(1_000, assertReleased)
+          afterGracePeriod(this.#owner.clock, assertReleased)
           throw error
         }
         return chunks()

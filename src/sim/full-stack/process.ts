@@ -14,6 +14,7 @@ import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'
 import type { Disk, DiskUser } from './disk.ts'
+import { afterGracePeriod } from './grace-period.ts'
 import type { ObservedMachine } from './observed-machine.ts'
 import { type MessageObserver, SimulatedTransport, type Wire } from './transport.ts'
 import type { World } from './world.ts'
@@ -95,9 +96,8 @@ export abstract class Process implements DiskUser {
       // A call to a paused process waits like any other input.
       this.clock.defer(() => {
         call.isStarted = true
-        // The second timer gives a process that was paused past the deadline time to notice it.
         let cancel = this.clock.setTimer(timeoutMs, () => {
-          cancel = this.clock.setTimer(1_000, () =>
+          cancel = afterGracePeriod(this.clock, () =>
             this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
           )
         })

@@ -25,8 +25,8 @@ export function change(raw: RawNode, ...args: Parameters<RawNode['proposeConfCha
   const result = raw.proposeConfChange(...args)
   return result.refused === undefined ? { accepted: result } : { refused: result }
 }
-export const apply = (machine: StateMachine<number, string>) => machine.apply
-export const info = (logger: Logger) => logger.info
+export const apply = (machine: StateMachine<number, string>) => machine.apply.bind(machine)
+export const info = (logger: Logger) => logger.info.bind(logger)
 export const settings = ({ bootstrap, codecs }: RaftNodeOptions<number, string, void, never>) => ({
   bootstrap,
   codecs,
@@ -45,5 +45,13 @@ export const host = () => openHost({ name: 'a', directory: 'data', machines })
 export async function open() {
   const node = await openNode({ name: 'a', directory: 'data', machines })
   const { counter: client, flags, locks: lockClient } = node.machines
-  return { node, client, add: client.add, with: client.with, flags, request: lockClient.request, on: node.on }
+  return {
+    node,
+    client,
+    add: client.add,
+    with: client.with.bind(client),
+    flags,
+    request: lockClient.request.bind(lockClient),
+    on: node.on.bind(node),
+  }
 }

@@ -131,3 +131,32 @@ test('the checkers follow a node whose database is ahead of its stored commit in
       await ready(first)
     }
   }, 'disk'))
+
+/** Starts a call that takes `settle` to finish, and pauses its process just after the call's timeout. */
+async function pauseAfterTimeout(
+  { until }: Scenario,
+  { running }: NodeComputer,
+  settle: (resolve: () => void) => void,
+): Promise<void> {
+  const member = running as NodeProcess
+  let isSettled = false
+  void member
+    .call('call()', 300, () => new Promise<void>(settle))
+    .then(
+      () => (isSettled = true),
+      () => undefined,
+    )
+  member.clock.setTimer(305, () => member.clock.pause(1_200))
+  await until(() => isSettled)
+}
+
+test('a call may settle just after a pause that began after its timeout', () =>
+  runScript((scenario, first) => {
+    const { clock } = first.running as NodeProcess
+    return pauseAfterTimeout(scenario, first, (resolve) => clock.setTimer(320, () => clock.defer(resolve)))
+  }))
+
+test('a call that never settles is reported despite a pause', async () => {
+  const run = runScript((scenario, first) => pauseAfterTimeout(scenario, first, () => undefined))
+  await expect(run).rejects.toMatchObject({ actual: { invariant: 'RequestCompletion' } })
+})
