@@ -17,18 +17,23 @@ const extended = [
 
   // These need Chromium or Linux tools, or start many processes.
   'tools/core-sim/test/browser/**/*.test.ts',
+  'examples/scenarios/test/cli.test.ts',
   'test/cli/**/*.test.ts',
   'test/server/node-cluster.test.ts',
   'test/storage/crash/processes.test.ts',
   'test/storage/fs/lock-workers.test.ts',
   'test/testing/runner.test.ts',
 
-  // Each of these takes more than about 5 s.
-  'test/host/{overload,unattended}.test.ts',
+  // Each of these takes more than about 3 s.
+  'test/host/{operations,overload,quiescence,unattended}.test.ts',
   'test/machines/built-in.test.ts',
-  'test/node/{admission,autopilot,clones,expected-size,identity}.test.ts',
-  'test/server/{membership,repair,security}.test.ts',
+  'test/node/{admission,autopilot,clones,expected-size,health,identity,join}.test.ts',
+  'test/node/{snapshot-transfer,time,versions}.test.ts',
+  'test/server/{membership,offline,open-host,repair,security}.test.ts',
   'test/sim/full-stack/simulate.test.ts',
+  'test/storage/crash/crash-states.test.ts',
+  'test/storage/wal/{damage,inspect,reads,real-files,reclamation,shared-wal}.test.ts',
+  'test/transport/tcp/{contract,hostile-peer}.test.ts',
 ]
 
 // Tests import the package by name, resolved through `paths` in tsconfig.json.

@@ -25,7 +25,7 @@ export interface MachineCallOptions extends CallOptions {
 }
 
 /** An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and {@link RaftNode.read}. */
-export type MachineMethods<Handlers> = {
+type MachineMethods<Handlers> = {
   readonly [Name in keyof Handlers]: Handlers[Name] extends (
     context: never,
     ...args: infer Args

@@ -39,12 +39,10 @@ export type Uninferred<T> = [T][T extends unknown ? 0 : never]
 export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
 
 /** The arguments that a caller passes to a command or a query. */
-export type ArgumentsOf<Method> = Method extends (context: never, ...args: infer Args) => unknown
-  ? Args
-  : never
+type ArgumentsOf<Method> = Method extends (context: never, ...args: infer Args) => unknown ? Args : never
 
 /** A schema for each argument. An argument without one is not checked. */
-export type ArgumentSchemas<Args> = {
+type ArgumentSchemas<Args> = {
   readonly [Index in keyof Args]?: StandardSchema<Args[Index]> | undefined
 }
 

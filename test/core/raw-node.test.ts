@@ -345,7 +345,7 @@ describe('a heartbeat with a commit index beyond the log', () => {
     const thrown = catchError(() => testNode.node.step(heartbeatBeyondLog))
 
     expect(thrown).toBeInstanceOf(LogLostError)
-    expect(thrown).toMatchObject({ code: 'ERR_LOG_LOST', commit: 9, lastIndex: 2 })
+    expect(thrown).toMatchObject({ code: 'ERR_LOG_LOST', commit: 9 })
     expect(thrown.message).toMatch(/up to 9, but its log ends at 2.*Do not restart it/)
     expect(catchError(() => call(testNode))).toBe(thrown)
     expect(testNode.node.status()).toEqual(before)

@@ -60,7 +60,7 @@ test('the default logger prints the stack of an error and of each cause once, an
   const all = new AggregateError([inner, refused], 'all')
   const outer = Object.assign(new Error('outer', { cause: all }), { password: 'secret' })
   all.cause = outer
-  const stacks = [outer.stack, all.stack, inner.stack, refused.stack, '"text"']
+  const stacks = [outer.stack, all.stack, inner.stack, refused.stack, '"text" (string)']
   expect(printed('error', outer)).toBe(`quorate: node a: failed\n${stacks.join('\nCaused by: ')}`)
 })
 

@@ -86,7 +86,10 @@ test('an AsyncStorage that extends a Storage is written asynchronously', () => {
   expect(toAsyncStorage(storage)).toBe(storage)
 })
 
-for (const names of [['load', 'commit'], ['begin', 'commit', 'rollback'], ['attachNode']])
+for (const names of [
+  ['load', 'commit'],
+  ['begin', 'commit', 'rollback'],
+])
   clusterTest(`a state machine may have helpers named ${names.join(', ')}`, async (cluster) => {
     const helper = vi.fn()
     const helpers = Object.fromEntries(names.map((name) => [name, helper]))

@@ -74,7 +74,7 @@ clusterTest('a follower refuses another snapshot while it is restoring one', asy
   const { term } = (await cluster.bootstrap(3, { snapshots: false })).status()
   await holdInRestore(cluster, 3)
   const request = { type: 'snapshot', transfer: 1, term, index: 9, offset: 0, last: null } as const
-  expect(await forgeRequest(cluster.host(3), 1, request)).toHaveProperty('error.reason', 'aborted')
+  expect(await forgeRequest(cluster.host(3), 1, request)).toHaveProperty('error.reason', 'snapshot-rejected')
 })
 
 clusterTest('the next leader replaces an interrupted transfer', async (cluster) => {

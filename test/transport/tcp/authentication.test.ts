@@ -178,7 +178,7 @@ describe('with TLS', () => {
   })
 
   test('accepts a CA bundle with comments', async () => {
-    const bundle = `# old\n${otherCa}# new\n${ca}`
+    const bundle = `# old\n${otherCa}\n# new\n${ca}`
     const [node, peer] = await startPair((id) => ({ tls: { ...tlsOf[id as 1 | 2], ca: bundle } }))
     node.transport.send([heartbeat(1, 2, 5)])
     await until(() => peer.recorder.heartbeatTerms.includes(5), 'a message')
