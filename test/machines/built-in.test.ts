@@ -97,13 +97,14 @@ describe('locks', () => {
     expect(await on(2).locks.query()).toEqual([])
   })
 
-  clusterTest(
-    'a request is refused while the version that adds the machine is held back',
-    async (cluster) => {
-      const on = await start(cluster, { values: map(), locks: locks().since(2) }, { holdVersion: 1 })
-      await expect(on(2).locks.acquire('x')).rejects.toMatchObject({ reason: 'version-not-active' })
-    },
-  )
+  // If it failed, a service that takes a lock at its start would crash, and the rollout could not finish.
+  clusterTest('a request waits for the version that adds the machine', async (cluster) => {
+    const on = await start(cluster, { values: map(), locks: locks().since(2) }, { holdVersion: 1 })
+    const lock = on(2).locks.acquire('x')
+    await cluster.sleep(3_000)
+    await cluster.node(1).activateVersion()
+    await (await lock).release()
+  })
 
   for (const ifAvailable of [false, true])
     clusterTest(

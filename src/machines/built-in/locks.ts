@@ -38,7 +38,7 @@ export interface LocksClient {
    * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the callback's result.
    * @throws LockLostError if the lock was lost while the callback ran, unless the callback throws, or if commands take
    * too long for `ttlMs`
-   * @throws RefusedError if the node stops before the lock is granted, or the version that adds the machine is not active
+   * @throws RefusedError if the node stops before the lock is granted
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    */
   request<T>(name: string, callback: (lock: Lock) => T | PromiseLike<T>): Promise<T>

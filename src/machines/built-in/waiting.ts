@@ -37,13 +37,9 @@ export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
     })
 }
 
-/**
- * Returns whether a request has failed because of an outage or an overload, so that a later attempt may succeed. The other
- * refusals can last until an operator acts, for example by activating a version, so a caller that waited might do so forever.
- */
+/** Returns whether a request has failed because of the state of the cluster, so that a later attempt may succeed. */
 export function isTemporary(error: unknown): boolean {
-  if (!(error instanceof RefusedError)) return error instanceof OutcomeUnknownError
-  return error.reason !== 'version-not-active' && error.reason !== 'undecodable-command'
+  return error instanceof RefusedError || error instanceof OutcomeUnknownError
 }
 
 /** Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted. */
