@@ -50,7 +50,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     throw argumentError('Cannot use the machines before their node has started', 'Await its start', undefined)
   }
 
-  attachNode(node: MachineHandle, environment: NodeEnvironment): void {
+  'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): void {
     const { clock } = environment.config
     const instances = [...this.#instances.values()]
     // Clients are created at their first use, because a host may have thousands of idle groups.

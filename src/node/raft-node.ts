@@ -97,8 +97,11 @@ export interface NodeEnvironment {
 
 /** A state machine of this library that also calls its node, for example to add a leader task. */
 export interface Attachable {
-  /** Called once the node has started. The node may have restored a snapshot and applied commands before. */
-  attachNode(node: object, environment: NodeEnvironment): void
+  /**
+   * Called once the node has started. The node may have restored a snapshot and applied commands before.
+   * The name has a prefix, so that the node cannot mistake a method of the application's state machine for this one.
+   */
+  'quorate:attach'(node: object, environment: NodeEnvironment): void
 }
 
 /**
@@ -126,7 +129,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   private constructor(node: StartedNode) {
     this.#node = node
     const stateMachine: AnyStateMachine & Partial<Attachable> = node.config.stateMachine
-    stateMachine.attachNode?.(this, node)
+    stateMachine['quorate:attach']?.(this, node)
   }
 
   /**

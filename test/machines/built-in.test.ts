@@ -101,7 +101,7 @@ describe('locks', () => {
   clusterTest('a request waits for the version that adds the machine', async (cluster) => {
     const on = await start(cluster, { values: map(), locks: locks().since(2) }, { holdVersion: 1 })
     const lock = on(2).locks.acquire('x')
-    await cluster.sleep(3_000)
+    await cluster.until(() => cluster.host(2).warnings.join().includes('keeps failing (version-not-active)'))
     await cluster.node(1).activateVersion()
     await (await lock).release()
   })

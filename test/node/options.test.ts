@@ -86,14 +86,21 @@ test('an AsyncStorage that extends a Storage is written asynchronously', () => {
   expect(toAsyncStorage(storage)).toBe(storage)
 })
 
-for (const names of [
-  ['load', 'commit'],
-  ['begin', 'commit', 'rollback'],
-])
+for (const names of [['load', 'commit'], ['begin', 'commit', 'rollback'], ['attachNode']])
   clusterTest(`a state machine may have helpers named ${names.join(', ')}`, async (cluster) => {
     const helper = vi.fn()
     const helpers = Object.fromEntries(names.map((name) => [name, helper]))
     const node = await cluster.bootstrap(1, { machine: () => Object.assign(new ListMachine(), helpers) })
     await node.propose('a')
     expect(helper).not.toHaveBeenCalled()
+  })
+
+for (const names of [
+  ['load', 'begin', 'commit'],
+  ['begin', 'commit', 'rollback', 'sync'],
+])
+  clusterTest(`a durable state machine with only ${names.join(', ')} is refused`, async (cluster) => {
+    const methods = Object.fromEntries(names.map((name) => [name, vi.fn()]))
+    const machine = () => Object.assign(new ListMachine(), methods)
+    await expect(cluster.bootstrap(1, { machine })).rejects.toMatchObject({ option: 'stateMachine' })
   })

@@ -6,6 +6,9 @@ import type { ClientContext } from '../client.ts'
 /** The pause before a request is repeated. */
 export const retryMs = 100
 
+/** A request that has failed for this long is logged. An ordinary election is over much sooner. */
+const warnAfterMs = 10_000
+
 /** Resolves after `ms` milliseconds, or as soon as `signal` is aborted. */
 export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
@@ -42,18 +45,28 @@ export function isTemporary(error: unknown): boolean {
   return error instanceof RefusedError || error instanceof OutcomeUnknownError
 }
 
-/** Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted. */
+/**
+ * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted.
+ * Lasting failures are logged: the caller only sees a pending promise, and some causes need an operator, such as a held version.
+ */
 export async function retry<T>(
   context: ClientContext,
   signal: AbortSignal,
   request: () => Promise<T>,
 ): Promise<T> {
+  const warnAt = context.clock.now() + warnAfterMs
   for (;;) {
     signal.throwIfAborted()
     try {
       return await request()
     } catch (error) {
       if (!isTemporary(error)) throw error
+      if (!signal.aborted && context.clock.now() >= warnAt) {
+        const cause = error instanceof RefusedError ? error.reason : 'unknown outcome'
+        context.log('warn', `a lock or a job is waiting, because its request keeps failing (${cause})`, {
+          err: error,
+        })
+      }
     }
     await sleep(context, retryMs, signal)
   }

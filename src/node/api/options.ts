@@ -438,15 +438,15 @@ export function assertStateMachine(machine: AnyStateMachine): void {
   for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
-  // A few of these names may be helpers of an in-memory state machine. If only one is missing, it was probably forgotten, and
-  // the node would apply commands to a database without transactions.
-  const [missing, ...others] = missingMethods(machine, durableMethods)
-  if (missing !== undefined && others.length === 0)
+  // An in-memory state machine may have helpers with some of these names. With `load` and two more, or with any four, it is
+  // probably an incomplete DurableStateMachine, and the node would apply commands to its database without transactions.
+  const missing = missingMethods(machine, durableMethods)
+  if (missing.length > 0 && missing.length <= (missing.includes('load') ? 1 : 2))
     throw new OptionsError(
       'stateMachine',
-      `a DurableStateMachine with a method ${missing}()`,
+      `a DurableStateMachine with a method ${missing[0]}()`,
       machine,
-      `Implement ${missing}(). If the state is in memory, rename one of the other methods among ${durableMethods.join(', ')}`,
+      `Implement ${missing.join('() and ')}(). If the state is in memory, rename its other methods among ${durableMethods.join(', ')}`,
     )
 }
 

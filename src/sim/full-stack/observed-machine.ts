@@ -129,7 +129,7 @@ export class ObservedMachine {
       ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
       ...(machine instanceof SimulatedMachines && {
-        attachNode: (node: TaggedNode, environment: NodeEnvironment) =>
+        'quorate:attach': (node: TaggedNode, environment: NodeEnvironment) =>
           machine.started(node, environment, {
             world,
             clock: owner.clock,

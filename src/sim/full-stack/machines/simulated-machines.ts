@@ -128,7 +128,7 @@ export class SimulatedMachines extends MachineSet {
         }
       },
     }
-    this.attachNode(handle, {
+    this['quorate:attach'](handle, {
       config: { clock: config.clock, random: config.random, log },
       lifecycle,
       stopHooks,

@@ -67,7 +67,7 @@ export async function checkBackup(
   const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
   const machine = new ObservedMachine(world, deployment.app, owner)
   // Timers and the code of a member would add to the commands of the cluster.
-  const stateMachine = { ...machine.stateMachine, attachNode: undefined }
+  const stateMachine = { ...machine.stateMachine, 'quorate:attach': undefined }
   try {
     const storage = await disk.open()
     const used = world.identifiers.highest
