@@ -4,6 +4,8 @@ import { decodeEnvelopes, encodeEnvelope, type Envelope, packEntries } from '../
 
 const plain = { noNullPrototype: true }
 const id = fc.maxSafeNat()
+/** Versions and log indexes start at 1. */
+const positive = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 const requestId = fc.record({ session: id, sequence: id, acknowledged: id }, plain)
 const operation = fc.oneof(
   fc.record({
@@ -18,11 +20,11 @@ const operation = fc.oneof(
     requestId: fc.constant(null),
     idempotencyKey: fc.string(),
     command: fc.uint8Array(),
-    version: id,
+    version: positive,
   }),
   fc.record({ type: fc.constant('requestChecksums') }),
   fc.record({ type: fc.constant('reportChecksum'), node: id, index: id, checksum: fc.string(), version: id }),
-  fc.record({ type: fc.constant('activateVersion'), version: id, confIndex: fc.option(id) }),
+  fc.record({ type: fc.constant('activateVersion'), version: id, confIndex: fc.option(positive) }),
   fc.record({ type: fc.constant('initialState'), state: fc.uint8Array() }),
   fc.record({ type: fc.constant('openSession') }),
   fc.record({ type: fc.constant('closeSession'), session: id }),
