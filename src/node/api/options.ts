@@ -130,6 +130,11 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly role?: 'voter' | 'learner' | undefined
   /**
+   * The availability zone or rack of this member: 1 to 128 letters, digits, `.`, `_` or `-`. The leader spreads the voters
+   * over the zones. Members without this option count as one zone.
+   */
+  readonly zone?: string | undefined
+  /**
    * With `name`: the leader keeps three or five voters, exchanges a dead voter for a learner, and removes dead learners.
    * With `false`, every member whose `role` is `'voter'` votes, and only the application removes members.
    * @defaultValue see {@link AutopilotOptions}
@@ -270,6 +275,7 @@ export interface ResolvedNodeOptions extends Defined<
     | 'members'
     | 'join'
     | 'expectedSize'
+    | 'zone'
     | 'autopilot'
     | 'stateMachine'
     | 'storage'
@@ -286,6 +292,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly seeds: readonly string[]
   /** `null` unless the node may bootstrap a cluster of that size. */
   readonly expectedSize: number | null
+  readonly zone: string | null
   /** Whether the node has chosen its own id. Until it is active, `Formation.takeNewId` may then change `id` and `initialMembers`. */
   readonly choosesId: boolean
   /** `null` if it is turned off, or the node was started with an `id`. */
@@ -310,6 +317,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly observe: Internals['observe']
 }
 
+const validName = '1 to 128 letters, digits, ".", "_" or "-"'
 const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
 const messageOverhead = 2048
@@ -320,6 +328,7 @@ const defaults = () => ({
   join: null,
   expectedSize: null,
   role: 'voter' as const,
+  zone: null,
   autopilot: {},
   joinTimeoutMs: 30_000,
   id: null,
@@ -376,6 +385,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     )
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
+  if (input.zone !== undefined && !isMemberName(input.zone))
+    throw new OptionsError('zone', validName, input.zone)
   if (options.holdVersion !== Infinity) assertInteger('holdVersion', options.holdVersion, 1)
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
@@ -469,7 +480,6 @@ function resolveId(input: AnyOptions): Placement {
 
 function resolveName(name: string, input: AnyOptions): Placement {
   const { members = {}, join = [], role = 'voter', transport } = input
-  const validName = '1 to 128 letters, digits, ".", "_" or "-"'
   if (!isMemberName(name)) throw new OptionsError('name', validName, name)
   for (const option of ['id', 'bootstrap'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted with `name`', input[option])

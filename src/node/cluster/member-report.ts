@@ -3,7 +3,8 @@
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { Health } from '../api/health.ts'
-import { isMemberList, type Member } from '../api/members.ts'
+import { isMemberList, isMemberName, type Member } from '../api/members.ts'
+import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
 import type { Fields } from './request-envelope.ts'
 
@@ -17,6 +18,9 @@ export interface MemberReport {
   readonly diskLatencyMs: number
   /** The member's `role` option. */
   readonly role: 'voter' | 'learner'
+  /** The member's `zone` option. */
+  readonly zone: string | null
+  readonly departure: Departure | null
   /** Whether the member has caught up, and is `starting` only until the leader has decided whether it votes. */
   readonly isAwaitingVote: boolean
   /** The latest version of the application that the member supports. */
@@ -42,6 +46,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   lag: isUint,
   diskLatencyMs: Number.isFinite,
   role: (value) => value === 'voter' || value === 'learner',
+  zone: (value) => value === null || isMemberName(value),
+  departure: (value) => value === null || value === 'stopping' || value === 'leaving',
   isAwaitingVote: (value) => typeof value === 'boolean',
   version: isUint,
   allowedVersion: isUint,

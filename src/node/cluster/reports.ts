@@ -15,7 +15,7 @@ import type { Applier } from '../state/applier.ts'
 import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
 import type { RpcClient } from './rpc.ts'
 
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'maxMessageBytes'>
+type Options = Config<'id' | 'role' | 'zone' | 'clock' | 'electionTimeoutMs' | 'maxMessageBytes'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -37,7 +37,7 @@ interface Known {
 const aliveTimeouts = 4
 
 /** The share of a response that is reserved for each relayed report. It leaves room for the sender's own. */
-const maxRelayedBytes = 640
+const maxRelayedBytes = 800
 
 /** The reports as the other parts use them. `announceStop` returns `null` if there is nothing to wait for. */
 export interface Reports extends Omit<ReportExchange, 'announceStop'> {
@@ -152,9 +152,13 @@ export class ReportExchange {
   }
 
   #own(): MemberReport {
-    const { core, applier } = this.#parts
+    const { role, zone } = this.#options
+    const { lifecycle, core, applier } = this.#parts
     const provided = Object.entries(this.#providers).map(([name, provide]) => [name, provide()] as const)
     return {
+      role,
+      zone,
+      departure: lifecycle.departure,
       applied: applier.index,
       commit: core.status().commit,
       ...Object.fromEntries(provided),

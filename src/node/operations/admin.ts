@@ -329,7 +329,7 @@ export class Admin {
     if (!isMember(confState, id)) {
       // A node that has left during the call may rejoin, so it is not removed for good.
       const { evicted, names } = applier.membership
-      const hasLeft = evicted.has(id) || (lifecycle.isLeaving && names.has(id))
+      const hasLeft = evicted.has(id) || (lifecycle.departure === 'leaving' && names.has(id))
       return hasLeft ? undefined : lifecycle.markRemoved()
     }
     await tasks.until(

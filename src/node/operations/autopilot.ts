@@ -74,7 +74,6 @@ export class Autopilot {
     this.#options = options
     this.#parts = parts
     this.#admin = admin
-    parts.reports.provide('role', () => options.role)
     parts.reports.provide('isAwaitingVote', () => this.#isAwaitingVote)
   }
 

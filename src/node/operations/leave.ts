@@ -19,7 +19,7 @@ export type MemberParts = AllParts & { readonly config: NodeConfig; readonly adm
 export async function leaveCluster(parts: MemberParts, context: RequestContext): Promise<void> {
   const { config, lifecycle, tasks, core, applier, reads, admin, stopHooks } = parts
   const { id: self, name, clock, electionTimeoutMs } = config
-  lifecycle.isLeaving = true
+  lifecycle.departure = 'leaving'
   let doubt: OutcomeUnknownError | null = null
   try {
     await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
@@ -46,7 +46,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
       }
     }
   } catch (error) {
-    lifecycle.isLeaving = false
+    lifecycle.departure = null
     stopHooks.reset()
     const isDecided =
       !(error instanceof RefusedError) ||
@@ -79,7 +79,7 @@ export async function rejoinIfEvicted(parts: MemberParts, { responses }: Discove
   const { cluster } = identity
   const address = transport.advertisedAddress ?? null
   if (cluster === null || name === null || address === null) return
-  if (peers.activeLeader !== null || lifecycle.isLeaving) return
+  if (peers.activeLeader !== null || lifecycle.departure === 'leaving') return
   const response = responses.find(
     ({ leader, members, cluster: theirs }) =>
       leader !== null && isSameCluster(cluster, theirs) && !members.some(({ id }) => id === self),

@@ -8,6 +8,9 @@ import type { Cancellation } from './waiters.ts'
 
 type Options = Config<'id' | 'name' | 'log' | 'phrases'>
 
+/** A member that is `stopping` expects to return with its data. One that is `leaving` does not. */
+export type Departure = 'stopping' | 'leaving'
+
 /** The cancellation of the requests of a node that has been removed. */
 export const removal: Cancellation = {
   reason: 'removed',
@@ -16,8 +19,8 @@ export const removal: Cancellation = {
 
 /** Each transition happens at most once. Listeners are called in the order in which they were added. */
 export class Lifecycle {
-  /** Whether the node has asked to be evicted, so that it must not rejoin. */
-  isLeaving = false
+  /** What the node announces in its reports. It keeps serving until it stops. A node that is `leaving` does not rejoin. */
+  departure: Departure | null = null
   /** Set before the node is stopped for a reason other than a request of the application, which must then be told. */
   interruption: RefusedError | null = null
   readonly #options: Options
