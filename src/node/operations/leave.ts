@@ -19,7 +19,7 @@ export type MemberParts = AllParts & { readonly config: NodeConfig; readonly adm
 export async function leaveCluster(parts: MemberParts, context: RequestContext): Promise<void> {
   const { config, lifecycle, tasks, core, applier, reads, admin, stopHooks } = parts
   const { id: self, name, clock, electionTimeoutMs } = config
-  lifecycle.departure = 'leaving'
+  const withdraw = lifecycle.announceLeave()
   let doubt: OutcomeUnknownError | null = null
   try {
     await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
@@ -46,7 +46,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
       }
     }
   } catch (error) {
-    lifecycle.departure = null
+    withdraw()
     stopHooks.reset()
     const isDecided =
       !(error instanceof RefusedError) ||

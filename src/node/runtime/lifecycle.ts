@@ -19,8 +19,6 @@ export const removal: Cancellation = {
 
 /** Each transition happens at most once. Listeners are called in the order in which they were added. */
 export class Lifecycle {
-  /** What the node announces in its reports. It keeps serving until it stops. A node that is `leaving` does not rejoin. */
-  departure: Departure | null = null
   /** Set before the node is stopped for a reason other than a request of the application, which must then be told. */
   interruption: RefusedError | null = null
   readonly #options: Options
@@ -28,6 +26,8 @@ export class Lifecycle {
   #isActive = false
   #hasCaughtUp = false
   #isRemoved = false
+  #leaveCalls = 0
+  #isAboutToStop = false
   #shutOut: ShutOutError | null = null
   #failure: Error | null = null
   readonly #stopping = new AbortController()
@@ -67,6 +67,12 @@ export class Lifecycle {
 
   get isRemoved(): boolean {
     return this.#isRemoved
+  }
+
+  /** What the node announces in its reports. It keeps serving until it stops. A node that is `leaving` does not rejoin. */
+  get departure(): Departure | null {
+    if (this.#leaveCalls > 0) return 'leaving'
+    return this.#isAboutToStop ? 'stopping' : null
   }
 
   /** The reason for which the node is shut out, if it is. */
@@ -147,6 +153,17 @@ export class Lifecycle {
     this.#shutOut = error
     const cancellation = { reason: 'shut-out', message: 'the node has been shut out', cause: error } as const
     for (const listener of this.#onShutOut.splice(0)) detached(() => listener(cancellation))
+  }
+
+  /** Makes the node's departure `leaving`, and returns a function that withdraws this announcement. Call that at most once. */
+  announceLeave(): () => void {
+    this.#leaveCalls++
+    return () => void this.#leaveCalls--
+  }
+
+  /** Makes the node's departure `stopping`, unless it is `leaving`. */
+  announceStop(): void {
+    this.#isAboutToStop = true
   }
 
   /** Makes the node refuse new requests, and aborts those that it has made itself. */
