@@ -16,8 +16,6 @@ import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
 const maxRounds = 3
 
 export class Balancer {
-  /** The number of calls of `leave` in progress. The host is then reported as draining, so that it is given nothing. */
-  leaveCalls = 0
   readonly #catalog: CatalogNode
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
@@ -110,7 +108,7 @@ export class Balancer {
       const voters = view.applied.membership.confState.voters.filter((id) => id !== self && view.isActive(id))
       groups.push([group, voters.map((id) => view.nameOf(id))])
     }
-    const isDraining = this.#replicas.isDraining || this.leaveCalls > 0
+    const isDraining = this.#replicas.isDraining || this.#catalog.lifecycle.departure === 'leaving'
     return { host: name as string, isDraining, groups, dormant: this.#replicas.dormancy.report() }
   }
 }

@@ -41,6 +41,14 @@ export class CatalogClient {
     return group
   }
 
+  /** Like {@link CatalogClient.findHost}, for the next target of a group. A host that keeps its replica need not be a member. */
+  findHostsOf({ replicas }: Group, names: readonly string[]): readonly HostRef[] {
+    return names.map(
+      (name) =>
+        replicas.find(({ host, state }) => host.name === name && state !== 'leaving')?.host ?? this.findHost(name),
+    )
+  }
+
   findHost(name: string): HostRef {
     const member = findMember(this.member.view.applied.membership, name)
     if (member !== undefined) return { name, id: member.id }

@@ -33,19 +33,28 @@ export interface Group {
   readonly replicas: readonly Replica[]
   /** The names of the hosts that should have a replica. Each has one that is not leaving. */
   readonly target: readonly string[]
-  /** The size of the target when the group was created, or when it last reached a target. */
-  readonly size: number
+  readonly policy: Policy
+  /** The policy when the group last reached a target. It applies again if the move in progress is undone. */
+  readonly earlierPolicy: Policy
   /** `null` unless a move has failed since then. */
   readonly failure: MoveFailure | null
   /** Increases with each change. */
   readonly version: number
 }
 
+/** What the operator has declared for a group. */
+export interface Policy {
+  /** The wanted number of replicas. The target has fewer while there are too few hosts. */
+  readonly replicaCount: number
+  /** Whether the operator has chosen the hosts of the target. They are then not exchanged only to spread over zones. */
+  readonly isPinned: boolean
+}
+
 interface MoveFailure {
   /** The replica that caused the latest failure. */
   readonly replica: NodeId
   readonly reason: string
-  /** The hosts of all replicas that have caused one, the latest last. */
+  /** The hosts that later plans avoid, the latest last. */
   readonly hosts: readonly string[]
   readonly count: number
 }
@@ -55,6 +64,7 @@ export type CatalogCommand =
       readonly type: 'create'
       readonly group: string
       readonly hosts: readonly HostRef[]
+      readonly policy: Policy
       readonly reuseName: boolean
       /** Whether the first host restores a backup, from which the others then copy the state. */
       readonly isRestored: boolean
@@ -62,10 +72,16 @@ export type CatalogCommand =
   | { readonly type: 'delete'; readonly group: string }
   /** Deletes a group whose restore has failed, and leaves its name as it was. */
   | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
-  | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
+  | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[]; readonly policy: Policy }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
-  /** Sets the hosts that take over from a failed one. See `failed-hosts.ts`. */
-  | { readonly type: 'spares'; readonly host: string; readonly spares: readonly string[] }
+  /** Sets the target that `placement.ts` has planned for one version of a group. */
+  | {
+      readonly type: 'replan'
+      readonly group: string
+      readonly id: NodeId
+      readonly version: number
+      readonly hosts: readonly HostRef[]
+    }
   /** Replaces replicas whose data a host has lost, and assigns those that it has `kept` to its current id. */
   | {
       readonly type: 'reclaim'
@@ -75,7 +91,7 @@ export type CatalogCommand =
     }
   /** Records that all joining replicas are voters, so that those outside the target may leave. */
   | { readonly type: 'joined'; readonly group: string; readonly id: NodeId; readonly version: number }
-  /** Records that a move cannot complete because of a replica, and restores the earlier target if that is possible. */
+  /** Records that a move cannot complete because of a replica, and undoes it. */
   | {
       readonly type: 'failed'
       readonly group: string
@@ -83,6 +99,8 @@ export type CatalogCommand =
       readonly version: number
       readonly replica: NodeId
       readonly reason: string
+      /** Whether later plans prefer other hosts than that of the replica. */
+      readonly avoidsHost: boolean
     }
   /** Records that leaving replicas are no longer members, so that their hosts may delete them. */
   | { readonly type: 'left'; readonly group: string; readonly replicas: readonly NodeId[] }
@@ -100,7 +118,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   #groups = new Map<string, Group>()
   #deleted = new Set<string>()
   #nextId = firstReplicaId
-  #spares = new Map<string, readonly string[]>()
   readonly #load = new Map<string, number>()
   readonly #membership: () => Membership
 
@@ -112,11 +129,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   /** The number of replicas on each host that has any, in any state, by name. */
   get load(): ReadonlyMap<string, number> {
     return this.#load
-  }
-
-  /** The hosts that take over from each failed one. */
-  get spares(): ReadonlyMap<string, readonly string[]> {
-    return this.#spares
   }
 
   get groups(): ReadonlyMap<string, Group> {
@@ -148,7 +160,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   apply(command: CatalogCommand): Refusal | null {
     if (command.type === 'create') return this.#create(command)
-    if (command.type === 'spares') return this.#setSpares(command.host, command.spares)
     if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command)
     const group = this.#groups.get(command.group)
     if (group === undefined) return this.missing(command.group)
@@ -159,13 +170,16 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       case 'abandon':
         return command.id === group.id ? this.#remove(group) : null
       case 'place':
-        return this.#place(group, command.hosts)
+        return this.#place({ ...group, policy: command.policy }, command.hosts)
+      case 'replan':
+        if (command.id !== group.id || command.version !== group.version) return null
+        return this.#place({ ...group, policy: { ...group.policy, isPinned: false } }, command.hosts)
       case 'move':
         return this.#move(group, command.from, command.to)
       case 'joined':
         if (command.id !== group.id || command.version !== group.version) return null
         return this.#update(
-          { ...group, size: group.target.length, failure: null },
+          { ...group, failure: null },
           group.replicas.map((replica) =>
             withState(
               replica,
@@ -190,7 +204,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       nextId: this.#nextId,
       groups: [...this.#groups.values()],
       deleted: [...this.#deleted],
-      spares: [...this.#spares],
     }
     return encodeText(JSON.stringify(state))
   }
@@ -200,13 +213,11 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       nextId: number
       groups: Group[]
       deleted: string[]
-      spares: [string, string[]][]
     }
     const names = [...this.#groups.keys(), ...state.groups.map(({ name }) => name), ...state.deleted]
     this.#groups = new Map(state.groups.map((group) => [group.name, group]))
     this.#deleted = new Set(state.deleted)
     this.#nextId = state.nextId
-    this.#spares = new Map(state.spares)
     this.#load.clear()
     for (const { replicas } of state.groups) this.#count(replicas, 1)
     for (const name of names) this.#recordChange(name)
@@ -215,6 +226,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   #create({
     group: name,
     hosts,
+    policy,
     reuseName,
     isRestored,
   }: Extract<CatalogCommand, { type: 'create' }>): Refusal | null {
@@ -240,7 +252,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       initialMembers: isRestored ? [] : target,
       replicas: [],
       target,
-      size: target.length,
+      policy,
+      earlierPolicy: policy,
       failure: null,
       version: 0,
     }
@@ -248,12 +261,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       group,
       ordered.map((host, i) => this.#newReplica(host, isRestored && i > 0 ? 'joining' : 'active')),
     )
-  }
-
-  #setSpares(host: string, spares: readonly string[]): null {
-    if (spares.length === 0) this.#spares.delete(host)
-    else this.#spares.set(host, spares)
-    return null
   }
 
   #remove({ name, replicas }: Group): null {
@@ -283,7 +290,8 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     const kept = group.replicas.filter(
       ({ host, state }) => state !== 'leaving' && host.name !== from && target.includes(host.name),
     )
-    return this.#place(group, [...kept.map(({ host }) => host), to])
+    const policy = { ...group.policy, isPinned: true }
+    return this.#place({ ...group, policy }, [...kept.map(({ host }) => host), to])
   }
 
   #place(group: Group, hosts: readonly HostRef[]): Refusal | null {
@@ -312,20 +320,19 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     ])
   }
 
-  #fail(group: Group, { replica, reason }: Extract<CatalogCommand, { type: 'failed' }>): Refusal | null {
+  #fail(group: Group, { replica, reason, avoidsHost }: Extract<CatalogCommand, { type: 'failed' }>): Refusal | null {
     const { name } = (group.replicas.find(({ id }) => id === replica) as Replica).host
     const { hosts = [], count = 0 } = group.failure ?? {}
     const failure = {
       replica,
       reason,
-      hosts: [...hosts.filter((host) => host !== name), name],
+      hosts: avoidsHost ? [...hosts.filter((host) => host !== name), name] : hosts,
       count: count + 1,
     }
     const active = group.replicas.filter(({ state }) => state === 'active').map(({ host }) => host)
-    // The new replica may replace one that is lost. Without it in the target, the group would stay smaller, and nothing
-    // would report that.
-    if (active.length < group.size) return this.#update({ ...group, failure }, group.replicas)
-    return this.#place({ ...group, failure }, active)
+    // Only leaving replicas have the state, and an empty target would remove them.
+    if (active.length === 0) return this.#update({ ...group, failure }, group.replicas)
+    return this.#place({ ...group, failure, policy: group.earlierPolicy }, active)
   }
 
   #reclaim({ host, kept, replaced }: Extract<CatalogCommand, { type: 'reclaim' }>): null {
@@ -394,7 +401,11 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   #update(group: Group, replicas: readonly Replica[]): null {
     this.#count(group.replicas, -1)
     this.#count(replicas, 1)
-    this.#groups.set(group.name, { ...group, replicas, version: group.version + 1 })
+    const isReached = replicas.every(
+      ({ host, state }) => state === 'leaving' || (state === 'active' && group.target.includes(host.name)),
+    )
+    const earlierPolicy = isReached ? group.policy : group.earlierPolicy
+    this.#groups.set(group.name, { ...group, earlierPolicy, replicas, version: group.version + 1 })
     this.#recordChange(group.name)
     return null
   }
@@ -412,11 +423,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 /** Returns the names of the hosts that serve a group, in order. */
 export function activeHosts({ replicas }: Group): readonly string[] {
   return replicas.flatMap(({ host, state }) => (state === 'active' ? [host.name] : [])).sort()
-}
-
-/** Returns the new replica that has failed, if it is still in the target because the group would otherwise lack one. */
-export function failedReplica({ replicas, failure }: Group): Replica | undefined {
-  return replicas.find(({ id, state }) => id === failure?.replica && state === 'joining')
 }
 
 export function refusalToError([reason, problem, fix]: Refusal): GroupError {

@@ -13,10 +13,10 @@ export class GroupError extends RaftError {
    *   `startGroup`, and the `cause` of `stopped` otherwise.
    * - `unknown-host`: a host is not a member of the cluster.
    * - `moving`: the host is still removing an earlier replica of the group.
-   * - `move-failed`: a new replica has failed or made no progress, so the move was undone. The message gives the cause.
+   * - `move-failed`: a new replica has failed or made no progress, or its host is dead or leaving, so the move was undone. The message gives the cause.
    * - `already-hosted`: the destination of a move has a replica of the group.
-   * - `no-quorum`: `leave` cannot move a replica, because its group has no leader.
-   * - `no-spare-host`: `leave` cannot move a replica, because no other host can take it.
+   * - `no-quorum`: `leave` cannot move a replica, because its group has no quorum.
+   * - `no-spare-host`: `leave` cannot move a replica, because its group needs it and no other host can take it.
    */
   readonly reason:
     | 'exists'

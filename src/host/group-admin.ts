@@ -1,21 +1,22 @@
 /** Carries out the calls that create, delete and move groups, and that remove hosts. `RaftHost` documents them. */
 
 import { argumentError, OptionsError } from '../core/errors.ts'
+import { assertInteger } from '../core/validate.ts'
 import { OutcomeUnknownError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import {
   callOptionNames,
   type CatalogNode,
-  membersOf,
   type RequestContext,
   unknownOutcomeError,
 } from '../node/embedding.ts'
 import type { CatalogClient } from './catalog-client.ts'
-import { activeHosts, type Catalog, type CatalogCommand, type Group } from './catalog.ts'
+import { activeHosts, type Catalog, type CatalogCommand, type Group, type Policy } from './catalog.ts'
 import { GroupError } from './errors.ts'
-import { isUnfit } from './failed-hosts.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import { checkGroupName } from './options.ts'
+import type { HostObserver, ObservedHosts } from './placement-facts.ts'
+import { planReplicas } from './placement.ts'
 import type { Replicas } from './replicas.ts'
 
 /** A group, as recorded in the catalog. */
@@ -25,6 +26,8 @@ export interface GroupInfo {
   readonly hosts: readonly string[]
   /** The hosts that will have the replicas once a move is complete. Equal to `hosts` otherwise. */
   readonly target: readonly string[]
+  /** The wanted number of replicas. The group has fewer while there are too few hosts. */
+  readonly replicaCount: number
   /** Whether replicas are being added or removed. */
   readonly isMoving: boolean
 }
@@ -33,9 +36,15 @@ export interface GroupInfo {
 export interface CreateGroupOptions extends CallOptions {
   /**
    * The names of the hosts that get a replica. A majority of them must be running before the group can elect a leader.
-   * @defaultValue this host and the two that follow it in order of name, preferring hosts that are not known to be down
+   * @defaultValue this host, and others in different zones with the fewest replicas
    */
   readonly hosts?: readonly string[] | undefined
+  /**
+   * The wanted number of replicas. While there are fewer hosts, the group is reported as under-replicated, and it grows when
+   * they join. Omit it with `hosts`, whose length it then is.
+   * @defaultValue 3
+   */
+  readonly replicaCount?: number | undefined
   /**
    * Whether to succeed, without any change, if the group exists.
    * @defaultValue false
@@ -62,7 +71,7 @@ export interface MoveOptions extends CallOptions {
   readonly to: string
 }
 
-const defaultReplicas = 3
+const defaultReplicaCount = 3
 /** A move copies the state of a group, which may be large. */
 export const defaultMoveTimeoutMs = 600_000
 
@@ -72,10 +81,14 @@ export class GroupAdmin {
   readonly #catalog: Catalog
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
+  readonly #observer: HostObserver
+  /** The replicas that the creations in progress give each host. The catalog does not count them yet. */
+  readonly #pendingLoad = new Map<string, number>()
   /** The name of this host. */
   readonly #name: string
 
-  constructor(client: CatalogClient, replicas: Replicas, multiplexer: Multiplexer) {
+  constructor(client: CatalogClient, replicas: Replicas, multiplexer: Multiplexer, observer: HostObserver) {
+    this.#observer = observer
     this.#client = client
     this.#member = client.member
     this.#catalog = client.catalog
@@ -89,6 +102,7 @@ export class GroupAdmin {
     const context = this.#member.beginRequest(options, [
       ...callOptionNames,
       'hosts',
+      'replicaCount',
       'ifNotExists',
       'reuseName',
       'backup',
@@ -101,22 +115,28 @@ export class GroupAdmin {
       if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
     if (ifNotExists && backup !== undefined)
       throw new OptionsError('ifNotExists', 'omitted with `backup`', ifNotExists)
-    if (options.hosts !== undefined) checkHostNames(options.hosts)
+    if (options.hosts !== undefined && options.replicaCount !== undefined)
+      throw new OptionsError('replicaCount', 'omitted with `hosts`', options.replicaCount)
+    const { replicaCount = defaultReplicaCount } = options
+    const policy = options.hosts === undefined ? policyOfCount(replicaCount) : policyOfHosts(options.hosts)
     await this.#member.reads.barrier('linearizable', context)
     this.#replicas.markCatalogCurrent()
     const existing = this.#catalog.groups.get(name)
     if (existing !== undefined && ifNotExists) return this.describe(existing)
     if (existing !== undefined && backup !== undefined && this.#replicas.awaitsRestore(existing))
       return this.#restore(existing, backup)
-    const names = options.hosts ?? this.#defaultHosts()
     const isRestored = backup !== undefined
+    const names = options.hosts ?? this.#planCreation(policy, isRestored)
     if (isRestored && !names.includes(this.#name))
       throw new OptionsError('hosts', `a list that includes ${this.#name}, which restores the backup`, names)
     const hosts = (isRestored ? [...new Set([this.#name, ...names])] : names).map((host) =>
       this.#client.findHost(host),
     )
+    this.#addPendingLoad(names, 1)
     try {
-      await this.#client.propose({ type: 'create', group: name, hosts, reuseName, isRestored }, context)
+      await this.#client
+        .propose({ type: 'create', group: name, hosts, policy, reuseName, isRestored }, context)
+        .finally(() => this.#addPendingLoad(names, -1))
     } catch (error) {
       const reason = error instanceof GroupError ? error.reason : null
       // The caller has not chosen the host that was removed in the meantime.
@@ -156,15 +176,20 @@ export class GroupAdmin {
     return this.#move({ type: 'move', group: name, from, to: this.#client.findHost(to) }, context)
   }
 
-  async setReplicas(name: string, hosts: readonly string[], options: CallOptions): Promise<GroupInfo> {
+  async setReplicas(name: string, wanted: readonly string[] | number, options: CallOptions): Promise<GroupInfo> {
     checkGroupName(name)
-    checkHostNames(hosts)
+    const policy = typeof wanted === 'number' ? policyOfCount(wanted) : policyOfHosts(wanted)
     const context = this.#member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
     await this.#client.read(options)
-    return this.#move(
-      { type: 'place', group: name, hosts: hosts.map((host) => this.#client.findHost(host)) },
-      context,
-    )
+    if (typeof wanted !== 'number') {
+      const hosts = wanted.map((host) => this.#client.findHost(host))
+      return this.#move({ type: 'place', group: name, hosts, policy }, context)
+    }
+    const group = this.#client.findGroup(name)
+    const observed = this.#observe()
+    const plan = planReplicas({ ...this.#observer.describe({ ...group, policy }, observed), mayRetry: true }, observed)
+    const hosts = this.#client.findHostsOf(group, plan.type === 'place' ? plan.hosts : group.target)
+    return this.#move({ type: 'place', group: name, hosts, policy }, context)
   }
 
   async removeHost(name: string, options: CallOptions): Promise<void> {
@@ -235,38 +260,57 @@ export class GroupAdmin {
         'Correct the cause and repeat the call, or choose another host',
       )
     throw new OutcomeUnknownError(
-      `Another request has moved group ${name} to hosts ${hosts.join(', ')}`,
+      `Another request or a repair has moved group ${name} to hosts ${hosts.join(', ')}`,
       undefined,
       null,
       'Check `groups()`',
     )
   }
 
-  #defaultHosts(): readonly string[] {
-    const members = membersOf(this.#member.view.applied.membership)
-    const names = members.map(({ name }) => name).sort()
-    const index = names.indexOf(this.#name)
-    const unfit = new Set(
-      members.filter(({ id }) => isUnfit(this.#member.reports, id)).map(({ name }) => name),
-    )
-    const isDown = (host: string): number => Number(unfit.has(host) || !this.#multiplexer.isReachable(host))
-    return [...names.slice(index), ...names.slice(0, index)]
-      .sort((a, b) => isDown(a) - isDown(b))
-      .slice(0, defaultReplicas)
+  /** The group gets a replica on this host if possible, so that `group` finds it here. */
+  #planCreation(policy: Policy, isRestored: boolean): readonly string[] {
+    const members = [...this.#observe().values()].filter(({ id }) => id !== null)
+    const index = members.findIndex(({ name }) => name === this.#name)
+    const self = members[index]
+    if (self === undefined) return [this.#name]
+    // Hosts that create groups at the same time see the same loads. Each prefers the hosts that follow it.
+    const hosts = new Map([...members.slice(index), ...members.slice(0, index)].map((host) => [host.name, host]))
+    for (const host of hosts.values()) host.load += this.#pendingLoad.get(host.name) ?? 0
+    const target = isRestored || (self.state === 'serving' && !self.isLeaving) ? [self.name] : []
+    const plan = planReplicas({ ...policy, target, replicas: [], failedOn: [], mayRetry: false }, hosts)
+    return plan.type === 'place' ? plan.hosts : [self.name]
+  }
+
+  #observe(): ObservedHosts {
+    return this.#observer.observe((name) => this.#multiplexer.isReachable(name))
+  }
+
+  #addPendingLoad(names: readonly string[], change: 1 | -1): void {
+    for (const name of names) {
+      const count = (this.#pendingLoad.get(name) ?? 0) + change
+      if (count === 0) this.#pendingLoad.delete(name)
+      else this.#pendingLoad.set(name, count)
+    }
   }
 
   describe(group: Group): GroupInfo {
-    const { name, target } = group
+    const { name, target, policy } = group
     return {
       name,
       hosts: activeHosts(group),
       target: target.toSorted(),
+      replicaCount: policy.replicaCount,
       isMoving: this.#catalog.moving.has(name),
     }
   }
 }
 
-function checkHostNames(hosts: readonly string[]): void {
+function policyOfCount(replicaCount: number): Policy {
+  assertInteger('replicaCount', replicaCount, 1)
+  return { replicaCount, isPinned: false }
+}
+
+function policyOfHosts(hosts: readonly string[]): Policy {
   const names: unknown = hosts
   const isValid = Array.isArray(names) && names.length > 0 && names.every((name) => typeof name === 'string')
   if (!isValid || new Set(hosts).size < hosts.length)
@@ -275,4 +319,5 @@ function checkHostNames(hosts: readonly string[]): void {
       'See `hosts()`',
       hosts,
     )
+  return { replicaCount: hosts.length, isPinned: true }
 }

@@ -4,7 +4,9 @@ import type { NodeId } from '../core/types.ts'
 import type { Health } from '../node/api/health.ts'
 import type { CatalogNode } from '../node/embedding.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
-import { type FailedHosts, isUnfit } from './failed-hosts.ts'
+import { type HostObserver, ifSuspectsStayDown } from './placement-facts.ts'
+import { hasQuorum, planReplicas } from './placement.ts'
+import type { Readiness } from './readiness.ts'
 import { findReplica, type Replicas, type RunningReplica } from './replicas.ts'
 
 /** An item of {@link RaftHost.degradedGroups}. At least one of `stale` and `underReplicated` is not `null`. */
@@ -13,37 +15,33 @@ export interface DegradedGroup {
   /** Why this host's replica may be out of date: its health, or `failed`. `null` if it is ready, or this host has none. */
   readonly stale: Exclude<Health, 'ready'> | 'failed' | null
   /**
-   * `null` unless fewer replicas work than the group should have.
+   * `null` unless fewer replicas work than the group's `replicaCount`.
    * - `no-quorum`: a majority of them does not work. The group is left unchanged until enough of them return.
    * - `copying`: a new replica is receiving the state, or the one that it replaces still counts toward the quorum.
-   * - `no-spare-host`: every live host has a replica already, so none can be replaced. Add a host.
-   * - `waiting`: the replicas may still return. Those of a dead host are replaced once a spare host is running, or after
-   *   `autopilot.removalTimeoutMs`. One that is stopped or has failed needs `startGroup`.
+   * - `no-spare-host`: no further host can take a replica. Add a host; a group with one replica needs two.
+   * - `waiting`: the replicas may still return. Those of a host that is down are replaced after `autopilot.voterTimeoutMs`.
+   *   One that is stopped or has failed needs `startGroup`.
    */
   readonly underReplicated: 'no-quorum' | 'copying' | 'no-spare-host' | 'waiting' | null
-  /** The hosts that should have a working replica and do not, in order of name. */
+  /** The hosts that should have a working replica and do not, in order of name. Empty if the group only lacks hosts. */
   readonly missing: readonly string[]
 }
-
-/** The longest time for which a host waits for its replicas before it is ready, in election timeouts. */
-const maxStartTimeouts = 600
 
 export class HostHealth {
   readonly #member: CatalogNode
   readonly #catalog: Catalog
   readonly #replicas: Replicas
-  readonly #failedHosts: FailedHosts
-  readonly #startedAt: number
-  #hasSettled = false
+  readonly #observer: HostObserver
+  readonly #readiness: Readiness
   #scanAt = -Infinity
   /** As of the latest scan, the replica with the oldest write in flight. */
   #slowest: RunningReplica | null = null
   #areMostStalled = false
 
-  constructor(member: CatalogNode, catalog: Catalog, replicas: Replicas, failedHosts: FailedHosts) {
-    this.#failedHosts = failedHosts
+  constructor(member: CatalogNode, catalog: Catalog, replicas: Replicas, observer: HostObserver, readiness: Readiness) {
     this.#member = member
-    this.#startedAt = member.config.clock.now()
+    this.#observer = observer
+    this.#readiness = readiness
     this.#catalog = catalog
     this.#replicas = replicas
   }
@@ -59,20 +57,15 @@ export class HostHealth {
     // All replicas write to one disk, and an idle catalog would not notice that it has stalled.
     if (this.#slowest?.view.health === 'disk-stalled') return 'disk-stalled'
     if (this.#areMostStalled) return 'apply-stalled'
-    // One replica whose start or deletion hangs must not keep the host out of service.
-    const isOverdue =
-      this.#replicas.isCatalogCurrent && clock.now() - this.#startedAt >= maxStartTimeouts * electionTimeoutMs
-    this.#hasSettled ||= isOverdue || (this.#replicas.haveSettled() && !this.#awaitsReplicas())
-    return this.#hasSettled ? 'ready' : 'starting'
+    return this.#readiness.isReady ? 'ready' : 'starting'
   }
 
   degradedGroups(): readonly DegradedGroup[] {
-    const { members } = this.#member.clusterStatus()
-    const live = members.filter(({ id, isAlive }) => isAlive && !isUnfit(this.#member.reports, id))
-    const liveIds = new Set(live.map(({ id }) => id))
+    const hosts = ifSuspectsStayDown(this.#observer.observe())
+    const liveIds = new Set([...hosts.values()].flatMap(({ id, state }) => (state === 'serving' ? (id ?? []) : [])))
     const degraded: DegradedGroup[] = []
     for (const group of this.#catalog.groups.values()) {
-      const { name, target, replicas } = group
+      const { name, policy, target, replicas } = group
       const stale = this.#staleness(group)
       const active = replicas.filter(({ state }) => state === 'active')
       const working = active.filter((replica) => this.#works(name, replica, liveIds))
@@ -85,10 +78,10 @@ export class HostHealth {
         2 * (working.length + leaving.length - lost.length) <= active.length + leaving.length
       )
         underReplicated = 'no-quorum'
-      else if (working.length < target.length) {
+      else if (working.length < policy.replicaCount) {
         const isCopying = replicas.some(({ host, state }) => state === 'joining' && liveIds.has(host.id))
-        const hasSpare = live.some((host) => !working.some((replica) => replica.host.id === host.id))
-        underReplicated = isCopying ? 'copying' : hasSpare ? 'waiting' : 'no-spare-host'
+        const plan = planReplicas({ ...this.#observer.describe(group, hosts), mayRetry: true }, hosts)
+        underReplicated = isCopying ? 'copying' : plan.type === 'blocked' ? plan.reason : 'waiting'
       } else if (lost.length > 0) underReplicated = 'copying'
       if (stale === null && underReplicated === null) continue
       const missing = target.filter((host) => !working.some((replica) => replica.host.name === host)).sort()
@@ -97,40 +90,16 @@ export class HostHealth {
     return degraded
   }
 
-  /**
-   * Returns whether a group has lost a replica that this host is about to replace. A rolling replacement stops the next
-   * machine once this one is ready, and the group would then have lost two. That danger ends only when the lost replica has
-   * been removed: with two of four voters dead, a group has no quorum, although one of the others is new.
-   */
-  #awaitsReplicas(): boolean {
-    const { config, reports } = this.#member
-    const { id: self, name, autopilot, electionTimeoutMs } = config
-    const ageMs = config.clock.now() - this.#startedAt
-    const replacesOthers =
-      autopilot !== null && autopilot.voterTimeoutMs < maxStartTimeouts * electionTimeoutMs
-    const replaced = new Set(
-      [...this.#catalog.load.keys()].filter(
-        (host) => replacesOthers && this.#failedHosts.isSpare(name as string, host),
-      ),
-    )
-    // A host that died just before this one started still counts as alive.
-    const isLost = ({ host }: Replica): boolean =>
-      !reports.isAlive(host.id) || reports.silenceMs(host.id) > ageMs
-    for (const { name: group, target, replicas } of this.#catalog.groups.values()) {
-      const active = replicas.filter(({ state }) => state === 'active')
-      const lost = replicas.filter(isLost)
-      if (lost.length === 0 && active.length >= target.length) continue
-      const live = active.filter(({ host }) => reports.isAlive(host.id))
-      if (2 * live.length <= active.length || this.#replicas.all.get(group)?.state === 'failed') continue
-      const own = replicas.find(({ host }) => host.id === self)
-      const isAwaited =
-        own === undefined
-          ? target.includes(name as string) || lost.some(({ host }) => replaced.has(host.name))
-          : own.state === 'joining' ||
-            (own === replicas.at(-1) && lost.some(({ state }) => state === 'leaving'))
-      if (isAwaited) return true
+  /** Returns whether every group would keep its quorum after the loss of any one zone. */
+  toleratesZoneLoss(): boolean {
+    const hosts = this.#observer.observe()
+    const zoneOf = (name: string): string | null => hosts.get(name)?.zone ?? null
+    for (const group of this.#catalog.groups.values()) {
+      const facts = this.#observer.describe(group, hosts)
+      if (!facts.replicas.every(({ host }) => hasQuorum(facts, (other) => zoneOf(other) === zoneOf(host))))
+        return false
     }
-    return false
+    return true
   }
 
   #staleness(group: Group): DegradedGroup['stale'] {

@@ -20,7 +20,7 @@ export interface HostLimits extends Limits {
   readonly maxConcurrentStarts: number
   readonly maxConcurrentMoveSteps: number
   readonly maxConcurrentTransfers: number
-  /** The number of replicas that one host receives at a time from hosts that are dead or leaving. */
+  /** The number of replicas that one host receives at a time through planned moves. */
   readonly maxJoiningReplicas: number
   readonly maxReplicasPerCommand: number
   /** Except for `maxRate`, the `snapshots` option applies only to groups. */

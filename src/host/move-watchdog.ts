@@ -7,7 +7,7 @@
 import type { LogIndex } from '../core/types.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { CatalogClient } from './catalog-client.ts'
-import { failedReplica, type Group, type Replica } from './catalog.ts'
+import type { Group, Replica } from './catalog.ts'
 import type { Mover } from './mover.ts'
 import { findReplica, type Replicas } from './replicas.ts'
 
@@ -63,7 +63,7 @@ export class MoveWatchdog {
 
   #findObstacle(group: Group): Obstacle | null {
     const local = this.#replicas.all.get(group.name)
-    if (local === undefined || failedReplica(group) !== undefined) return null
+    if (local === undefined) return null
     const { id, running, error } = local
     const own = findReplica(group, id)
     if (own?.state === 'joining' && error !== null)
@@ -88,7 +88,7 @@ export class MoveWatchdog {
   #report({ name, id, version }: Group, { replica, reason }: Obstacle): void {
     const { config, tasks } = this.#client.member
     config.log('warn', `a move has failed: ${reason}`, { group: name })
-    const failure = { replica: replica.id, reason: reason.slice(0, maxReasonLength) }
+    const failure = { replica: replica.id, reason: reason.slice(0, maxReasonLength), avoidsHost: true }
     this.#client
       .propose(
         { type: 'failed', group: name, id, version, ...failure },

@@ -5,10 +5,9 @@ import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import { type CatalogNode, type Embedding, emptyMembership, startCatalogNode } from '../node/embedding.ts'
 import { Balancer } from './balancer.ts'
-import { CatalogClient, catalogLogName } from './catalog-client.ts'
+import { CatalogClient, catalogLogName, catalogLogs } from './catalog-client.ts'
 import { Catalog, type HostRef } from './catalog.ts'
 import type { HostConfig } from './config.ts'
-import { FailedHosts } from './failed-hosts.ts'
 import { GroupAdmin } from './group-admin.ts'
 import { GroupLookup } from './group-lookup.ts'
 import { HostHealth } from './host-health.ts'
@@ -17,6 +16,8 @@ import { MoveWatchdog } from './move-watchdog.ts'
 import { Mover } from './mover.ts'
 import { Multiplexer } from './multiplexer.ts'
 import { type AnyHostOptions, resolveHostOptions } from './options.ts'
+import { HostObserver } from './placement-facts.ts'
+import { Readiness } from './readiness.ts'
 import { Reclaimer } from './reclaimer.ts'
 import { Replicas } from './replicas.ts'
 import { Rereplicator } from './rereplicator.ts'
@@ -30,7 +31,7 @@ export interface HostParts {
   readonly client: CatalogClient
   readonly replicas: Replicas
   readonly balancer: Balancer
-  readonly rereplicator: Rereplicator
+  readonly observer: HostObserver
   readonly health: HostHealth
   readonly admin: GroupAdmin
   readonly lookup: GroupLookup
@@ -40,6 +41,10 @@ export interface HostParts {
 
 export async function startParts(input: AnyHostOptions, embedding: Embedding): Promise<HostParts> {
   const resolved = resolveHostOptions(input)
+  const start = {
+    at: resolved.replica.clock.now(),
+    isEmpty: input.storage.logs().length === catalogLogs(input.storage).length,
+  }
   const multiplexer = new Multiplexer(resolved.replica)
   const { maxMessageBytes } = multiplexer
   if (resolved.replica.maxCommandBytes + 2048 > maxMessageBytes)
@@ -83,8 +88,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   member.onVersionActivated(() => replicas.followVersion())
   const balancer = new Balancer(member, replicas, multiplexer)
   const mover = new Mover(client, replicas, multiplexer)
-  const failedHosts = new FailedHosts(client)
-  const rereplicator = new Rereplicator(client, replicas, balancer, failedHosts, config.stalledMoveTimeoutMs)
+  const observer = new HostObserver(client)
+  const readiness = new Readiness(client, replicas, observer, balancer, start)
   host = {
     config,
     multiplexer,
@@ -93,15 +98,16 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
     client,
     replicas,
     balancer,
-    rereplicator,
-    health: new HostHealth(member, catalog, replicas, failedHosts),
-    admin: new GroupAdmin(client, replicas, multiplexer),
+    observer,
+    health: new HostHealth(member, catalog, replicas, observer, readiness),
+    admin: new GroupAdmin(client, replicas, multiplexer, observer),
     lookup: new GroupLookup(client, replicas),
     periodic: [
       new Reclaimer(client, replicas, balancer),
       mover,
       new MoveWatchdog(client, replicas, mover, config.stalledMoveTimeoutMs),
-      rereplicator,
+      new Rereplicator(client, observer, balancer, config),
+      readiness,
     ],
   }
   return host

@@ -27,6 +27,7 @@ import {
 import type { DegradedGroup } from './host-health.ts'
 import { HostLifecycle } from './host-lifecycle.ts'
 import { type HostMetrics, metricsOf } from './host-metrics.ts'
+import { leaveCluster } from './leave.ts'
 import type { AnyHostOptions, RaftHostOptions } from './options.ts'
 import { type HostParts, startParts } from './parts.ts'
 
@@ -191,14 +192,17 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /**
    * Adds and removes replicas until exactly `hosts` have one. It needs a quorum of the group, and replaces the target of a
-   * move in progress, so passing the earlier hosts cancels that move.
+   * move in progress, so passing the earlier hosts cancels that move. Their number becomes the group's `replicaCount`.
+   *
+   * With a number instead, the hosts are chosen as for a new group. If there are too few, the call resolves with a smaller
+   * group, which grows when more hosts join.
    *
    * The timeout is 10 minutes by default. Once the catalog has recorded the target, the move continues after a timeout, an
    * abort or a crash of any host. It is undone if a new replica fails, or after `stalledMoveTimeoutMs` without progress.
    * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `moving`, `move-failed`)
    * @throws OutcomeUnknownError if the move is not complete in time, or another request has changed the target
    */
-  setReplicas(name: string, hosts: readonly string[], options: CallOptions = {}): Promise<GroupInfo> {
+  setReplicas(name: string, hosts: readonly string[] | number, options: CallOptions = {}): Promise<GroupInfo> {
     return this.#parts.admin.setReplicas(name, hosts, options)
   }
 
@@ -257,11 +261,15 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Moves this host's replicas to the other hosts, leaves the cluster like {@link RaftNode.leave}, and stops. Each group
-   * keeps its number of replicas. Once it resolves, the machine may be switched off. After a failure the host keeps running.
-   * The timeout is 10 minutes by default.
-   * @throws GroupError (`no-quorum`, `no-spare-host`) if a replica cannot be moved. Nothing has moved then
-   * @throws OutcomeUnknownError if the moves are not complete in time. They continue
+   * Announces that this host is leaving, and keeps serving until its replicas have moved to hosts that stay. It then leaves
+   * the cluster like {@link RaftNode.leave}, and stops. Any number of hosts may leave at once. Once it resolves, the machine
+   * may be switched off.
+   *
+   * A group for which no other host is available continues with one replica fewer, and grows again when hosts join. If that
+   * would end its quorum or lose its last copy, the call waits for a successor until its timeout, which is 10 minutes by
+   * default. After a failure, the host keeps running as a member, and the error says what a stop would lose.
+   * @throws GroupError (`no-quorum`, `no-spare-host`) if a replica cannot be moved. Others may have moved
+   * @throws OutcomeUnknownError if the moves are not complete in time. Those that have started continue
    * @example
    * ```ts
    * declare const host: import('quorate/host').RaftHost<number, number>
@@ -270,9 +278,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   async leave(options: CallOptions = {}): Promise<void> {
     const context = this.#parts.member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
-    await this.#parts.client.read(options)
-    this.#parts.replicas.markCatalogCurrent()
-    await this.#parts.rereplicator.leave(context)
+    await leaveCluster(this.#parts, context)
     await this.stop({ transfer: false })
   }
 
@@ -284,7 +290,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Returns whether the host can serve requests, and if not, why. It stays `starting` until the host has created the replicas that the
    * catalog assigns to it, and each stored replica has caught up or lacks a quorum. A new host also waits until
-   * the groups have replaced the replicas that they lost. It waits for replicas for at most 600 election timeouts. After that, it covers the
+   * it has the replicas that are planned for it, and the groups have replaced those that they lost. It waits for replicas for at most 600 election timeouts. After that, it covers the
    * catalog and the shared disk, and is `apply-stalled` if most replicas are. Other problems of groups do not affect it; see
    * {@link RaftHost.degradedGroups}.
    */

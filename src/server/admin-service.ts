@@ -98,9 +98,9 @@ const handlers: Handlers = {
     kind: 'change',
     async run(member, { group }, options, { upload }) {
       const host = hostOf(member)
-      const { target } = await host.createGroup(group, { ...options, backup: upload, reuseName: true })
+      const { replicaCount } = await host.createGroup(group, { ...options, backup: upload, reuseName: true })
       // The group has one replica until the others have copied the state.
-      return host.setReplicas(group, target, options)
+      return host.setReplicas(group, replicaCount, options)
     },
   },
   deleteGroup: {

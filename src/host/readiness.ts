@@ -1,0 +1,123 @@
+/**
+ * Decides when a host that has started is `ready` for the first time.
+ *
+ * A rolling replacement stops the next machine as soon as the previous replacement is ready. If a group had not replaced its
+ * lost replica by then, it would have lost two. A new host therefore waits for the moves that the plan has for it, and for
+ * the repairs that go to other hosts. A host that restarts does not, or a cluster that restarts without one of its hosts
+ * would be out of service until all repairs are complete.
+ */
+
+import type { Balancer } from './balancer.ts'
+import type { CatalogClient } from './catalog-client.ts'
+import type { Group } from './catalog.ts'
+import {
+  type HostObserver,
+  ifSuspectsStayDown,
+  type ObservedHosts,
+  type Quorums,
+  quorumsOf,
+} from './placement-facts.ts'
+import { planReplicas } from './placement.ts'
+import type { Replicas } from './replicas.ts'
+
+/** The longest time for which a host waits for its replicas before it is ready, in election timeouts. */
+const maxStartTimeouts = 600
+/** For this many election timeouts, a group without a leader is assumed to be electing one. */
+const electionGraceTimeouts = 10
+
+export class Readiness {
+  readonly #client: CatalogClient
+  readonly #replicas: Replicas
+  readonly #observer: HostObserver
+  readonly #balancer: Balancer
+  readonly #startedAt: number
+  readonly #hasStartedEmpty: boolean
+  #isReady = false
+  #checkAt = -Infinity
+  #surveyAt: number
+  #quorums: Quorums | null = null
+
+  constructor(
+    client: CatalogClient,
+    replicas: Replicas,
+    observer: HostObserver,
+    balancer: Balancer,
+    start: { readonly at: number; readonly isEmpty: boolean },
+  ) {
+    this.#client = client
+    this.#replicas = replicas
+    this.#observer = observer
+    this.#balancer = balancer
+    this.#startedAt = start.at
+    this.#hasStartedEmpty = start.isEmpty
+    const { clock, electionTimeoutMs } = client.member.config
+    this.#surveyAt = clock.now() + electionGraceTimeouts * electionTimeoutMs
+  }
+
+  /** Never becomes false again. */
+  get isReady(): boolean {
+    return this.#isReady
+  }
+
+  tick(): void {
+    if (this.#isReady) return
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#client.member.config
+    const now = clock.now()
+    // One replica whose start or deletion hangs must not keep the host out of service.
+    if (now - this.#startedAt >= maxStartTimeouts * electionTimeoutMs) this.#isReady = true
+    else if (now >= this.#checkAt && this.#replicas.haveSettled()) {
+      this.#checkAt = now + heartbeatIntervalMs
+      this.#isReady = !this.#awaitsMoves()
+      if (!this.#isReady && now >= this.#surveyAt) void this.#survey()
+    }
+  }
+
+  #awaitsMoves(): boolean {
+    const { catalog, member } = this.#client
+    const { config, reports, view } = member
+    // A new host that restarts before it is ready has some replicas already.
+    const isNew = this.#hasStartedEmpty || [...view.applied.membership.storageIds.keys()].at(-1) === config.id
+    const observed = this.#observer.observe()
+    const ageMs = config.clock.now() - this.#startedAt
+    // A host that died just before this one started still appears to serve.
+    const isUnconfirmed = [...observed.values()].some(
+      ({ id, state, load }) =>
+        id !== null && state === 'serving' && load > 0 && (reports.latest(id) === null || reports.silenceMs(id) > ageMs),
+    )
+    if (isNew && isUnconfirmed) return true
+    const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs
+    const hosts = willReplace ? ifSuspectsStayDown(observed) : observed
+    for (const group of catalog.groups.values()) if (this.#awaits(group, hosts, isNew)) return true
+    return false
+  }
+
+  #awaits(group: Group, hosts: ObservedHosts, isNew: boolean): boolean {
+    const { catalog, member } = this.#client
+    const self = member.config.name as string
+    const isMoving = catalog.moving.has(group.name)
+    if (!isNew && !isMoving) return false
+    const plan = planReplicas(this.#observer.describe(group, hosts, this.#quorums), hosts)
+    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return false
+    const { replicas, replicaCount } = this.#observer.describe(group, hosts)
+    // A lost replica is a danger until it has been removed: with two of four voters dead, a group has no quorum, although
+    // one of the others is new.
+    const isAtRisk =
+      replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking) ||
+      replicas.filter(({ state, isWorking }) => state === 'active' && isWorking).length < replicaCount
+    const isJoining = replicas.some(({ host, state }) => host === self && state === 'joining')
+    if (!isNew) return isAtRisk && isJoining
+    if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return true
+    const isAdvancing = isMoving && replicas.every(({ state, isWorking }) => state !== 'joining' || isWorking)
+    return (isAdvancing && isJoining) || (isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo'))
+  }
+
+  /** Only the leaders know of replicas that have stopped on live hosts. A group that they leave without a quorum will not move. */
+  async #survey(): Promise<void> {
+    const { config, tasks } = this.#client.member
+    this.#surveyAt = Infinity
+    this.#quorums = await this.#balancer
+      .collect(tasks.backgroundContext(config.timeoutMs))
+      .then(quorumsOf, () => null)
+    this.#surveyAt = config.clock.now() + config.electionTimeoutMs
+  }
+}
