@@ -45,7 +45,8 @@ export class CatalogClient {
   findHostsOf({ replicas }: Group, names: readonly string[]): readonly HostRef[] {
     return names.map(
       (name) =>
-        replicas.find(({ host, state }) => host.name === name && state !== 'leaving')?.host ?? this.findHost(name),
+        replicas.find(({ host, state }) => host.name === name && state !== 'leaving')?.host ??
+        this.findHost(name),
     )
   }
 

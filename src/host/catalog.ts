@@ -72,7 +72,12 @@ export type CatalogCommand =
   | { readonly type: 'delete'; readonly group: string }
   /** Deletes a group whose restore has failed, and leaves its name as it was. */
   | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
-  | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[]; readonly policy: Policy }
+  | {
+      readonly type: 'place'
+      readonly group: string
+      readonly hosts: readonly HostRef[]
+      readonly policy: Policy
+    }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
   /** Sets the target that `placement.ts` has planned for one version of a group. */
   | {
@@ -320,7 +325,10 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     ])
   }
 
-  #fail(group: Group, { replica, reason, avoidsHost }: Extract<CatalogCommand, { type: 'failed' }>): Refusal | null {
+  #fail(
+    group: Group,
+    { replica, reason, avoidsHost }: Extract<CatalogCommand, { type: 'failed' }>,
+  ): Refusal | null {
     const { name } = (group.replicas.find(({ id }) => id === replica) as Replica).host
     const { hosts = [], count = 0 } = group.failure ?? {}
     const failure = {

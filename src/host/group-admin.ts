@@ -176,7 +176,11 @@ export class GroupAdmin {
     return this.#move({ type: 'move', group: name, from, to: this.#client.findHost(to) }, context)
   }
 
-  async setReplicas(name: string, wanted: readonly string[] | number, options: CallOptions): Promise<GroupInfo> {
+  async setReplicas(
+    name: string,
+    wanted: readonly string[] | number,
+    options: CallOptions,
+  ): Promise<GroupInfo> {
     checkGroupName(name)
     const policy = typeof wanted === 'number' ? policyOfCount(wanted) : policyOfHosts(wanted)
     const context = this.#member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
@@ -187,7 +191,10 @@ export class GroupAdmin {
     }
     const group = this.#client.findGroup(name)
     const observed = this.#observe()
-    const plan = planReplicas({ ...this.#observer.describe({ ...group, policy }, observed), mayRetry: true }, observed)
+    const plan = planReplicas(
+      { ...this.#observer.describe({ ...group, policy }, observed), mayRetry: true },
+      observed,
+    )
     const hosts = this.#client.findHostsOf(group, plan.type === 'place' ? plan.hosts : group.target)
     return this.#move({ type: 'place', group: name, hosts, policy }, context)
   }
@@ -274,7 +281,9 @@ export class GroupAdmin {
     const self = members[index]
     if (self === undefined) return [this.#name]
     // Hosts that create groups at the same time see the same loads. Each prefers the hosts that follow it.
-    const hosts = new Map([...members.slice(index), ...members.slice(0, index)].map((host) => [host.name, host]))
+    const hosts = new Map(
+      [...members.slice(index), ...members.slice(0, index)].map((host) => [host.name, host]),
+    )
     for (const host of hosts.values()) host.load += this.#pendingLoad.get(host.name) ?? 0
     const target = isRestored || (self.state === 'serving' && !self.isLeaving) ? [self.name] : []
     const plan = planReplicas({ ...policy, target, replicas: [], failedOn: [], mayRetry: false }, hosts)

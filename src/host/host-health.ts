@@ -38,7 +38,13 @@ export class HostHealth {
   #slowest: RunningReplica | null = null
   #areMostStalled = false
 
-  constructor(member: CatalogNode, catalog: Catalog, replicas: Replicas, observer: HostObserver, readiness: Readiness) {
+  constructor(
+    member: CatalogNode,
+    catalog: Catalog,
+    replicas: Replicas,
+    observer: HostObserver,
+    readiness: Readiness,
+  ) {
     this.#member = member
     this.#observer = observer
     this.#readiness = readiness
@@ -62,7 +68,9 @@ export class HostHealth {
 
   degradedGroups(): readonly DegradedGroup[] {
     const hosts = ifSuspectsStayDown(this.#observer.observe())
-    const liveIds = new Set([...hosts.values()].flatMap(({ id, state }) => (state === 'serving' ? (id ?? []) : [])))
+    const liveIds = new Set(
+      [...hosts.values()].flatMap(({ id, state }) => (state === 'serving' ? (id ?? []) : [])),
+    )
     const degraded: DegradedGroup[] = []
     for (const group of this.#catalog.groups.values()) {
       const { name, policy, target, replicas } = group

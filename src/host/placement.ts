@@ -159,7 +159,8 @@ class Draft {
     const from = this.#worstFirst(hosts)[0] as string
     const crowding = this.#crowding(from, hosts)
     const to = crowding > 1 ? this.#successor(hosts) : undefined
-    if (to !== undefined && this.#crowding(to, hosts) + 1 < crowding) this.hosts = [...without(hosts, from), to]
+    if (to !== undefined && this.#crowding(to, hosts) + 1 < crowding)
+      this.hosts = [...without(hosts, from), to]
   }
 
   /** Returns the best host for a further replica: in the zone with the fewest of them, and then with the least load. */

@@ -202,7 +202,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `moving`, `move-failed`)
    * @throws OutcomeUnknownError if the move is not complete in time, or another request has changed the target
    */
-  setReplicas(name: string, hosts: readonly string[] | number, options: CallOptions = {}): Promise<GroupInfo> {
+  setReplicas(
+    name: string,
+    hosts: readonly string[] | number,
+    options: CallOptions = {},
+  ): Promise<GroupInfo> {
     return this.#parts.admin.setReplicas(name, hosts, options)
   }
 

@@ -82,7 +82,10 @@ export class Readiness {
     // A host that died just before this one started still appears to serve.
     const isUnconfirmed = [...observed.values()].some(
       ({ id, state, load }) =>
-        id !== null && state === 'serving' && load > 0 && (reports.latest(id) === null || reports.silenceMs(id) > ageMs),
+        id !== null &&
+        state === 'serving' &&
+        load > 0 &&
+        (reports.latest(id) === null || reports.silenceMs(id) > ageMs),
     )
     if (isNew && isUnconfirmed) return true
     const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs
@@ -108,7 +111,10 @@ export class Readiness {
     if (!isNew) return isAtRisk && isJoining
     if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return true
     const isAdvancing = isMoving && replicas.every(({ state, isWorking }) => state !== 'joining' || isWorking)
-    return (isAdvancing && isJoining) || (isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo'))
+    return (
+      (isAdvancing && isJoining) ||
+      (isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo'))
+    )
   }
 
   /** Only the leaders know of replicas that have stopped on live hosts. A group that they leave without a quorum will not move. */

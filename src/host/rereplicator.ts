@@ -62,7 +62,12 @@ export class Rereplicator {
     const hosts = this.#observer.observe()
     if (!isLeader) return
     const mayRetry = now >= this.#retryAt
-    const states = Array.from(hosts.values(), ({ id, zone, state, isLeaving }) => [id, zone, state, isLeaving])
+    const states = Array.from(hosts.values(), ({ id, zone, state, isLeaving }) => [
+      id,
+      zone,
+      state,
+      isLeaving,
+    ])
     const facts = JSON.stringify([states, mayRetry])
     if (facts !== this.#lastFacts) this.#pauseTimeouts = 1
     else if (now < this.#dueAt || this.#idleIndex === view.applied.index) return
@@ -167,7 +172,10 @@ export class Rereplicator {
   }
 }
 
-function undo({ name, id, version, replicas }: Group, { name: host, isLeaving }: ObservedHost): CatalogCommand {
+function undo(
+  { name, id, version, replicas }: Group,
+  { name: host, isLeaving }: ObservedHost,
+): CatalogCommand {
   const replica = replicas.find((one) => one.host.name === host && one.state === 'joining') as Replica
   const reason = `host ${host} ${isLeaving ? 'is leaving' : 'has not responded, or cannot serve'}`
   return { type: 'failed', group: name, id, version, replica: replica.id, reason, avoidsHost: false }

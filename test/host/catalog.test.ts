@@ -11,22 +11,42 @@ const [a, b, c] = [
 const newCatalog = () =>
   new Catalog(() => initialMembership([a, b, c].map(({ id, name }) => ({ id, name, address: null }))))
 
+const policy = { replicaCount: 1, isPinned: true }
+
 function create(catalog: Catalog, group: string) {
-  return catalog.apply({ type: 'create', group, hosts: [a], reuseName: false, isRestored: false })
+  return catalog.apply({ type: 'create', group, hosts: [a], policy, reuseName: false, isRestored: false })
 }
 
 test('ignores the completion of a move whose target has changed since', () => {
   const catalog = newCatalog()
   create(catalog, 'g')
-  catalog.apply({ type: 'place', group: 'g', hosts: [b] })
+  catalog.apply({ type: 'place', group: 'g', hosts: [b], policy })
   const { id, version } = catalog.groups.get('g') as Group
-  catalog.apply({ type: 'place', group: 'g', hosts: [c] })
+  catalog.apply({ type: 'place', group: 'g', hosts: [c], policy })
   catalog.apply({ type: 'joined', group: 'g', id, version })
   expect(catalog.groups.get('g')?.replicas.map(({ state }) => state)).toEqual([
     'active',
     'leaving',
     'joining',
   ])
+})
+
+test('ignores a plan for an earlier version of a group', () => {
+  const catalog = newCatalog()
+  create(catalog, 'g')
+  const { id, version } = catalog.groups.get('g') as Group
+  catalog.apply({ type: 'place', group: 'g', hosts: [b], policy })
+  catalog.apply({ type: 'replan', group: 'g', id, version, hosts: [c] })
+  expect(catalog.groups.get('g')?.target).toEqual(['b'])
+})
+
+test('a move that fails restores the earlier number of replicas', () => {
+  const catalog = newCatalog()
+  create(catalog, 'g')
+  catalog.apply({ type: 'place', group: 'g', hosts: [a, b], policy: { replicaCount: 2, isPinned: false } })
+  const { id, version } = catalog.groups.get('g') as Group
+  catalog.apply({ type: 'failed', group: 'g', id, version, replica: id + 1, reason: '', avoidsHost: true })
+  expect(catalog.groups.get('g')).toMatchObject({ target: ['a'], policy })
 })
 
 test('a snapshot carries the groups, the moves, the deleted names and the next id', () => {

@@ -21,6 +21,7 @@ describe('creating and deleting groups', () => {
         name: 'orders',
         hosts: ['a', 'b', 'c'],
         target: ['a', 'b', 'c'],
+        replicaCount: 3,
         isMoving: false,
       })
       await (await b.group('orders')).propose('x')

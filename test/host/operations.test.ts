@@ -124,6 +124,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('adds the replicas whose hosts are up while another is down', async (cluster) => {
+    cluster.options = { autopilot: { voterTimeoutMs: Infinity } }
     const [a] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a'] })
     cluster.crash('c')
@@ -159,6 +160,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('does not remove a voter that a quiesced group needs for its quorum', async (cluster) => {
+    cluster.options = { autopilot: { voterTimeoutMs: Infinity } }
     const [a] = await cluster.bootstrap(['g'])
     cluster.crash('c')
     await cluster.sleep(10_000)

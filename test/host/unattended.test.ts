@@ -79,7 +79,11 @@ for (const start of ['before the failure', 'twice'])
         () => d.health() === 'ready' && (start === 'twice' || a.metrics().underReplicated === 0),
         60_000,
       )
-      expect(d.groups().filter(({ hosts, isMoving }) => hosts.includes('d') && !isMoving)).toHaveLength(6)
+      expect(
+        (start === 'twice' ? d : a)
+          .groups()
+          .filter(({ hosts, isMoving }) => hosts.includes('d') && !isMoving),
+      ).toHaveLength(6)
     },
   )
 
@@ -202,6 +206,7 @@ describe('moves', () => {
 
   for (const absence of ['down', 'down since before the creation', 'cut off', 'slow to start'])
     hostTest(`a replica finds a quiesced group that has moved while it was ${absence}`, async (cluster) => {
+      cluster.options = { autopilot: { voterTimeoutMs: Infinity } }
       const [a, b] = await cluster.bootstrap()
       const [d] = (await add(cluster, 'd', 'e')) as [TestHost]
       if (absence === 'down since before the creation') await a.stop()
@@ -262,13 +267,29 @@ describe('removing a host', () => {
 })
 
 describe('a dead host', () => {
-  hostTest('keeps its replicas if no host is a spare', async (cluster) => {
+  hostTest('keeps its replicas during a short restart', async (cluster) => {
     const [a] = await cluster.bootstrap(['g'])
     await add(cluster, 'd')
-    await a.createGroup('h', { hosts: ['d'] })
     cluster.crash('c')
+    await cluster.sleep(7000)
+    await cluster.start('c')
     await cluster.sleep(30_000)
-    expect(placement(a)).toEqual(['abc', 'd'])
+    expect(placement(a)).toEqual(['abc'])
+  })
+
+  hostTest('is replaced by a host that has lost its own replicas during a reboot', async (cluster) => {
+    const [a, , c] = await cluster.bootstrap(groupNames(6))
+    await add(cluster, 'd')
+    const areAllOn = (names: string) => () =>
+      a.groups().every(({ hosts, isMoving }) => hosts.join('') === names && !isMoving)
+    await c.stop()
+    await cluster.until(areAllOn('abd'))
+    await add(cluster, 'c')
+    cluster.crash('d')
+    await cluster.until(areAllOn('abc'))
+    await cluster.sleep(5000)
+    cluster.crash('b')
+    for (const group of groupNames(6)) await (await a.group(group)).propose('x')
   })
 
   hostTest(
@@ -370,13 +391,6 @@ describe('leave', () => {
     const [a, b] = await cluster.bootstrap(groupNames(3))
     await a.createGroup('sole', { hosts: ['a'] })
     await (await a.group('sole')).propose('x')
-    await expect(a.leave()).rejects.toMatchObject({
-      reason: 'no-spare-host',
-      message: expect.stringContaining(
-        'cannot leave, because group g0 has no other host to move to',
-      ) as string,
-    })
-    expect(placement(a).at(-1)).toBe('a')
     await add(cluster, 'd')
     const left = a.leave()
     await cluster.sleep(20)
@@ -392,7 +406,10 @@ describe('leave', () => {
     const [a, b, c] = await cluster.bootstrap()
     await b.leave()
     await c.leave()
-    await expect(a.leave()).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'no-voters-left' })
+    await expect(a.leave({ timeoutMs: 10_000 })).rejects.toMatchObject({
+      code: 'ERR_REFUSED',
+      reason: 'no-voters-left',
+    })
   })
 
   hostTest('is refused if a group has no quorum', async (cluster) => {
@@ -400,9 +417,9 @@ describe('leave', () => {
     await a.createGroup('g', { hosts: ['a', 'b'] })
     await b.stopGroup('g')
     await cluster.sleep(3000)
-    await expect(a.leave()).rejects.toMatchObject({
+    await expect(a.leave({ timeoutMs: 10_000 })).rejects.toMatchObject({
       reason: 'no-quorum',
-      message: expect.stringContaining('group g has no leader') as string,
+      message: expect.stringContaining('group g has no quorum') as string,
     })
     expect([placement(a), a.health()]).toEqual([['ab'], 'ready'])
   })

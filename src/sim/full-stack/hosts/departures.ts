@@ -15,7 +15,7 @@ export class Departures {
   readonly #deployment: HostDeployment
   readonly #world: World
   readonly #operator: Operator
-  /** The one host of a run that leaves or is removed. It returns only after the faults. */
+  /** The one host of a run that is removed, or that leaves while disks may be lost. */
   #departing: HostComputer | null = null
   /** The host whose name the operator has tried to revoke, until it has a new one. */
   #revoked: HostComputer | null = null
@@ -35,7 +35,11 @@ export class Departures {
     injectRepeatedly(world, {
       deadHost: (rng) => this.#turnOff(rng.pick(this.#deployment.all), rng.exponential(4_000)),
       removeHost: depart((process, rng) => this.#remove(process, rng)),
-      leaveHost: depart((process, rng) => this.leave(process, rng)),
+      leaveHost: (rng) => {
+        if (this.#operator.minReplicas === 3) return depart((process) => this.leave(process, rng))(rng)
+        for (const process of rng.subset(this.#deployment.running))
+          world.spawn(this.#operator.attempt(this.leave(process, rng.fork('leave', process.number))))
+      },
       wipeHost: (rng) =>
         this.#lose(rng, (computer) => {
           world.note(`the operator wipes the disk of host ${computer.number}`)
@@ -182,12 +186,12 @@ export class Departures {
       return
     // A creation whose outcome is unknown may have any hosts.
     if (missing.length > 0 && [...this.#operator.names.values()].includes('unknown')) return
-    for (const { replicas } of history.groups.values()) {
+    for (const { replicas, target } of history.groups.values()) {
       if (replicas.filter(({ host }) => host.id === id || lostIds.has(host.id)).length > 1) return
       // Deleting a directory is safe only while the other members form a quorum (docs/guide/guarantees.md#assumptions). The
       // catalog drops a lost replica before its replacement has the data, so a second loss would leave one copy of three.
       const members = replicas.filter(({ state }) => state !== 'joining')
-      if (members.length < 3 && members.some(({ host }) => host.id === id)) return
+      if (Math.min(members.length, target.length) < 3 && members.some(({ host }) => host.id === id)) return
     }
     if (lostIds.size > 0) this.#world.cover('several hosts lost')
     lostIds.add(id)

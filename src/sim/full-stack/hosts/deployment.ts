@@ -67,6 +67,12 @@ export class HostDeployment {
     return this.groups.active.flatMap(({ leaders }) => leaders)
   }
 
+  /** In half of the runs, the hosts are in two or three zones. */
+  zoneOf(number: number): string | undefined {
+    const zones = this.world.rng.fork('host zones').pick([0, 0, 2, 3])
+    return zones === 0 ? undefined : `zone-${this.world.rng.fork('host zone', number).below(zones)}`
+  }
+
   /** Adds a computer with an empty disk. The first `config.voters` ones are the initial members. */
   add(): HostComputer {
     const computer = new HostComputer(this, this.all.length + 1)
@@ -163,6 +169,7 @@ export class HostProcess extends Process {
         ...world.config.host,
         ...withInternals(this.#internals(() => catalog as AsyncStorage)),
         name: this.name,
+        zone: this.#deployment.zoneOf(this.number),
         version: rollout.versionOf(this.release),
         ...(this.#deployment.wire.dns?.placement(this.number) ?? {
           members: Object.fromEntries(

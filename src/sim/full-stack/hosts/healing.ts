@@ -2,6 +2,7 @@
 
 import { isJoint } from '../../../core/conf-state.ts'
 import { catalogLogs } from '../../../host/catalog-client.ts'
+import type { GroupInfo } from '../../../host/group-admin.ts'
 import { readMetadata } from '../../../node/cluster/metadata.ts'
 import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { Rng } from '../../env/rng.ts'
@@ -114,10 +115,25 @@ export class Healing {
       host.hosts().filter(({ role }) => role === 'voter').length < minVoters
     )
       return `host ${number} does not know all hosts, or has too few voters`
-    const [degraded] = host.degradedGroups()
+    // One replica does not grow to two.
+    const lacksHosts = ({ hosts, replicaCount }: GroupInfo): boolean =>
+      replicaCount > count && hosts.length >= (count === 2 ? 1 : count)
+    const small = catalog.filter(lacksHosts).map((group) => group.name)
+    const reported = host.degradedGroups()
+    const unreported = small.find((group) => !reported.some((one) => one.name === group))
+    if (unreported !== undefined) return `host ${number} does not report that ${unreported} is too small`
+    const degraded = reported.find(
+      (group) =>
+        group.stale !== null || group.underReplicated !== 'no-spare-host' || !small.includes(group.name),
+    )
     if (degraded !== undefined) return `host ${number} reports ${describe(degraded)}`
     const moving = catalog.find(({ isMoving, hosts, target }) => isMoving || !haveSameItems(hosts, target))
     if (moving !== undefined) return `the move of ${moving.name} does not complete`
+    const misplaced = catalog.find(
+      (group) => (group.hosts.length !== group.replicaCount && !lacksHosts(group)) || this.#canSpread(group),
+    )
+    if (misplaced !== undefined)
+      return `${misplaced.name} does not get the number of hosts or zones that it should`
     const expected = catalog.filter(({ hosts }) => hosts.includes(name)).map((group) => group.name)
     const replicas = host.replicas()
     if (
@@ -154,6 +170,19 @@ export class Healing {
     if (disk.snapshotFiles.length > stored.length && disk.damagedLogs.length === 0)
       return `host ${number} keeps obsolete snapshot files`
     return null
+  }
+
+  /** Returns whether a zone with a free host has at least two replicas fewer than another. */
+  #canSpread({ name, hosts }: GroupInfo): boolean {
+    const deployment = this.#deployment
+    const isPinned = deployment.catalogs.at(-1)?.groups.get(name)?.policy.isPinned
+    if (isPinned !== false || this.#world.config.host.autopilot === false) return false
+    const used = this.#members.filter((computer) => hosts.includes(computer.name))
+    const inZoneOf = ({ number }: HostComputer): number =>
+      used.filter((other) => deployment.zoneOf(other.number) === deployment.zoneOf(number)).length
+    const most = Math.max(...used.map(inZoneOf))
+    if (most < hosts.length) this.#world.cover('group spread over zones')
+    return this.#members.some((computer) => !used.includes(computer) && inZoneOf(computer) + 1 < most)
   }
 
   #groupProblem(group: Group): Problem {
@@ -459,17 +488,19 @@ export class Healing {
     this.#checkNames()
   }
 
-  /** A host whose groups all have a spare host must be able to leave, and must rejoin when it is started again. */
+  /** Any hosts but one must be able to leave at once. They rejoin when they are started again, and the groups must regrow. */
   async #leave(): Promise<void> {
     const { running } = this.#deployment
-    const process = this.#rng.pick(running)
-    const hasSpares = process.host.groups().every(({ hosts }) => hosts.length < running.length)
-    if (running.length < 2 || !hasSpares || this.#rng.below(2) > 0) return
-    await this.#until(`${process.name} does not leave`, async () => {
-      await this.#operator.attempt(this.#departures.leave(process, this.#rng))
-      const isBlocked = process.host.groups().some(({ target }) => target.length === running.length)
-      return process.host.health() === 'stopped' || isBlocked
-    })
+    const staying = this.#rng.pick(running)
+    const leaving = this.#rng.subset(running.filter((process) => process !== staying))
+    if (leaving.length === 0 || this.#rng.below(3) === 0) return
+    const leave = (process: RunningHost): Promise<void> =>
+      this.#until(`${process.name} does not leave`, async () => {
+        await this.#operator.attempt(this.#departures.leave(process, this.#rng))
+        return process.host.health() === 'stopped'
+      })
+    await Promise.all(leaving.map(leave))
+    if (leaving.length > 1) this.#world.cover('hosts left together')
     await this.#world.sleep(100)
     await this.#settle()
   }

@@ -6,6 +6,7 @@ import { isCorruption, RefusedError } from '../../../node/api/errors.ts'
 import type { CallOptions } from '../../../node/api/options.ts'
 import type { Rng } from '../../env/rng.ts'
 import { isCallFailure } from '../clients.ts'
+import { describe } from '../describe.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import type { World } from '../world.ts'
 import type { HostDeployment, RunningHost } from './deployment.ts'
@@ -83,12 +84,16 @@ export class Operator {
     const hosts = this.#pickHosts(process, rng)
     if (hosts === null) return
     const reuseName = rng.below(4) > 0
-    this.#world.note(`the operator asks host ${process.number} to create ${name} on ${hosts.join(', ')}`)
-    await this.#changeName(name, 'exists', reuseName ? ['unused', 'deleted'] : ['unused'], () =>
-      call(process, 'createGroup', (options) =>
-        process.host.createGroup(name, { ...options, hosts, reuseName }),
-      ),
-    )
+    // A group that starts on fewer hosts than it wants could lose its quorum with one disk.
+    const isPlanned = this.minReplicas === 1 && rng.below(2) === 0
+    const placement = isPlanned ? { replicaCount: rng.pick([1, 2, 3, 3, 3, 5]) } : { hosts }
+    this.#world.note(`the operator asks host ${process.number} to create ${name} with ${describe(placement)}`)
+    await this.#changeName(name, 'exists', reuseName ? ['unused', 'deleted'] : ['unused'], async () => {
+      const { target, replicaCount } = await call(process, 'createGroup', (options) =>
+        process.host.createGroup(name, { ...options, ...placement, reuseName }),
+      )
+      if (target.length < replicaCount) this.#world.cover('group created before its hosts')
+    })
     this.#world.cover('group created')
   }
 
@@ -192,7 +197,10 @@ export class Operator {
       world.note(`the operator asks host ${number} to move ${name} from ${from} to ${to}`)
       move = call(process, 'moveReplica', (options) => host.moveReplica(name, { ...options, from, to }))
     } else if (hosts === null) return
-    else move = setReplicas(hosts)
+    else if (rng.below(4) === 0) {
+      world.note(`the operator asks host ${number} for ${hosts.length} replicas of ${name}`)
+      move = call(process, 'setReplicas', (options) => host.setReplicas(name, hosts.length, options))
+    } else move = setReplicas(hosts)
     world.spawn(this.attempt(move.then(() => world.cover('move completed'))))
     const isCancelled = rng.below(2) === 0 && original.length >= this.minReplicas
     const next = isCancelled ? original : this.#pickHosts(process, rng)

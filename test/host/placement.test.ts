@@ -1,0 +1,191 @@
+import { describe, expect } from 'vitest'
+import { track } from '../node/helpers.ts'
+import {
+  groupNames,
+  type HostCluster,
+  type HostOptions,
+  hostTest,
+  type TestHost,
+} from '../support/host-cluster.ts'
+
+const placement = (host: TestHost): string[] =>
+  host.groups().map(({ hosts, isMoving }) => (isMoving ? 'moving' : hosts.join('')))
+const areAllOn = (host: TestHost, names: string) => () => placement(host).every((hosts) => hosts === names)
+
+async function add(cluster: HostCluster, name: string, options: HostOptions = {}): Promise<TestHost> {
+  const host = await cluster.start(name, options)
+  await cluster.until(() => host.health() === 'ready')
+  return host
+}
+
+describe('the wanted number of replicas', () => {
+  hostTest('a group that is created before the other hosts join is reported, and grows', async (cluster) => {
+    cluster.options = { members: undefined }
+    const a = await add(cluster, 'a')
+    await a.createGroup('g')
+    await a.createGroup('single', { replicaCount: 1 })
+    await (await a.group('g')).propose('x')
+    await add(cluster, 'b', { join: ['a'] })
+    await cluster.sleep(15_000)
+    // With two replicas, a stop of the second host would end the quorum.
+    expect(placement(a)).toEqual(['a', 'a'])
+    expect(a.degradedGroups()).toEqual([
+      { name: 'g', stale: null, underReplicated: 'no-spare-host', missing: [] },
+    ])
+    const c = await add(cluster, 'c', { join: ['a'] })
+    expect([placement(c), c.degradedGroups()]).toEqual([['abc', 'a'], []])
+    expect(await (await c.group('g')).read(null)).toEqual(['x'])
+  })
+
+  hostTest('setReplicas takes a number', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    expect(await a.setReplicas('g', 5)).toMatchObject({ hosts: ['a', 'b', 'c'], replicaCount: 5 })
+    for (const name of 'de') await add(cluster, name)
+    expect(placement(a)).toEqual(['abcde'])
+    cluster.crash('a')
+    const [b] = cluster.hosts as [TestHost]
+    await cluster.sleep(5000)
+    expect(await b.setReplicas('g', 3)).toMatchObject({ hosts: ['b', 'c', 'd'], replicaCount: 3 })
+    await expect(b.setReplicas('g', 0)).rejects.toThrow('replicaCount')
+    await expect(b.createGroup('h', { hosts: ['b'], replicaCount: 1 })).rejects.toThrow('replicaCount')
+  })
+
+  hostTest('concurrent creations spread over the hosts', async (cluster) => {
+    const [a] = await cluster.bootstrap()
+    for (const name of 'de') await add(cluster, name)
+    await Promise.all(groupNames(8).map((name) => a.createGroup(name)))
+    await cluster.quiesced()
+    expect(cluster.hosts.map((host) => host.replicas().length)).toEqual([8, 4, 4, 4, 4])
+  })
+})
+
+describe('zones', () => {
+  hostTest(
+    'replicas spread over a zone that is added, and return to one that has failed',
+    async (cluster) => {
+      const [a] = await Promise.all([
+        cluster.start('a', { zone: 'x' }),
+        cluster.start('b', { zone: 'y' }),
+        cluster.start('c', { zone: 'y' }),
+      ])
+      await a.createGroup('g')
+      await a.createGroup('pinned', { hosts: ['a', 'b', 'c'] })
+      await add(cluster, 'd', { zone: 'z' })
+      await cluster.until(() => placement(a).join() === 'abd,abc')
+      await cluster.sleep(15_000)
+      expect(a.clusterStatus()).toMatchObject({})
+      await a.setReplicas('pinned', 3)
+      await cluster.until(areAllOn(a, 'abd'))
+      cluster.crash('d')
+      await cluster.until(areAllOn(a, 'abc'))
+      await add(cluster, 'd', { zone: 'z' })
+      await cluster.until(areAllOn(a, 'abd'))
+    },
+  )
+})
+
+describe('leave', () => {
+  hostTest('no replica moves to a host that is also leaving', async (cluster) => {
+    const created: string[] = []
+    const [a, b, c] = await cluster.bootstrap(groupNames(4))
+    const d = await add(cluster, 'd', { onReplicaStarted: (group) => void created.push(group) })
+    for (const name of 'ef') await add(cluster, name)
+    // The first host would otherwise be gone before the others start to leave.
+    await a.createGroup('own', { hosts: ['d'] })
+    await (await a.group('g0')).propose('x')
+    await Promise.all([b, c, d].map((host) => host.leave()))
+    await cluster.quiesced()
+    expect([created, placement(a).slice(0, 4)]).toEqual([['own'], ['aef', 'aef', 'aef', 'aef']])
+    expect(await cluster.leader('g0')?.read(null)).toEqual(['x'])
+  })
+
+  hostTest('groups shrink without a successor, and grow again', async (cluster) => {
+    const [a, b, c] = await cluster.bootstrap(groupNames(2))
+    await (await a.group('g0')).propose('x')
+    await Promise.all([b.leave(), c.leave()])
+    expect([placement(a), a.metrics().underReplicated]).toEqual([['a', 'a'], 2])
+    for (const name of 'bc') await add(cluster, name)
+    await cluster.until(areAllOn(a, 'abc'))
+    expect(await (await a.group('g0')).read(null)).toEqual(['x'])
+  })
+
+  hostTest('if all hosts leave, the last copy waits for a successor', async (cluster) => {
+    const hosts = await cluster.bootstrap(groupNames(2))
+    const [a] = hosts
+    const calls = hosts.map((host) => track(host.leave()))
+    await cluster.sleep(30_000)
+    await (await a.group('g0')).propose('x')
+    expect([calls[0]?.outcome, placement(a)]).toEqual(['pending', ['a', 'a']])
+    const d = await cluster.start('d')
+    await cluster.until(() => calls.every(({ outcome }) => outcome === 'ok'))
+    expect(await (await d.group('g0')).read(null)).toEqual(['x'])
+  })
+
+  hostTest('the last copy is reported at the deadline', async (cluster) => {
+    const [a, b, c] = await cluster.bootstrap(groupNames(2))
+    for (const host of [b, c]) track(host.leave({ timeoutMs: 20_000 }))
+    await expect(a.leave({ timeoutMs: 20_000 })).rejects.toMatchObject({
+      reason: 'no-spare-host',
+      message: expect.stringContaining(
+        'Stopping it would take away the only copy of groups g0, g1',
+      ) as string,
+    })
+    await (await a.group('g0')).propose('x')
+  })
+
+  hostTest('a host that a quorum needs waits while another is down, and stays a member', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(['g'])
+    cluster.crash('c')
+    const startedAt = cluster.time.now
+    await expect(a.leave({ timeoutMs: 30_000 })).rejects.toMatchObject({
+      reason: 'no-spare-host',
+      message: expect.stringContaining('Stopping it would end the quorum of group g') as string,
+    })
+    expect(cluster.time.now - startedAt).toBeGreaterThanOrEqual(30_000)
+    await add(cluster, 'c')
+    await cluster.sleep(5000)
+    expect([placement(b), a.health()]).toEqual([['abc'], 'ready'])
+  })
+
+  hostTest('the loss is also reported if the catalog has no quorum', async (cluster) => {
+    const [a] = await cluster.bootstrap()
+    await a.createGroup('g', { replicaCount: 1 })
+    for (const name of 'bc') cluster.crash(name)
+    await expect(a.leave({ timeoutMs: 30_000 })).rejects.toThrow('the only copy of group g')
+  })
+})
+
+describe('readiness', () => {
+  hostTest('a replacement also waits for the repairs that go to other hosts', async (cluster) => {
+    const [a] = await cluster.bootstrap(groupNames(4))
+    await add(cluster, 'd', { zone: 'x' })
+    for (const name of groupNames(4)) await a.setReplicas(name, ['a', 'b', 'c'])
+    cluster.crash('c')
+    const e = await add(cluster, 'e')
+    expect(placement(e)).toEqual(['abd', 'abd', 'abd', 'abd'])
+  })
+
+  hostTest('a host that restarts does not wait for a repair', async (cluster) => {
+    cluster.options = { autopilot: { voterTimeoutMs: 60_000 } }
+    const [a, b] = await cluster.bootstrap(['g'])
+    await add(cluster, 'd')
+    await a.createGroup('h', { hosts: ['a', 'c', 'd'] })
+    cluster.crash('c')
+    await b.stop()
+    await add(cluster, 'b')
+  })
+
+  for (const obstacle of ['a stopped replica', 'no autopilot'])
+    hostTest(
+      `a new host does not wait for a replica that will not come because of ${obstacle}`,
+      async (cluster) => {
+        if (obstacle === 'no autopilot') cluster.options = { autopilot: false }
+        const [a, b] = await cluster.bootstrap(['g'])
+        if (obstacle === 'a stopped replica') await b.stopGroup('g')
+
+        cluster.crash('c')
+        await add(cluster, 'd')
+        expect(placement(a)).toEqual(['abc'])
+      },
+    )
+})
