@@ -55,7 +55,8 @@ const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated'
   },
   'no-spare-host': {
     problem: 'with a missing replica and no host for another',
-    nextStep: 'Start the missing host, or add one.',
+    nextStep:
+      'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have.',
   },
   waiting: {
     problem: 'with a missing replica',

@@ -21,18 +21,20 @@ export const hostCommands: Commands = {
           const found = problems.get(name) ?? new Set()
           problems.set(name, found)
           if (underReplicated === null || stale === 'failed') found.add(`${stale} on ${view.name}`)
+          else if (missing.length === 0) found.add(underReplicated)
           else if (underReplicated === 'waiting') found.add(`waiting for ${missing.join(',')}`)
           else found.add(`${underReplicated}, missing ${missing.join(',')}`)
         }
       const groups = (await client.call(views[0].endpoint, { type: 'listGroups' })).map((group) =>
         Object.assign(group, { problems: [...(problems.get(group.name) ?? [])] }),
       )
-      const rows = groups.map(({ name, hosts, target, isMoving, problems: found }) => [
+      const rows = groups.map(({ name, hosts, target, replicaCount, isMoving, problems: found }) => [
         name,
         hosts.join(','),
+        `${hosts.length}/${replicaCount}`,
         found.join('; ') || (isMoving ? `moving to ${target.join(',')}` : 'ok'),
       ])
-      return { json: groups, lines: table([['GROUP', 'HOSTS', 'STATE'], ...rows]) }
+      return { json: groups, lines: table([['GROUP', 'HOSTS', 'REPLICAS', 'STATE'], ...rows]) }
     },
   },
 
@@ -77,7 +79,7 @@ export const hostCommands: Commands = {
     options: connectionOptions,
     summary: 'Create a group from a backup',
     details:
-      'To replace a group, run `group delete` first. The group gets three hosts if there are that many, preferably live ones, and the command waits until all have the state.',
+      'To replace a group, run `group delete` first. The group gets three replicas, or grows to three when hosts join. The command waits until its hosts have the state.',
     example: 'group restore tenant-42 tenant-42.backup',
     async run(invocation) {
       const [group, file] = invocation.args

@@ -41,10 +41,7 @@ export interface HostParts {
 
 export async function startParts(input: AnyHostOptions, embedding: Embedding): Promise<HostParts> {
   const resolved = resolveHostOptions(input)
-  const start = {
-    at: resolved.replica.clock.now(),
-    isEmpty: input.storage.logs().length === catalogLogs(input.storage).length,
-  }
+  const startedAt = resolved.replica.clock.now()
   const multiplexer = new Multiplexer(resolved.replica)
   const { maxMessageBytes } = multiplexer
   if (resolved.replica.maxCommandBytes + 2048 > maxMessageBytes)
@@ -89,7 +86,8 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   const balancer = new Balancer(member, replicas, multiplexer)
   const mover = new Mover(client, replicas, multiplexer)
   const observer = new HostObserver(client)
-  const readiness = new Readiness(client, replicas, observer, balancer, start)
+  const isEmpty = input.storage.logs().length === catalogLogs(input.storage).length
+  const readiness = new Readiness(client, replicas, observer, balancer, { at: startedAt, isEmpty })
   host = {
     config,
     multiplexer,

@@ -24,6 +24,8 @@ import { type Plan, planReplicas } from './placement.ts'
 
 /** While the rounds can record nothing, the pause between them doubles up to this many election timeouts. */
 const maxPauseTimeouts = 8
+/** The pause after a retry on a host where a group has failed doubles up to this many election timeouts. */
+const maxRetryTimeouts = 300
 /** A replica that has been joining for this many election timeouts may be stuck, and no longer counts toward the limit. */
 const joinTimeouts = 10
 
@@ -101,7 +103,7 @@ export class Rereplicator {
   /** Asks the hosts which replicas work, and plans again with that. Returns whether any group can move. */
   async #move(due: readonly Group[], mayRetry: boolean, context: RequestContext): Promise<boolean> {
     const { catalog } = this.#client
-    const { clock, limits, stalledMoveTimeoutMs } = this.#config
+    const { clock, limits, electionTimeoutMs } = this.#config
     const reports = await this.#balancer.collect(context)
     const responders = new Set(reports.map(({ host }) => host))
     const hosts = this.#observer.observe((name) => responders.has(name))
@@ -123,7 +125,7 @@ export class Rereplicator {
       if (added.some((name) => (joining.get(name) ?? 0) >= limits.maxJoiningReplicas)) continue
       for (const name of added) joining.set(name, (joining.get(name) ?? 0) + 1)
       if (added.some((name) => group.failure?.hosts.includes(name)))
-        this.#retryAt = clock.now() + stalledMoveTimeoutMs
+        this.#retryAt = clock.now() + Math.min(2 ** failures(group), maxRetryTimeouts) * electionTimeoutMs
       commands.push(this.#replan(group, plan.hosts, hosts))
     }
     const record = (command: CatalogCommand): Promise<void> =>

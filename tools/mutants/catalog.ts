@@ -1306,12 +1306,20 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/host/quiescence.test.ts'],
   },
   {
-    id: 'H70',
-    description: 'a failed move shrinks a group whose new replica was to replace a lost one',
-    file: 'src/host/catalog.ts',
-    find: 'active.length < group.size',
-    replace: 'false',
-    suites: ['test/host/unattended.test.ts'],
+    id: 'H78',
+    description: 'a replica moves to a host that is leaving',
+    file: 'src/host/placement.ts',
+    find: "state !== 'serving' || isLeaving || hosts.includes(name)",
+    replace: "state !== 'serving' || hosts.includes(name)",
+    suites: ['test/host/plan.test.ts'],
+  },
+  {
+    id: 'H79',
+    description: 'a leaving host gives up its replica although the rest of the group has no quorum',
+    file: 'src/host/placement.ts',
+    find: 'if (isSafe) this.hosts = rest',
+    replace: 'this.hosts = rest',
+    suites: ['test/host/plan.test.ts'],
   },
   {
     id: 'N77',
@@ -1750,8 +1758,8 @@ export const hostMutants: readonly Mutant[] = [
   {
     id: 'H26',
     description: 'a new host is ready while the dead replica that it replaces is still a voter',
-    file: 'src/host/host-health.ts',
-    find: "(own === replicas.at(-1) && lost.some(({ state }) => state === 'leaving'))",
+    file: 'src/host/readiness.ts',
+    find: "replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking)",
     replace: 'false',
   },
   {
@@ -1778,9 +1786,10 @@ export const hostMutants: readonly Mutant[] = [
   {
     id: 'H64',
     description: 'the target of a group without a quorum is changed when its host is dead',
-    file: 'src/host/rereplicator.ts',
-    find: 'withQuorum.has(group.name)',
-    replace: 'true',
+    file: 'src/host/placement.ts',
+    find: '!isNew && !hasQuorum(group)',
+    replace: 'false',
+    suites: ['test/host/plan.test.ts'],
   },
 
   // The shared WAL.
