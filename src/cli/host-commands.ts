@@ -31,10 +31,10 @@ export const hostCommands: Commands = {
       const rows = groups.map(({ name, hosts, target, replicaCount, isMoving, problems: found }) => [
         name,
         hosts.join(','),
-        `${hosts.length}/${replicaCount}`,
+        String(replicaCount),
         found.join('; ') || (isMoving ? `moving to ${target.join(',')}` : 'ok'),
       ])
-      return { json: groups, lines: table([['GROUP', 'HOSTS', 'REPLICAS', 'STATE'], ...rows]) }
+      return { json: groups, lines: table([['GROUP', 'HOSTS', 'WANTED', 'STATE'], ...rows]) }
     },
   },
 

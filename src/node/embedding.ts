@@ -47,7 +47,6 @@ export { Window } from './requests/window.ts'
 export { createSnapshotSlots, type Slot, Slots } from './runtime/slots.ts'
 
 // Formats and functions without state. The requests between hosts have the same envelope as those between nodes.
-export { noQuorumTimeouts } from './cluster/peers.ts'
 export {
   decodeRequest,
   decodeResponse,

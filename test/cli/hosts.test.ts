@@ -79,5 +79,5 @@ test('lists, moves, saves, restores, drains and balances groups, through a host 
     30_000,
   )
   expect((await run('group move g --from a --to b')).error).toContain('which is down')
-  expect((await run('group list')).out).toMatch(/^g +a,c +ok\nh +a,b +no-quorum, missing b$/m)
+  expect((await run('group list')).out).toMatch(/^g +a,c +2 +ok\nh +a,b +2 +no-quorum, missing b$/m)
 })

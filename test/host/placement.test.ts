@@ -73,7 +73,6 @@ describe('zones', () => {
       await add(cluster, 'd', { zone: 'z' })
       await cluster.until(() => placement(a).join() === 'abd,abc')
       await cluster.sleep(15_000)
-      expect(a.clusterStatus()).toMatchObject({})
       await a.setReplicas('pinned', 3)
       await cluster.until(areAllOn(a, 'abd'))
       cluster.crash('d')

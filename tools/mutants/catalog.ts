@@ -1789,7 +1789,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/placement.ts',
     find: '!isNew && !hasQuorum(group)',
     replace: 'false',
-    suites: ['test/host/plan.test.ts'],
   },
 
   // The shared WAL.
