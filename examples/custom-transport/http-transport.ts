@@ -13,6 +13,7 @@ const maxBodyBytes = 64 * 2 ** 20
 /** `/raft/request/<to>`. The body is the request, and the body of a 200 response is the response. */
 const requestPath = /^\/raft\/request\/(\d+)$/
 const describePath = '/raft/describe'
+const invitePath = '/raft/invite'
 
 export interface HttpTransportOptions {
   /** The addresses of the other nodes. A named `RaftNode` supplies them through `setPeer` instead. */
@@ -86,8 +87,8 @@ export class HttpTransport implements Transport {
     return status === 200 ? body : fail(`HTTP status ${status}`, status === 500)
   }
 
-  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    const { status, body } = await this.#post(address, describePath, '', signal)
+  async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
+    const { status, body } = await this.#post(address, isInvitation ? invitePath : describePath, '', signal)
     if (status === 200) return body
     throw new Error(`Cannot discover ${address}: HTTP status ${status}`)
   }
@@ -176,20 +177,21 @@ export class HttpTransport implements Transport {
     const { method, url = '', headers } = request
     if (!this.#credential.accepts(headers)) return 403
     const [, to] = requestPath.exec(url) ?? []
-    if (to === undefined && url !== describePath && !routes.includes(url as Route)) return 404
+    if (to === undefined && ![describePath, invitePath, ...routes].includes(url)) return 404
     if (method !== 'POST') return 405
     if (Number(headers['content-length'] ?? Infinity) > maxBodyBytes) return 413
     if (this.#handler === null) return 503
-    if (url === describePath) return this.#describe()
     const [from, address] = [Number(headers['raft-sender-id']), String(headers['raft-sender-address'])]
+    if (url === describePath) return this.#describe()
+    if (url === invitePath) return this.#describe(address)
     // The local log may be too old to have the address of a leader that has joined or moved since.
     if (from > 0 && isAddress(address)) this.#peers.set(from, address)
     return to === undefined ? this.#receive(request) : this.#handleRequest(from, Number(to), request)
   }
 
-  #describe(): Uint8Array | number {
+  #describe(inviter?: string): Uint8Array | number {
     try {
-      return this.#handler?.describe?.() ?? 503
+      return this.#handler?.describe?.(inviter) ?? 503
     } catch {
       return 500
     }

@@ -143,7 +143,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
     const recovery =
       best.groups === null
         ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
-        : 'save each group with `quorate group backup GROUP FILE --local`, and run `quorate group restore` in a new cluster'
+        : 'save each group with `quorate group backup GROUP FILE --local`, stop all hosts, start them with empty directories, and run `quorate group restore GROUP FILE`'
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,

@@ -94,7 +94,7 @@ export const offlineCommands: Commands = {
       const { identity, isShared, isIntact } = inspectDirectory(path, {})
       if (isShared)
         throw usageError(
-          `${path} belongs to a host. Start it, and save each group with \`quorate group backup --local\``,
+          `${path} belongs to a host. Start it, and save each group with \`quorate group backup GROUP FILE --local\`. Then stop all hosts, start them with empty directories, and run \`quorate group restore GROUP FILE\``,
         )
       if (identity === null || !isIntact)
         throw new CommandError(
@@ -125,7 +125,7 @@ function inspectDirectory(path: string, options: InspectOptions): Inspection {
 
 function nextSteps(name: string): string[] {
   return wrap(
-    `Start ${name} with its usual options. Once it is running, start the other members with empty directories, and they join it.`,
+    `Stop all other members. Start ${name} with its usual options, and wait until it is ready. Add its address to the \`join\` option of the others, unless their \`join\` or \`members\` lists it. Then start them with empty directories, and they join it.`,
     'Next: ',
   )
 }

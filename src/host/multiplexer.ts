@@ -80,7 +80,7 @@ export class Multiplexer {
   catalogTransport(): Transport {
     const transport = this.#transport
     return {
-      discover: (address, signal) => transport.discover?.(address, signal) as Promise<Uint8Array>,
+      discover: (...args) => transport.discover?.(...args) as Promise<Uint8Array>,
       resolve: (address) => transport.resolve?.(address) ?? Promise.resolve([address]),
       setRevoked: (names) => transport.setRevoked?.(names),
       setPeer: (id, address, name) => transport.setPeer?.(id, address, name),

@@ -225,7 +225,7 @@ export class MemTransport implements Transport {
   }
 
   /** Asks the node at `address` to describe its cluster. Rejects if it is not running or a link is cut. */
-  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+  async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     const network = this.#network
     await new Promise<void>((resolve) => network.schedule(resolve))
     if (signal?.aborted === true) throw asError(signal.reason)
@@ -237,7 +237,7 @@ export class MemTransport implements Transport {
     if (handler?.describe === undefined)
       throw discoveryError(`The node at ${address} does not support discovery`, 'Check the address', true)
     try {
-      return handler.describe()
+      return handler.describe(isInvitation ? (this.advertisedAddress ?? undefined) : undefined)
     } catch {
       throw discoveryError(`The node at ${address} failed to describe its cluster`, 'Retry later', false)
     }

@@ -23,8 +23,11 @@ export interface TransportHandler {
    * @param peerName - The member name that the transport has authenticated, if any.
    */
   handleRequest?(peer: NodeId, request: Uint8Array, peerName?: string): Promise<Uint8Array>
-  /** Returns the response to a peer's {@link Transport.discover}. It is smaller than 64 KiB. */
-  describe?(): Uint8Array
+  /**
+   * Returns the response to a peer's {@link Transport.discover}. It is smaller than 64 KiB.
+   * @param inviter - The peer's `advertisedAddress`, only if it has passed `isInvitation`.
+   */
+  describe?(inviter?: string): Uint8Array
 }
 
 /**
@@ -85,8 +88,10 @@ export interface Transport {
    * Set `isPermanent: true` on the error if retrying cannot help: the node belongs to another cluster, its
    * credentials do not match, or it is not a quorate node.
    * @param signal - Cancels the operation.
+   * @param isInvitation - Passes this transport's `advertisedAddress` to `describe`, so that a node with an empty storage
+   * can join this one. It is set only after `start`.
    */
-  discover?(address: string, signal?: AbortSignal): Promise<Uint8Array>
+  discover?(address: string, signal?: AbortSignal, isInvitation?: boolean): Promise<Uint8Array>
   /**
    * Returns the addresses of all nodes that `address` stands for, such as one for each DNS record of its host name. Nodes
    * call it before each `discover`. Without this method, or if it rejects, they use `address` itself.

@@ -363,7 +363,7 @@ export class TestCluster {
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
       advertisedAddress: transport.advertisedAddress,
-      discover: (address, signal) => transport.discover(address, signal),
+      discover: (...args) => transport.discover(...args),
       resolve: (address) => this.resolve(address, from),
       setRevoked: (names) => void (host.revoked = names),
       start(self, handler) {

@@ -119,6 +119,14 @@ export class Identity {
     return this.#write(() => ({ ballot }))
   }
 
+  get invitees(): readonly string[] | null {
+    return this.#metadata.invitees ?? null
+  }
+
+  endInvitations(): Promise<void> {
+    return this.#write(() => this.invitees && { invitees: undefined })
+  }
+
   get stateId(): number {
     return this.#metadata.stateId
   }

@@ -39,6 +39,11 @@ export interface Metadata extends StoredIncarnations {
   /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps beside it. */
   readonly hasSeenCluster?: boolean | undefined
   readonly ballot?: Ballot | undefined
+  /**
+   * Present from a recovery or a restore until empty nodes can find the cluster: the addresses of the old cluster's initial
+   * members. See `operations/invite.ts`.
+   */
+  readonly invitees?: readonly string[] | undefined
   /** Until this node has a cluster: the initial members whose latest hello disagreed with its options. */
   readonly mismatches?: readonly Mismatch[] | undefined
 }
@@ -85,7 +90,9 @@ export async function renewIdentity(
   }
   // What the old cluster has seen of its members does not concern the new one.
   const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }
-  await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster })
+  const invitees =
+    owner.invitees ?? owner.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
+  await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster, invitees })
 }
 
 /** Records that the data of a stopped node is being deleted. */

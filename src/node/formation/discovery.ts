@@ -99,6 +99,7 @@ export async function discover(
     electionTimeoutMs,
   }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>,
   accepts: (description: Description) => boolean = () => true,
+  isInvitation = false,
 ): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
   const nonMembers: Discovery['nonMembers'][number][] = []
@@ -114,7 +115,7 @@ export async function discover(
       problem.includes(address) ? problem : `${address}: ${problem}`
     try {
       const bytes = await promiseTry(
-        () => transport.discover?.(address, controller.signal) as Promise<Uint8Array>,
+        () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
       )
       const description = decodeResponse(bytes, address, isDescription) as Description | NonMember
       // This node may be among the addresses, under any name.

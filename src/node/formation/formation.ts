@@ -82,6 +82,7 @@ export class Formation {
   #pollPeersAt = -Infinity
   /** The latest identity conflict, which explains timeouts until a leader is known. */
   #conflict: string | null = null
+  #inviter: string | null = null
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -151,6 +152,24 @@ export class Formation {
     this.setWaitingReason('this node is joining a running cluster')
     peers.update(emptyMembership)
     await Promise.all([this.onNewId(), identity.setId(id)])
+  }
+
+  /** The address of the recovered or restored node that has last invited this one. See `operations/invite.ts`. */
+  get inviter(): string | null {
+    return this.#inviter
+  }
+
+  /** Makes a named node that has no cluster join instead of bootstrapping one, also after a restart. */
+  acceptInvitation(inviter: string): void {
+    const { choosesId, initialMembers } = this.#options
+    const { lifecycle, tasks, identity } = this.#parts
+    if (!choosesId || !this.#isWaiting || !lifecycle.isStarted) return
+    this.#inviter = inviter
+    void tasks.spawn(
+      initialMembers === null
+        ? identity.markClusterSeen()
+        : this.takeNewId(`the recovered or restored cluster at ${inviter} has invited this node`),
+    )
   }
 
   /** Sets the explanation of timeouts until the node is active. */

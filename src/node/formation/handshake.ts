@@ -161,12 +161,8 @@ export class Handshake {
       this.#readySince = null
       return null
     }
-    // This node may have been wiped, and only a member that has not responded yet may know its earlier storage. Starting
-    // as soon as a majority agrees would bootstrap an empty cluster beside that member, so the node waits a little for it.
     this.#readySince ??= now
-    const hasWaited =
-      now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minBootstrapDelayMs)
-    if (!hasWaited && !this.contacts().every((id) => this.#hellos.has(id))) return null
+    if (now - this.#readySince < this.#delayMs()) return null
     const storageId = this.#identity.storageId
     const initialMembers = cluster.initialMembers.map((initial) =>
       initial.id === this.#options.id ? { ...initial, storageId } : initial,
@@ -183,6 +179,18 @@ export class Handshake {
   /** Forgets the hellos so far. */
   reset(): void {
     this.#hellos.clear()
+  }
+
+  /** Returns how long a new node waits after it could first have started. */
+  #delayMs(): number {
+    const { choosesId, electionTimeoutMs } = this.#options
+    const contacts = this.contacts()
+    // This node may have been wiped, and only a member that has not responded yet may know its earlier storage. Starting
+    // as soon as a majority agrees would bootstrap an empty cluster beside that member, so the node waits a little for it.
+    if (!contacts.every((id) => this.#hellos.has(id)))
+      return Math.max(2 * electionTimeoutMs, minBootstrapDelayMs)
+    // All initial members may have been wiped, and a recovered node that they do not list needs time to invite them.
+    return choosesId && contacts.length > 0 ? electionTimeoutMs / 2 : 0
   }
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {

@@ -126,7 +126,7 @@ export async function joinCluster(
   parts: MemberParts,
   accepts: (description: Description) => boolean = () => true,
 ): Promise<void> {
-  const { tasks, peers, rpc, lifecycle, identity } = parts
+  const { tasks, peers, rpc, lifecycle, identity, formation } = parts
   const { kind, name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
   const address = transport.advertisedAddress ?? null
   if (name === null || address === null)
@@ -135,7 +135,11 @@ export async function joinCluster(
   const context = tasks.context(joinTimeoutMs)
   const isAdmitted = (): boolean => identity.cluster !== null
   while (!isAdmitted()) {
-    const { responses, problems, isReachable } = await discover(options, accepts)
+    let discovery = await discover(options, accepts)
+    // A cluster that the options name takes precedence over an invitation.
+    if (discovery.responses.length === 0 && formation.inviter !== null)
+      discovery = await discover({ ...options, seeds: [formation.inviter] }, accepts)
+    const { responses, problems, isReachable } = discovery
     const [response] = responses
     if (response !== undefined && lifecycle.isRunning) await tasks.spawn(identity.markClusterSeen())
     const other = responses.find(({ cluster }) => !isSameCluster(cluster, response?.cluster ?? cluster))
@@ -233,8 +237,10 @@ export async function completeStartup(
  * exchange of identities cannot, because that needs the right id at the right address.
  */
 export async function watchPeers(options: ResolvedNodeOptions, parts: MemberParts): Promise<void> {
-  const { lifecycle, core, applier, peers, tasks } = parts
-  const { seeds, electionTimeoutMs } = options
+  const { lifecycle, core, applier, identity, peers, tasks } = parts
+  const { seeds, clock, electionTimeoutMs } = options
+  const intervalMs = 4 * electionTimeoutMs
+  const warnAt = clock.now() + intervalMs
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const { id: self } = options
     const isLeaderless = peers.activeLeader === null
@@ -252,10 +258,12 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
     const discovery = await discover({ ...options, seeds: [...addresses] }).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
     if (discovery !== null) {
-      handleDiscovery(options, parts, discovery, isFirst)
+      handleDiscovery(options, parts, discovery, clock.now() >= warnAt)
       await rejoinIfEvicted(parts, discovery)
     }
-    await tasks.sleep(4 * electionTimeoutMs)
+    // A peer may join a running cluster while this node waits to bootstrap without that peer.
+    const mayBootstrap = identity.cluster === null && options.initialMembers !== null
+    await tasks.sleep(mayBootstrap ? electionTimeoutMs / 2 : intervalMs)
   }
 }
 
@@ -263,7 +271,7 @@ function handleDiscovery(
   options: ResolvedNodeOptions,
   parts: Parts,
   { responses, nonMembers, problems }: Discovery,
-  isFirst: boolean,
+  isOverdue: boolean,
 ): void {
   const { identity, formation, peers } = parts
   const { cluster } = identity
@@ -281,7 +289,7 @@ function handleDiscovery(
       void parts.tasks.spawn(
         formation.takeNewId(`the cluster at ${running.address} is running without this storage`),
       )
-    else if (!isFirst && responses.length === 0)
+    else if (isOverdue && responses.length === 0)
       options.log('warn', `waiting for a majority of the initial members: ${problems}`)
     return
   }

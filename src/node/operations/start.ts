@@ -12,6 +12,7 @@ import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
 import { Autopilot } from './autopilot.ts'
+import { inviteEmptyNodes } from './invite.ts'
 import {
   assertNoOtherCluster,
   assignId,
@@ -71,7 +72,10 @@ export async function startNode(
     // Snapshots travel in requests, so the transport never sees a MsgSnap.
     snapshotSent() {},
     handleRequest: (peer, request, peerName) => detached(() => server.serve(peer, request, peerName)),
-    describe: () => describeCluster(config, parts),
+    describe(inviter) {
+      if (inviter !== undefined) detached(() => parts.formation.acceptInvitation(inviter))
+      return describeCluster(config, parts)
+    },
   }
   const listen = (): Promise<void> => config.transport.start(config.id, handler)
   parts.formation.onNewId = listen
@@ -123,6 +127,7 @@ export async function startMember(
   void completeStartup(config, node, node.admin, autopilot)
   void autopilot.run()
   if (config.name !== null) {
+    inviteEmptyNodes(config, node)
     const active = bootstrapOrJoin(config, node)
     // A candidate polls its peers itself until then.
     if (node.candidacy === null) void watchPeers(config, node)

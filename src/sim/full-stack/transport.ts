@@ -188,9 +188,9 @@ export class SimulatedTransport implements Transport {
     return this.#queued.has(signal)
   }
 
-  discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+  discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     return this.#exchange(address, null, new Uint8Array(), { isBulk: false, signal }, (handler) =>
-      Promise.resolve(handler.describe?.() as Uint8Array),
+      Promise.resolve(handler.describe?.(isInvitation ? this.#endpoint.address : undefined) as Uint8Array),
     )
   }
 

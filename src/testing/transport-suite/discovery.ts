@@ -28,9 +28,10 @@ function discover(
   transport: Transport,
   address: string,
   signal?: AbortSignal,
+  isInvitation?: boolean,
 ): Promise<Outcome> {
   if (transport.discover === undefined) throw missing('a `discover` method')
-  return fixture.watch(`the discovery of ${address}`, transport.discover(address, signal))()
+  return fixture.watch(`the discovery of ${address}`, transport.discover(address, signal, isInvitation))()
 }
 
 function assertTransientFailure(situation: string, outcome: Outcome): void {
@@ -52,6 +53,13 @@ const cases: readonly TransportCase[] = [
     await expectDescription(patternBytes(64 * 1024 - 1))
     await node2.transport.start(2, node2)
     await expectDescription(Uint8Array.of(7))
+  }),
+  pairCase('passes the address of the sender only with an invitation', async (fixture, node1, node2) => {
+    const inviters: (string | undefined)[] = []
+    node1.describe = (inviter) => Uint8Array.of(inviters.push(inviter))
+    for (const isInvitation of [false, true])
+      await discover(fixture, node2.transport, addressOf(node1), undefined, isInvitation)
+    assertEqual('the arguments of `describe`', inviters, [undefined, addressOf(node2)])
   }),
   transportCase(
     'fails a discovery as transient if it is aborted, the handler throws or the node is down',

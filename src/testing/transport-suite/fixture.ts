@@ -41,7 +41,7 @@ export class Peer implements TransportHandler {
   /** Produces the response to a request. Echoes the request by default. */
   onRequest: (request: Uint8Array) => Promise<Uint8Array> = (request) => Promise.resolve(request)
   /** Produces the response to a discovery. */
-  describe: () => Uint8Array = () => new Uint8Array()
+  describe: (inviter?: string) => Uint8Array = () => new Uint8Array()
   /** The sender of each request. */
   readonly requests: NodeId[] = []
   readonly received: TransportMessage[] = []

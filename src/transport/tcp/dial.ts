@@ -138,8 +138,9 @@ function clientHandshake(
       return fail(insecureError(`connect to ${target.label}`, socket.remoteAddress ?? ''))
     altNames = peerAltNames(credentials, socket)
     const { cluster, incarnation, advertise } = options
-    const { host, port } = advertise ?? { host: '', port: listenAddress?.port ?? 0 }
     const { id, stream } = target
+    const own = stream === 'invitation' ? (advertise ?? listenAddress) : advertise
+    const { host, port } = own ?? { host: '', port: listenAddress?.port ?? 0 }
     const route =
       id === null
         ? { from: 0, to: 0, toName: '' }

@@ -8,6 +8,7 @@ import { FrameReader, FrameType, maxDescriptionBytes } from './framing.ts'
 export function discover(
   context: TransportContext,
   address: PeerAddress,
+  stream: 'discovery' | 'invitation',
   signals: readonly AbortSignal[],
 ): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
@@ -49,7 +50,7 @@ export function discover(
         .resume()
       push(head)
     }
-    const close = dial(context, address, 'discovery', (result) =>
+    const close = dial(context, address, stream, (result) =>
       result instanceof TransportError ? settle(result) : read(result),
     )
     for (const signal of signals) signal.addEventListener('abort', checkAborted)

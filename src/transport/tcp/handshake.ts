@@ -47,10 +47,10 @@ const headerSize = 8
 /**
  * Each stream type has its own connection, so that heartbeats never queue behind bulk data. A `discovery`
  * connection carries one frame from the listener, and an `admin` connection one request of an operator. Their `from` and
- * `to` are 0.
+ * `to` are 0. An `invitation` is a discovery whose handler is told the dialer's address.
  */
-export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin'
-const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery', 'admin']
+export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin' | 'invitation'
+const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery', 'admin', 'invitation']
 
 export interface Hello extends VersionRange {
   readonly stream: StreamType
@@ -319,7 +319,7 @@ export function validateHello(
       `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${name} supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
     )
-  const hasNoId = hello.stream === 'discovery' || hello.stream === 'admin'
+  const hasNoId = ['discovery', 'admin', 'invitation'].includes(hello.stream)
   if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
     return rejection(
       'malformed',

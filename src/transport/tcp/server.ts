@@ -6,7 +6,7 @@ import { createServer as createTls, type Server as TlsServer, type TLSSocket } f
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
-import type { PeerAddress } from './address.ts'
+import { formatAddress, isAddress, type PeerAddress } from './address.ts'
 import { maxAdminConnections, serveAdminStream } from './admin-stream.ts'
 import { Connection } from './connection.ts'
 import {
@@ -245,6 +245,8 @@ export class Listener {
       )
     }
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
+    if (hello.stream === 'invitation')
+      return this.#describe(socket, reply, isAddress(hello, false) ? formatAddress(hello) : undefined)
     const denied = this.#inbound.checkAdmission(hello)
     if (denied !== null) return this.#reject(socket, denied)
     socket.write(reply)
@@ -252,7 +254,7 @@ export class Listener {
     this.#inbound.add(hello, socket, head)
   }
 
-  #describe(socket: Socket, reply: Buffer): void {
+  #describe(socket: Socket, reply: Buffer, inviter?: string): void {
     const { handler, name, options } = this.#context
     const busy = (reason: string): void =>
       this.#reject(socket, {
@@ -262,7 +264,7 @@ export class Listener {
     if (handler === null) return busy('is stopping')
     let description: Uint8Array | undefined
     try {
-      description = handler.describe?.()
+      description = handler.describe?.(inviter)
     } catch {
       // As with requests, the error may contain private details.
       return busy('failed to describe its cluster')

@@ -167,10 +167,11 @@ export class TcpTransport implements Transport {
    * @throws OptionsError, with `isPermanent: true`, if the address is invalid
    * @throws the abort reason of `signal`
    */
-  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+  async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     const target = parseAddress(address)
     if (!isAddress(target, false)) throw Object.assign(addressError(address), { isPermanent: true })
-    return discover(this.#context, target, [this.#stopping.signal, ...(signal === undefined ? [] : [signal])])
+    const signals = [this.#stopping.signal, ...(signal === undefined ? [] : [signal])]
+    return discover(this.#context, target, isInvitation ? 'invitation' : 'discovery', signals)
   }
 
   /**

@@ -4,25 +4,31 @@ import type { NodeId, TransportHandler } from 'quorate'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class RequiresStart extends FakeTransport {
-  override discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.handler === null ? Promise.reject(new Error('not running')) : super.discover(address, signal)
+  override discover(...args: Parameters<FakeTransport['discover']>): Promise<Uint8Array> {
+    return this.handler === null ? Promise.reject(new Error('not running')) : super.discover(...args)
   }
 }
 
 class CachesDescription extends FakeTransport {
   #description: Promise<Uint8Array> | undefined
 
-  override discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    this.#description ??= super.discover(address, signal)
+  override discover(...args: Parameters<FakeTransport['discover']>): Promise<Uint8Array> {
+    this.#description ??= super.discover(...args)
     return this.#description
   }
 }
 
 class FailsPermanently extends FakeTransport {
-  override discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    return super.discover(address, signal).catch(() => {
+  override discover(...args: Parameters<FakeTransport['discover']>): Promise<Uint8Array> {
+    return super.discover(...args).catch(() => {
       throw Object.assign(new Error('failed'), { isPermanent: true })
     })
+  }
+}
+
+class DropsInvitations extends FakeTransport {
+  override discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    return super.discover(address, signal)
   }
 }
 
@@ -37,6 +43,7 @@ const discovers = 'discovers the current description of a node, before and after
 export const brokenDiscovery: readonly BrokenTransport[] = [
   ['cannot discover before start', RequiresStart, discovers],
   ['caches descriptions', CachesDescription, discovers],
+  ['drops invitations', DropsInvitations, 'passes the address of the sender only with an invitation'],
   [
     'marks every failed discovery as permanent',
     FailsPermanently,

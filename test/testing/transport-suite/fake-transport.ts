@@ -88,10 +88,11 @@ export class FakeTransport implements Transport {
     })
   }
 
-  discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+  discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
-      const description = this.network.running.get(Number(address))?.handler?.describe?.()
+      const inviter = isInvitation ? String(this.self) : undefined
+      const description = this.network.running.get(Number(address))?.handler?.describe?.(inviter)
       if (description === undefined) reject(new Error('not running'))
       else resolve(description)
     })

@@ -64,9 +64,9 @@ export class FaultInjector {
         await this.#receive()
         return handler.handleRequest?.(...args) ?? missing('handleRequest')
       },
-      describe: () => {
+      describe: (inviter) => {
         this.#assertRunning()
-        return handler.describe?.() ?? missing('describe')
+        return handler.describe?.(inviter) ?? missing('describe')
       },
     }
   }

@@ -1,0 +1,37 @@
+/**
+ * Lets the empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
+ *
+ * Their `members` or `join` option may not list that node, for example because it has replaced an initial member. They would
+ * then take their start for the first one, and bootstrap an empty cluster beside it. The node therefore contacts the
+ * addresses in its own options and those of the old cluster's initial members, and an empty node there joins it.
+ */
+
+import { isSameCluster } from '../cluster/cluster-record.ts'
+import type { Parts } from '../driver/parts.ts'
+import { discover } from '../formation/discovery.ts'
+import type { NodeConfig } from '../runtime/config.ts'
+
+/** New initial members wait half an election timeout before they bootstrap, which allows for two invitations. */
+const invitationsPerElectionTimeout = 5
+
+/** Sends invitations until another member runs at one of the addresses, through which the remaining nodes find the cluster. */
+export function inviteEmptyNodes(options: NodeConfig, { lifecycle, tasks, identity }: Parts): void {
+  const { cluster, invitees } = identity
+  if (cluster === null || invitees === null) return
+  const invite = async (seed: string): Promise<void> => {
+    while (lifecycle.isServing && identity.invitees !== null) {
+      const members = await discover(
+        { ...options, seeds: [seed] },
+        (description) => description.id !== options.id && isSameCluster(cluster, description.cluster),
+        true,
+      ).then(
+        ({ responses }) => responses,
+        () => [],
+      )
+      if (members.length > 0 && (lifecycle.isServing as boolean)) await tasks.spawn(identity.endInvitations())
+      await tasks.sleep(options.electionTimeoutMs / invitationsPerElectionTimeout)
+    }
+  }
+  // An address that does not respond must not delay the others.
+  for (const seed of new Set([...options.seeds, ...invitees])) void invite(seed)
+}

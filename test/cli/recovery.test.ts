@@ -1,0 +1,42 @@
+/** Follows the steps that `quorate recover` and `quorate restore` print, on real sockets. */
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { Member } from '../server/nodes.ts'
+import { quorate } from '../support/command.ts'
+import { until } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const steps =
+  'Next: Stop all other members. Start d with its usual options, and wait until it is ready. Add its address to the `join` option of the others, unless their `join` or `members` lists it. Then start them with empty directories, and they join it.'
+
+test.each([
+  ['recover', 'the first member has no peers in its options', false],
+  ['restore', 'the first member has no peers in its options', false],
+  ['recover', '`members` omits the survivor, and `join` is forgotten', true],
+])('the steps of %s give one cluster if %s', async (command, _, hasMembers) => {
+  const [a, b, d] = [await Member.create('a'), await Member.create('b'), await Member.create('d')]
+  const members = { a: a.address, b: b.address }
+  const usual = (member: Member) => (hasMembers ? { members } : member === a ? {} : { join: [a.address] })
+  const old = [await a.open(usual(a)), await b.open(usual(b)), await d.open(usual(d))]
+  await old[2]?.propose(7)
+  const file = join(temporaryDirectory(), 'app.backup')
+  expect((await quorate('backup', file, '--endpoints', d.address)).code).toBe(0)
+  await Promise.all(old.map((node) => node.stop({ transfer: false })))
+  for (const { directory } of command === 'restore' ? [a, b, d] : [a, b])
+    rmSync(directory, { recursive: true })
+
+  const args = command === 'restore' ? [file, d.directory, '--name', 'd'] : [d.directory]
+  expect((await quorate(command, ...args, '--yes')).out.replaceAll(/\s+/g, ' ')).toContain(steps)
+  const survivor = await d.open(usual(d))
+  await until(() => survivor.health() === 'ready', 'the survivor to be ready')
+  const others = [a, b].map((member) => {
+    const options = usual(member)
+    return member.open(hasMembers ? options : { join: [...(options.join ?? []), d.address] })
+  })
+  for (const node of await Promise.all(others)) {
+    expect(await node.read(null)).toBe(7)
+    expect(node.clusterStatus().clusterId).toBe(survivor.clusterStatus().clusterId)
+  }
+})
