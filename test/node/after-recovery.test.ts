@@ -96,7 +96,7 @@ clusterTest('an invited node prefers the running cluster that its options name',
 hostTest('hosts that have lost their quorum form one cluster with the restored groups', async (cluster) => {
   await cluster.bootstrap()
   const d = await cluster.start('d')
-  await d.createGroup('g', { replicas: ['a', 'b', 'd'] })
+  await d.createGroup('g', { hosts: ['a', 'b', 'd'] })
   const group = await d.group('g')
   await group.propose('kept')
   for (const name of ['a', 'b', 'c']) cluster.crash(name)

@@ -25,6 +25,7 @@ interface Parts {
   readonly peers: Pick<Peers, 'activeLeader'>
   readonly candidacy: { readonly self: Candidate | null } | null
   readonly incarnations: Pick<Incarnations, 'list'>
+  readonly formation: { readonly inviter: string | null }
 }
 
 /** The response to `Transport.discover`, if the node is a running member. */
@@ -45,6 +46,8 @@ interface NonMember {
   readonly initialMembers: readonly InitialMember[] | null
   /** Its state, if it may bootstrap a cluster of an expected size. */
   readonly candidate: Candidate | null
+  /** The address of the node that has invited it, if any. */
+  readonly inviter: string | null
 }
 
 export interface Discovery {
@@ -83,6 +86,7 @@ export function describeCluster(
           joinedAs: isRunning && cluster !== null ? id : undefined,
           initialMembers: cluster === null ? initialMembers : null,
           candidate: parts.candidacy?.self ?? null,
+          inviter: parts.formation.inviter,
         }
   return encodeResponse(description satisfies Description | NonMember)
 }
@@ -162,12 +166,13 @@ export async function discover(
 }
 
 function isDescription(value: unknown): boolean {
-  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate } = (value ??
-    {}) as Fields
+  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate, inviter } =
+    (value ?? {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
-      (candidate === null || isCandidate(candidate))
+      (candidate === null || isCandidate(candidate)) &&
+      (inviter === null || typeof inviter === 'string')
     )
   return (
     isNodeId(id) &&

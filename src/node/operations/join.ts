@@ -261,7 +261,7 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
       handleDiscovery(options, parts, discovery, clock.now() >= warnAt)
       await rejoinIfEvicted(parts, discovery)
     }
-    // A peer may join a running cluster while this node waits to bootstrap without that peer.
+    // A peer may be invited, or join a running cluster, while this node waits to bootstrap without that peer.
     const mayBootstrap = identity.cluster === null && options.initialMembers !== null
     await tasks.sleep(mayBootstrap ? electionTimeoutMs / 2 : intervalMs)
   }
@@ -278,6 +278,9 @@ function handleDiscovery(
   if (cluster === null) {
     // The node has given up its id, and is joining.
     if (options.initialMembers === null) return
+    // The remaining initial members would otherwise bootstrap without the one that has been invited.
+    const [inviter] = nonMembers.flatMap((nonMember) => nonMember.inviter ?? [])
+    if (inviter !== undefined) return formation.acceptInvitation(inviter)
     for (const { advertised, initialMembers } of nonMembers) {
       const peer = options.initialMembers.find(({ address }) => address === advertised)?.id
       if (peer === undefined || initialMembers === null) continue
