@@ -105,6 +105,7 @@ hostTest('hosts that have lost their quorum form one cluster with the restored g
   cluster.machines.clear()
   const hosts = await Promise.all(['d', 'a', 'b'].map((name) => cluster.start(name)))
   await cluster.until(() => hosts.every((host) => host.health() === 'ready'))
-  await hosts[0]?.createGroup('g', { backup })
+  const info = await hosts[0]?.createGroup('g', { backup })
+  await hosts[0]?.setReplicas('g', info?.target ?? [])
   for (const host of hosts) expect(await (await host.group('g')).read(null)).toEqual(['kept'])
 })

@@ -1571,6 +1571,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/versions.test.ts'],
   },
   {
+    id: 'N69a',
+    description: 'new initial members bootstrap before an invitation can arrive',
+    file: 'src/node/formation/handshake.ts',
+    find: 'contacts.length > 0 ? electionTimeoutMs / 2 : 0',
+    replace: 'contacts.length > 0 ? 0 : 0',
+    suites: ['test/node/after-recovery.test.ts'],
+  },
+  {
     id: 'N70',
     description: 'candidates bootstrap as soon as they see the same set, without a vote',
     file: 'src/node/formation/candidacy.ts',
