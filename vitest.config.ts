@@ -28,7 +28,7 @@ const extended = [
   'test/host/{operations,overload,placement,quiescence,unattended}.test.ts',
   'test/machines/built-in.test.ts',
   'test/node/{admission,autopilot,clones,expected-size,health,identity,join}.test.ts',
-  'test/node/{after-recovery,snapshot-transfer,time,versions}.test.ts',
+  'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,open-host,repair,security}.test.ts',
   'test/sim/full-stack/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',

@@ -86,6 +86,7 @@ export class HostLifecycle {
     const attempt = (operation: () => unknown): Promise<unknown> =>
       promiseTry(operation).catch((error: unknown) => errors.push(error))
     if (transfer && timeoutMs > 0 && lifecycle.isServing) {
+      await member.handOverVote(timeoutMs)
       const context = tasks.context(timeoutMs)
       // If no other host can take over, the remaining ones hold ordinary elections.
       await balancer.drain(tasks.context(timeoutMs)).catch(() => {})

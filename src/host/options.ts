@@ -13,6 +13,7 @@ import {
   resolveNodeOptions,
 } from '../node/api/options.ts'
 import type { DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
+import { defaultVoterCount } from '../node/api/members.ts'
 import { emptyMembership, type NodeConfig } from '../node/embedding.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
@@ -22,7 +23,7 @@ import { catalogConfig, hostConfig, type HostConfig, hostLogFormat } from './con
 import { defaultHostLimits, type HostInternals } from './limits.ts'
 
 /**
- * Options of {@link RaftHost.start}. `members`, `join`, `expectedSize`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
+ * Options of {@link RaftHost.start}. `members`, `join`, `expectedSize`, `role`, `voterCount` and `joinTimeoutMs` make the host a member of the catalog, as
  * they do for a named node. The remaining options of `RaftNode.start` apply to every replica, except that the `snapshots`
  * policy defaults to every 2,000 entries with 200 trailing ones.
  */
@@ -198,6 +199,9 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   const host = hostConfig(
     {
       ...replica,
+      // These options are meant for the catalog, which decides which replicas vote.
+      autopilot: null,
+      voterCount: defaultVoterCount,
       version,
       limits,
       log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat),

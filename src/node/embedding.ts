@@ -19,7 +19,7 @@ import { replicaProfile } from './driver/profiles.ts'
 import type { Admin } from './operations/admin.ts'
 import { beginRequest, callOptionNames, requestContext } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
-import { leaveCluster } from './operations/leave.ts'
+import { handOverVote, leaveCluster } from './operations/leave.ts'
 import { type Embedding, type StartedNode, startMember, startNode } from './operations/start.ts'
 import { RaftNode } from './raft-node.ts'
 import type { Reads } from './requests/reads.ts'
@@ -105,6 +105,8 @@ export interface CatalogNode extends EmbeddedNode {
   shutOut(evidence: string): Promise<void>
   /** Takes this host out of the membership, after which the caller must stop the node. */
   leave(context: RequestContext): Promise<void>
+  /** Announces that this host is about to stop, and waits if the quorum of the catalog needs its vote. */
+  handOverVote(timeoutMs: number): Promise<void>
   stop(timeoutMs: number, writeTimeoutMs: number): Promise<void>
 }
 
@@ -266,6 +268,10 @@ export async function startCatalogNode(
     },
     shutOut: (evidence) => node.incarnations.shutOut(evidence),
     leave: (context) => leaveCluster(node, context),
+    handOverVote(timeoutMs) {
+      lifecycle.announceStop()
+      return handOverVote(node, timeoutMs)
+    },
     stop: (timeoutMs, writeTimeoutMs) => node.shutdown.stop(timeoutMs, writeTimeoutMs),
   }
 }

@@ -24,7 +24,7 @@ import {
   type StopOptions,
 } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
-import { leaveCluster } from './operations/leave.ts'
+import { handOverVote, leaveCluster } from './operations/leave.ts'
 import { encodeCommand, versionOf } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
@@ -306,7 +306,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     this.#node.config.assertCanChangeMembership(change)
     const { expectedConfIndex = null } = options
     if (expectedConfIndex !== null) assertInteger('expectedConfIndex', expectedConfIndex, 0)
-    const advice = 'Pass { add }, { promote }, { update, address }, { remove } or { replace }'
+    const advice =
+      'Pass { add }, { promote }, { update, address }, { remove }, { revoke }, { replace } or { voterCount }'
     assertValid(validateChange(change), 'a membership change', advice, change)
     // A name may have passed to another id.
     if (hasName(change)) await this.#node.reads.barrier('linearizable', context)
@@ -317,13 +318,14 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Leaves the cluster and stops. The node hands over its leadership, and a learner takes over its vote if there is one.
-   * Otherwise five voters become three and a learner. Once it resolves, the machine may be switched off.
+   * Leaves the cluster and stops. Use it if this node's disk will not return. The node announces its wish, and keeps serving
+   * until the leader has moved its vote to a member that stays, or has safely reduced the voters. The last voter waits for a
+   * successor. The node then gives up its locks and jobs. Once the call resolves, the machine may be switched off.
    *
    * A named node rejoins if it is started again, unless another node has taken its name. A node with an `id` is removed for
-   * good. After a failure the node keeps running.
-   * @throws RefusedError if nothing changed, for example because no other member could vote
-   * @throws IncompleteChangeError or OutcomeUnknownError if the cluster may still need this node
+   * good.
+   * @throws RefusedError if the cluster still needs this node after `timeoutMs`: `no-voters-left` for the last voter, and
+   * otherwise `timeout`. The node is still a member and keeps running. The message says what a stop would lose
    * @example
    * ```ts
    * await node.leave({ timeoutMs: 30_000 })
@@ -527,7 +529,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Stops the node and its transport. Aborts leader tasks, jobs and the holders of locks, and waits for them. It then refuses
+   * Stops the node and its transport. Aborts leader tasks, jobs and the holders of locks, and waits for them. If the quorum
+   * would end without this node, it hands its vote to a learner. It then refuses
    * new requests, gives pending requests `timeoutMs` to complete, and waits for storage writes in flight.
    * A node from `openNode` also closes its storage; otherwise the caller does.
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
@@ -535,7 +538,9 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   async stop(options: StopOptions = noOptions): Promise<void> {
     const { transfer, timeoutMs, writeTimeoutMs } = resolveStopOptions(options, 1000)
     const { leaderTasks, stopHooks, lifecycle, core, tasks, shutdown } = this.#node
+    lifecycle.announceStop()
     await Promise.all([leaderTasks.stop(timeoutMs), stopHooks.run(timeoutMs)])
+    if (transfer) await handOverVote(this.#node, timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
     if (transfer && timeoutMs > 0 && lifecycle.isServing && core.leader === this.id)
       await this.#node.admin.transferAsLeader(null, tasks.context(timeoutMs)).catch(() => {})

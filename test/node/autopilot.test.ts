@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest'
-import { planVoters } from '../../src/node/operations/autopilot.ts'
+import { describe, expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
 import { forgeRequest, outcomeOf, recordRequests, stallDisk } from './helpers.ts'
 
@@ -36,27 +36,6 @@ async function expectAfter(cluster: TestCluster, ms: number, expected: string, h
   expect(roles(cluster, host)).toBe(expected)
 }
 
-test.each([
-  // Voters, candidates, dead members, stable members, and the next voters.
-  ['1', '2', '', '', '12'],
-  ['1', '2345', '', '12345', '123'],
-  ['123', '4', '', '1234', null],
-  ['123', '45', '', '12345', '12345'],
-  ['123', '45', '', '1234', null],
-  ['123', '45', '', '1245', null],
-  ['123', '45', '3', '1245', '124'],
-  ['123', '', '3', '12', null],
-  ['1234', '5', '', '', '12345'],
-  ['1234', '5', '4', '', '1235'],
-  ['12345', '67', '', '1234567', null],
-  ['1234567', '8', '2', '', '1345678'],
-])('voters %s with candidates [%s], dead [%s] and stable [%s] become %s', (...lists) => {
-  const [voters = [], candidates = [], dead = [], stable = []] = lists.map((list) =>
-    Array.from(list ?? '', Number),
-  )
-  expect(planVoters({ voters, candidates, dead, stable })?.join('') ?? null).toBe(lists[4])
-})
-
 describe('voters', () => {
   clusterTest('each machine is replaced as soon as the previous replacement is ready', async (cluster) => {
     await bootstrap(cluster, 3)
@@ -84,19 +63,108 @@ describe('voters', () => {
     expect(roles(cluster, 4)).toBe('124|3')
   })
 
-  clusterTest('three become five in one change, without dead or permanent learners', async (cluster) => {
-    await bootstrap(cluster, 4, {})
+  clusterTest('a replacement waits for its vote however long that takes', async (cluster) => {
+    await bootstrap(cluster, 3, { autopilot: { voterTimeoutMs: 20_000 } })
+    cluster.crash(3)
+    const node = await cluster.start(4, { name: 'n4', join: ['host-1'] })
+    await expectAfter(cluster, 19_000, '123|4')
+    expect(node.health()).toBe('starting')
+    await expectAfter(cluster, 2000, '124|3', 4)
+    expect(node.health()).toBe('ready')
+  })
+
+  clusterTest('a replacement does not wait for a vote that never moves', async (cluster) => {
+    await bootstrap(cluster, 3, { autopilot: { voterTimeoutMs: Infinity } })
+    cluster.crash(3)
+    await add(cluster, 4)
+    await expectAfter(cluster, 5000, '123|4')
+  })
+
+  clusterTest('a replacement also waits while the vote is due to an older learner', async (cluster) => {
+    await bootstrap(cluster, 4)
+    await cluster.sleep(2000)
+    cluster.crash(3)
+    await add(cluster, 5)
+    expect(roles(cluster, 5)).toMatch(/^12[45]\|3[45]$/)
+  })
+
+  clusterTest('further members stay learners until the count is raised', async (cluster) => {
+    const leader = await bootstrap(cluster, 4, {})
     cluster.crash(4)
     await add(cluster, 5, { role: 'learner' })
-    await add(cluster, 6)
-    await expectAfter(cluster, 3000, '123|456')
-    await add(cluster, 7)
-    await expectAfter(cluster, 3000, '12367|45')
+    for (const host of [6, 7]) await add(cluster, host)
+    await expectAfter(cluster, 15_000, '123|4567')
+    await cluster.node(2).changeMembership({ voterCount: 5 })
+    await expectAfter(cluster, 1000, '12367|45')
+    await leader.changeMembership({ voterCount: 3 })
+    await cluster.sleep(1000)
+    expect(roles(cluster)).toMatch(/^1\d\d\|/)
     const sizes = cluster
       .host(1)
       .eventsOf('membershipChanged')
       .map(({ confState }) => confState.voters.length)
     expect(new Set(sizes)).toEqual(new Set([3, 5]))
+  })
+
+  clusterTest('a lone voter goes straight to three', async (cluster) => {
+    const leader = await cluster.start(1, { name: 'n1' })
+    await add(cluster, 2)
+    await expectAfter(cluster, 5000, '1|2')
+    await cluster.node(2).stop()
+    await leader.propose('a')
+    for (const host of [3, 4]) await add(cluster, host)
+    expect(roles(cluster)).toBe('134|2')
+  })
+
+  clusterTest('the count is read at bootstrap, and survives a snapshot and a restart', async (cluster) => {
+    const leader = await bootstrap(cluster, 3, { voterCount: 5 })
+    cluster.options = {}
+    await leader.snapshot()
+    for (const host of [4, 5, 6]) await add(cluster, host)
+    expect(roles(cluster)).toBe('12345|6')
+    cluster.crash(1)
+    await add(cluster, 1, { members, voterCount: 3 })
+    expect([1, 6].map((host) => cluster.node(host).clusterStatus().voterCount)).toEqual([5, 5])
+  })
+
+  clusterTest('initial members with different counts do not bootstrap', async (cluster) => {
+    await cluster.start(1, { name: 'n1', members, voterCount: 5 })
+    await cluster.start(2, { name: 'n2', members })
+    await cluster.sleep(5000)
+    expect(cluster.node(1).clusterStatus().clusterId).toBeNull()
+    expect(cluster.host(1).eventsOf('clusterMismatch')[0]?.message).toContain('`voterCount` 3')
+  })
+
+  clusterTest('a manual change may exchange voters, but not add one', async (cluster) => {
+    const leader = await bootstrap(cluster, 4)
+    const { id } = cluster.node(4)
+    expect(await outcomeOf(cluster.node(2).changeMembership({ promote: 'n4' }))).toBe('too-many-voters')
+    await leader.changeMembership({ replace: { voters: [1, 2, id], learners: [3] } })
+    await expectAfter(cluster, 5000, '124|3')
+  })
+
+  clusterTest('the voters spread over the zones, and survive the loss of one', async (cluster) => {
+    await bootstrap(cluster, 3, { zone: 'a' })
+    await add(cluster, 4, { zone: 'b' })
+    await add(cluster, 5, { zone: 'b' })
+    await cluster.sleep(500)
+    expect(cluster.node(1).clusterStatus().toleratesZoneLoss).toBe(false)
+    await add(cluster, 6, { zone: 'c' })
+    await expectAfter(cluster, 500, '146|235')
+    expect(cluster.node(5).clusterStatus().toleratesZoneLoss).toBe(true)
+    for (const host of [1, 2, 3]) cluster.crash(host)
+    await cluster.node(5).propose('b')
+    await expectAfter(cluster, 3000, '456|123', 5)
+  })
+
+  clusterTest('a member in a crash loop gets no vote for the sake of its zone', async (cluster) => {
+    await bootstrap(cluster, 3, { zone: 'a' })
+    for (let i = 0; i < 5; i++) {
+      await cluster.start(4, { name: 'n4', join: ['host-1'], zone: 'b' })
+      await expectAfter(cluster, 700, '123|4')
+      cluster.crash(4)
+      await cluster.sleep(700)
+    }
   })
 
   const failures: Record<string, (cluster: TestCluster) => unknown> = {
@@ -111,7 +179,7 @@ describe('voters', () => {
       await expectAfter(cluster, 1300, '123|4')
       await expectAfter(cluster, 1700, '124|3')
       expect(cluster.host(1).warnings).toEqual([
-        `node n3 has been ${problem} for 1500 ms; node n4 votes in its place`,
+        `node n3 has been ${problem} for 1500 ms, and no longer votes`,
       ])
     })
 
@@ -136,13 +204,68 @@ describe('voters', () => {
     expect(roles(cluster)).toBe('124|')
   })
 
-  clusterTest('without the policy, every member votes and a dead one stays', async (cluster) => {
-    await bootstrap(cluster, 4, { autopilot: false })
-    cluster.crash(3)
-    await add(cluster, 5)
-    await expectAfter(cluster, 5000, '12345|')
+  clusterTest(
+    'without the autopilot, only the application and a lost disk change the voters',
+    async (cluster) => {
+      const leader = await bootstrap(cluster, 5, { autopilot: false })
+      await leader.changeMembership({ promote: 'n4' })
+      expect(await outcomeOf(leader.changeMembership({ voterCount: 5 }))).toBe('invalid-conf-change')
+      cluster.crash(3)
+      await expectAfter(cluster, 5000, '1234|5')
+      await add(cluster, 6, { name: 'n3' })
+      expect(roles(cluster)).toBe('1234|5')
+      expect(leader.status().confState.voters).toContain(cluster.node(6).id)
+      await cluster.node(4).leave()
+      await expectAfter(cluster, 5000, '123|5')
+    },
+  )
+})
+
+describe('stop', () => {
+  clusterTest('a voter that the quorum does not need keeps its vote', async (cluster) => {
+    await bootstrap(cluster, 4)
+    await cluster.node(3).stop()
+    await expectAfter(cluster, 500, '123|4')
+  })
+
+  for (const hosts of [
+    [1, 2],
+    [2, 3],
+    [1, 2, 3],
+  ])
+    for (const isConcurrent of [true, false])
+      clusterTest(
+        `the rest serve after ${hosts.join(', ')} stop ${isConcurrent ? 'at once' : 'in turn'}`,
+        async (cluster) => {
+          await bootstrap(cluster, hosts.length + 3)
+          if (isConcurrent) await Promise.all(hosts.map((host) => cluster.node(host).stop()))
+          else for (const host of hosts) await cluster.node(host).stop()
+          await cluster.node(4).propose('b')
+          await cluster.sleep(4000)
+          expect(roles(cluster, 4).split('|')[1]).toBe(hosts.join(''))
+        },
+      )
+
+  clusterTest('a cluster that is stopped as a whole does not wait, and starts again', async (cluster) => {
+    await bootstrap(cluster, 5)
+    const start = cluster.host(1).clock.now()
+    await Promise.all(cluster.ids.map((host) => cluster.node(host).stop()))
+    expect(cluster.host(1).clock.now() - start).toBeLessThan(450)
+    await Promise.all([1, 2, 3].map((host) => add(cluster, host, { members })))
+    expect(await cluster.converged([1, 2, 3])).toEqual(['a'])
   })
 })
+
+for (const options of [{}, { autopilot: false }] as const)
+  clusterTest(`the number of dead learners is limited with ${JSON.stringify(options)}`, async (cluster) => {
+    await bootstrap(cluster, 3, { ...options, ...withInternals({ limits: { maxDeadLearners: 2 } }) })
+    for (let host = 4; host <= 8; host++) {
+      await add(cluster, host)
+      cluster.crash(host)
+      await cluster.sleep(200)
+    }
+    await expectAfter(cluster, 1500, '123|78')
+  })
 
 describe('an evicted learner', () => {
   async function evict(cluster: TestCluster) {
@@ -195,7 +318,7 @@ describe('leave', () => {
     [4, 1, /^234\|$/],
     [4, 3, /^124\|$/],
     [4, 4, /^123\|$/],
-    [5, 3, /^\d{3}\|\d$/],
+    [5, 3, /^12\d\|\d$/],
   ] as const)
     clusterTest(`n${host} leaves ${size} members, and rejoins at its next start`, async (cluster) => {
       await bootstrap(cluster, size)
@@ -210,7 +333,7 @@ describe('leave', () => {
       await add(cluster, host)
       await cluster.sleep(3000)
       expect(cluster.node(host).id).toBe(id)
-      expect(roles(cluster, 2)).toMatch(size === 4 ? /^\d{3}\|\d$/ : /^\d+\|$/)
+      expect(roles(cluster, 2)).toMatch(new RegExp(`^\\d{3}\\|\\d{${size - 3}}$`))
       expect(await cluster.converged()).toEqual(['a'])
     })
 
@@ -241,13 +364,61 @@ describe('leave', () => {
     const { transport } = cluster.host(2)
     const request = transport.request.bind(transport)
     transport.request = (to, bytes, signal) => {
-      if (!Buffer.from(bytes).includes('changeMembership')) return request(to, bytes, signal)
+      if (!Buffer.from(bytes).includes('"clearance"')) return request(to, bytes, signal)
       transport.request = request
       return Promise.reject(new Error('closed by the peer'))
     }
     await cluster.node(2).leave()
     expect(cluster.node(1).members()).toHaveLength(2)
   })
+
+  for (const [size, kept] of [
+    [9, [7, 8, 9]],
+    [9, [9]],
+    [5, [2]],
+  ] as const)
+    clusterTest(`${kept.join(', ')} serve after the rest of ${size} leave at once`, async (cluster) => {
+      await bootstrap(cluster, size)
+      const leaving = cluster.ids.filter((host) => !kept.some((one) => one === host))
+      await Promise.all(leaving.map((host) => cluster.sleep(host).then(() => cluster.node(host).leave())))
+      await cluster.node(kept[0]).propose('b')
+      expect(roles(cluster, kept[0])).toBe(`${kept.join('')}|`)
+    })
+
+  for (const host of [1, 2])
+    clusterTest(`the quorum survives if n${host} leaves just after a voter has died`, async (cluster) => {
+      await bootstrap(cluster, 3)
+      cluster.crash(3)
+      await cluster.node(host).leave()
+      await cluster.node(3 - host).propose('b')
+      expect(roles(cluster, 3 - host)).toBe(`${3 - host}|3`)
+    })
+
+  clusterTest('the last voter serves until a successor has the data', async (cluster) => {
+    await bootstrap(cluster, 3)
+    const left = Promise.all([1, 2, 3].map((host) => cluster.node(host).leave({ timeoutMs: 30_000 })))
+    await expectAfter(cluster, 20_000, '1|')
+    await cluster.node(1).propose('b')
+    expect(cluster.node(1).clusterStatus().members).toMatchObject([{ isLeaving: true, health: 'ready' }])
+    await Promise.all([left, ...[4, 5, 6].map((host) => add(cluster, host))])
+    await expectAfter(cluster, 500, '456|', 4)
+    expect(await cluster.converged([4, 5, 6])).toEqual(['a', 'b'])
+  })
+
+  clusterTest(
+    'without a quorum, it waits until its deadline and says what a stop would lose',
+    async (cluster) => {
+      await bootstrap(cluster, 3)
+      for (const host of [2, 3]) cluster.crash(host)
+      const start = cluster.host(1).clock.now()
+      await expect(cluster.node(1).leave({ timeoutMs: 4000 })).rejects.toThrow(
+        /still votes with n2, n3. If it stops for good/,
+      )
+      expect(cluster.host(1).clock.now() - start).toBeGreaterThanOrEqual(4000)
+      await add(cluster, 2, { members })
+      await expectAfter(cluster, 1000, '123|')
+    },
+  )
 
   clusterTest('if all members leave at once, the last one is refused', async (cluster) => {
     await bootstrap(cluster, 4)

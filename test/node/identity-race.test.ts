@@ -23,13 +23,14 @@ test.each(['before', 'after'])(
     const initialMembers = (bootstrap ?? []).map((initialMember) =>
       Object.assign({ storageId }, initialMember),
     )
-    const cluster: Cluster = { id: 1, initialMembers, initialState: null }
+    const cluster: Cluster = { id: 1, initialMembers, initialState: null, voterCount: 3 }
     const recipient = { storageId: storageId + 1, isRemoved: false }
     const hello = {
       storageId: 1,
       cluster,
       bootstrap,
       initialState: null,
+      voterCount: 3,
       lastTerm: 2,
       incarnations: [],
       recipient,

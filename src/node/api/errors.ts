@@ -25,7 +25,9 @@ export type RefusalReason =
   | 'learner-behind'
   /** The change is not valid for the current configuration. */
   | 'invalid-conf-change'
-  /** The change would remove the last voter. */
+  /** The change would give the cluster more voters than its `voterCount`. */
+  | 'too-many-voters'
+  /** The change would remove the last voter, or the last voter has waited in vain for a successor. */
   | 'no-voters-left'
   /** The host to remove has replicas. */
   | 'host-in-use'
@@ -70,7 +72,9 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',
-  'no-voters-left': 'Add another voter first',
+  'too-many-voters':
+    'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
+  'no-voters-left': 'Start another member first',
   'host-in-use': 'Call `leave` on that host, or move its replicas with `moveReplica` first',
   'not-a-voter': 'Choose a voter; see members()',
   'transferee-not-ready': 'Retry later, or choose another voter',

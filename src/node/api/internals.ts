@@ -48,6 +48,8 @@ export interface Limits {
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
+  /** Beyond this number, the leader evicts the learners that have been silent for the longest time. */
+  readonly maxDeadLearners: number
   /** The size of the writes in flight to one disk, above which no entries are accepted. */
   readonly maxUnwrittenBytes: number
   /** The size of the committed entries in the memory of one host, above which each node reads only `maxSharedEntryBytes` ahead. */
@@ -83,6 +85,7 @@ export const defaultLimits: Limits = {
   snapshotStallMs: 10_000,
   handoverTimeouts: 10,
   backupFrameBytes: 256 * 1024,
+  maxDeadLearners: 32,
   maxGreetedPeers: 1024,
   maxUnwrittenBytes: 64 * MIB,
   maxUnappliedBytes: 64 * MIB,

@@ -26,6 +26,12 @@ export function isMemberName(value: unknown): value is string {
   return typeof value === 'string' && /^[\w.-]{1,128}$/.test(value)
 }
 
+export const defaultVoterCount = 3
+
+export function isVoterCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 1
+}
+
 /** Validates members from the network. */
 export function isMemberList(value: unknown): boolean {
   const isValid = (member: unknown): boolean => {

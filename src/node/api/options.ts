@@ -22,7 +22,7 @@ import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../uti
 import { jsonCodec } from './codecs.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
 import { createLog, type Log, type Logger } from './logger.ts'
-import { type InitialMember, isAddresses, isMemberName } from './members.ts'
+import { defaultVoterCount, type InitialMember, isAddresses, isMemberName } from './members.ts'
 import {
   type AnyStateMachine,
   type Codec,
@@ -135,8 +135,15 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly zone?: string | undefined
   /**
-   * With `name`: the leader keeps three or five voters, exchanges a dead voter for a learner, and removes dead learners.
-   * With `false`, every member whose `role` is `'voter'` votes, and only the application removes members.
+   * With `name`: the number of voters that a new cluster keeps. Any further members are learners. It must be the same on all
+   * initial members, and is ignored once the cluster exists; change it with `changeMembership({ voterCount })`.
+   * @defaultValue 3, or the number of `members` if that is larger
+   */
+  readonly voterCount?: number | undefined
+  /**
+   * With `name`: the leader keeps `voterCount` voters, spreads them over the zones, exchanges a dead voter for a learner, and
+   * removes dead learners. With `false`, a new member stays a learner until the application promotes it, unless it replaces a
+   * voter of the same name.
    * @defaultValue see {@link AutopilotOptions}
    */
   readonly autopilot?: AutopilotOptions | false | undefined
@@ -329,6 +336,7 @@ const defaults = () => ({
   expectedSize: null,
   role: 'voter' as const,
   zone: null,
+  voterCount: null,
   autopilot: {},
   joinTimeoutMs: 30_000,
   id: null,
@@ -410,6 +418,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     storage: toAsyncStorage(options.storage),
     version: options.stateMachine.version ?? 1,
     choosesId: name !== null,
+    voterCount: options.voterCount ?? Math.max(defaultVoterCount, placement.initialMembers?.length ?? 0),
     autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
     log,
     codecs: resolveCodecs(options.codecs),
@@ -467,7 +476,7 @@ function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
   if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
   assertNodeId(id)
-  for (const option of ['members', 'join', 'expectedSize', 'role'] as const)
+  for (const option of ['members', 'join', 'expectedSize', 'role', 'voterCount'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
   if (input.autopilot !== undefined && input.autopilot !== false)
     throw new OptionsError('autopilot', 'omitted without `name`', input.autopilot)
@@ -493,6 +502,11 @@ function resolveName(name: string, input: AnyOptions): Placement {
     throw new OptionsError('members', 'an object with a different address for each name', members)
   if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
     throw new OptionsError('join', 'an array of addresses', join)
+  if (input.voterCount !== undefined) {
+    assertInteger('voterCount', input.voterCount, 1)
+    if (input.autopilot === false)
+      throw new OptionsError('voterCount', 'omitted with `autopilot: false`', input.voterCount)
+  }
   if (input.expectedSize !== undefined) {
     assertInteger('expectedSize', input.expectedSize, 1)
     if (join.length === 0 || Object.keys(members).length > 0 || role === 'learner')

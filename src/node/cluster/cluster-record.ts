@@ -11,7 +11,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
-import { type InitialMember, isMemberName } from '../api/members.ts'
+import { type InitialMember, isMemberName, isVoterCount } from '../api/members.ts'
 import { idRange } from '../util/clock.ts'
 
 export interface InitialMemberRecord extends InitialMember {
@@ -27,6 +27,8 @@ export interface Cluster {
   readonly initialState: string | null
   /** The version of the application that the initial members share, or a later one that has been activated. The default is 1. */
   readonly version?: number | undefined
+  /** The declared number of voters at bootstrap. The membership has the current one. */
+  readonly voterCount: number
 }
 
 /** Takes the place of a checksum if the first leader replicates its initial state, so that the states need not be equal. */
@@ -36,8 +38,9 @@ export function newCluster(
   initialMembers: Cluster['initialMembers'],
   initialState: string | null,
   version: number,
+  voterCount: number,
 ): Cluster {
-  return { id: digest(0, initialMembers), initialMembers, initialState, version }
+  return { id: digest(0, initialMembers), initialMembers, initialState, version, voterCount }
 }
 
 export function formatClusterId({ id }: Cluster): string {
@@ -97,10 +100,11 @@ export function formatInitialMembers(initialMembers: readonly InitialMember[]): 
 }
 
 export function isCluster(value: unknown): boolean {
-  const { id, initialMembers, initialState, version = 1 } = (value ?? {}) as Cluster
+  const { id, initialMembers, initialState, version = 1, voterCount } = (value ?? {}) as Cluster
   return (
     isId(id) &&
     isUint(version) &&
+    isVoterCount(voterCount) &&
     (initialState === null || typeof initialState === 'string') &&
     isInitialMembers(initialMembers) &&
     initialMembers.every(({ storageId }) => storageId === null || isId(storageId))

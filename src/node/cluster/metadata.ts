@@ -5,7 +5,7 @@ import { OptionsError, StorageError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import type { InitialMember } from '../api/members.ts'
+import { defaultVoterCount, type InitialMember } from '../api/members.ts'
 import { randomId } from '../util/clock.ts'
 import { type Cluster, isCluster, isId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList } from './incarnation.ts'
@@ -87,6 +87,8 @@ export async function renewIdentity(
     initialMembers,
     initialState: null,
     version: owner.cluster?.version,
+    // The log has the count that is in effect.
+    voterCount: defaultVoterCount,
   }
   // What the old cluster has seen of its members does not concern the new one.
   const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }

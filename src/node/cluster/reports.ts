@@ -12,6 +12,7 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
+import { settlesWithin } from '../util/async.ts'
 import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
 import type { RpcClient } from './rpc.ts'
 
@@ -52,6 +53,7 @@ export const noReports: Reports = {
   silenceMs: () => 0,
   isAlive: () => false,
   refresh() {},
+  poll: () => Promise.resolve(new Map()),
   announceStop: () => null,
   hasStopped: () => false,
   onTimer() {},
@@ -121,6 +123,17 @@ export class ReportExchange {
     }
   }
 
+  /** Asks peers for new reports, and returns those that arrive within `timeoutMs`. */
+  async poll(peers: readonly NodeId[], timeoutMs: number): Promise<ReadonlyMap<NodeId, MemberReport>> {
+    const responses = new Map<NodeId, MemberReport>()
+    const ask = async (peer: NodeId): Promise<void> => {
+      const report = await this.#exchange(peer)
+      if (report !== null) responses.set(peer, report)
+    }
+    await settlesWithin(this.#options.clock, timeoutMs, Promise.all(peers.map(ask)))
+    return responses
+  }
+
   /** Sends a last report, whose health is `stopped`, so that the others can tell a graceful stop from a failure. */
   async announceStop(): Promise<void> {
     const { lifecycle } = this.#parts
@@ -159,13 +172,15 @@ export class ReportExchange {
       role,
       zone,
       departure: lifecycle.departure,
+      isAwaitingVote: lifecycle.isAwaitingVote,
       applied: applier.index,
       commit: core.status().commit,
       ...Object.fromEntries(provided),
     } as MemberReport
   }
 
-  async #exchange(peer: NodeId): Promise<void> {
+  /** Returns the peer's report, or `null` if it does not respond. */
+  async #exchange(peer: NodeId): Promise<MemberReport | null> {
     const { clock, electionTimeoutMs } = this.#options
     const { lifecycle, rpc } = this.#parts
     const sentAt = clock.now()
@@ -173,14 +188,16 @@ export class ReportExchange {
     try {
       const request = { type: 'report', report: this.#own() } as const
       const response = await rpc.request(peer, request, 2 * electionTimeoutMs).catch(() => null)
-      if (response === null || lifecycle.hasStopped()) return
+      if (response === null || lifecycle.hasStopped()) return null
       // The time in transit is unknown. If it were ever counted as a sign of life, members that relay a report back and
       // forth would keep a dead member alive. If it were counted as silence, they would inflate that of a new member.
       for (const [id, ageMs, report] of response.others)
         this.#merge(id, { report, at: (report === null ? clock.now() : sentAt) - ageMs })
       this.#receive(peer, response.report, sentAt)
+      return response.report
     } catch (error) {
       lifecycle.fail(error)
+      return null
     } finally {
       this.#pending.delete(peer)
     }

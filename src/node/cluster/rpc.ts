@@ -7,13 +7,7 @@ import { isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import { unknownOutcomeError } from '../runtime/waiters.ts'
-import {
-  hasName,
-  isEviction,
-  type MembershipChange,
-  type RequestedChange,
-  validateChange,
-} from '../state/membership.ts'
+import { hasName, type MembershipChange, validateChange } from '../state/membership.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Hello, isHello } from './hello.ts'
@@ -62,6 +56,11 @@ export interface ReadyToLeadRequest {
   readonly elapsed: number
 }
 
+const clearances = ['start', 'stop', 'leave', 'eviction'] as const
+
+/** What a member asks the leader for: permission to become ready, to stop or to leave, or its eviction after that. */
+export type Clearance = (typeof clearances)[number]
+
 export type RpcRequest =
   | { readonly type: 'hello'; readonly kind: string; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
@@ -80,10 +79,11 @@ export type RpcRequest =
   | { readonly type: 'prepareToStop'; readonly timeoutMs: number }
   | { readonly type: 'report'; readonly report: MemberReport }
   | ReadyToLeadRequest
+  | { readonly type: 'clearance'; readonly clearance: Clearance }
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
   | {
       readonly type: 'changeMembership'
-      readonly change: RequestedChange
+      readonly change: MembershipChange<NodeId>
       readonly expectedConfIndex: LogIndex | null
       readonly timeoutMs: number
     }
@@ -101,6 +101,8 @@ export interface RpcResponses {
   prepareToStop: null
   report: ReportResponse
   readyToLead: null
+  /** Whether the sender may go on. */
+  clearance: boolean
   /** The new leader. */
   transferLeadership: NodeId
   /** The new configuration, and an index at which it is applied. */
@@ -140,13 +142,18 @@ export const nodeRequests: RequestTable<RpcRequest> = {
     request: ({ index, confIndex, elapsed }) => [index, confIndex, elapsed].every(isUint),
     response: isNull,
   },
+  clearance: {
+    request: ({ clearance }) => clearances.includes(clearance as Clearance),
+    response: (value) => typeof value === 'boolean',
+  },
   transferLeadership: {
     request: ({ target, timeoutMs }) => (target === null || isNodeId(target)) && isTimeout(timeoutMs),
     response: isNodeId,
   },
   changeMembership: {
     request: ({ change, expectedConfIndex, timeoutMs }) =>
-      (isEviction(change) || (validateChange(change) === null && !hasName(change as MembershipChange))) &&
+      validateChange(change) === null &&
+      !hasName(change as MembershipChange) &&
       (expectedConfIndex === null || isUint(expectedConfIndex)) &&
       isTimeout(timeoutMs),
     response: isConfAtIndex,

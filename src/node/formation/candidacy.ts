@@ -26,7 +26,16 @@ import { discover, type Discovery } from './discovery.ts'
 import type { Formation } from './formation.ts'
 
 type Options = Config<
-  'id' | 'name' | 'kind' | 'expectedSize' | 'seeds' | 'transport' | 'clock' | 'log' | 'electionTimeoutMs'
+  | 'id'
+  | 'name'
+  | 'kind'
+  | 'expectedSize'
+  | 'voterCount'
+  | 'seeds'
+  | 'transport'
+  | 'clock'
+  | 'log'
+  | 'electionTimeoutMs'
 >
 
 interface Parts {
@@ -62,7 +71,18 @@ export class Candidacy {
     const { initialState } = this.#parts.formation
     if (hasSeenCluster || name === null) return null
     const address = transport.advertisedAddress ?? null
-    return { id, name, address, storageId, kind, initialState, version, sees: this.#sees, ...ballot }
+    return {
+      id,
+      name,
+      address,
+      storageId,
+      kind,
+      initialState,
+      version,
+      voterCount: this.#options.voterCount,
+      sees: this.#sees,
+      ...ballot,
+    }
   }
 
   /** Polls the peers once, and takes the next step. If a cluster without this node is running, it records that instead. */
@@ -112,7 +132,12 @@ export class Candidacy {
     const dissenter = others.find((other) => other.sees?.join() !== sees.join())
     if (dissenter !== undefined) return `node ${dissenter.name} does not see the same nodes: ${namesOf(all)}`
     const members = all.map(({ id, name, address, storageId }) => ({ id, name, address, storageId }))
-    const cluster = newCluster(members, self.initialState, Math.min(...all.map(({ version }) => version)))
+    const cluster = newCluster(
+      members,
+      self.initialState,
+      Math.min(...all.map(({ version }) => version)),
+      self.voterCount,
+    )
     return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }
   }
 
@@ -132,6 +157,8 @@ export class Candidacy {
       if (other.kind !== self.kind) return `node ${other.name} is a ${other.kind}, not a ${self.kind}`
       if (other.initialState !== self.initialState)
         return `the initial state of node ${other.name} (checksum ${other.initialState}) differs from that of this node (${self.initialState})`
+      if (other.voterCount !== self.voterCount)
+        return `node ${other.name} has the \`voterCount\` ${other.voterCount}, but this node has ${self.voterCount}`
       if (all.some((one) => one !== other && (one.name === other.name || one.id === other.id)))
         return `another node has the name or the id of node ${other.name} at ${other.address}`
     }

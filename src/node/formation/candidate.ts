@@ -12,18 +12,20 @@ export interface Candidate extends Nominee, Ballot {
   readonly initialState: string | null
   /** The latest version of the application with which it would bootstrap the cluster. */
   readonly version: number
+  readonly voterCount: number
   /** The sorted storage ids of the nodes that it has found, if those are the expected number of candidates. */
   readonly sees: readonly number[] | null
 }
 
 export function isCandidate(value: unknown): boolean {
-  const { storageId, round, vote, kind, initialState, version, sees } = (value ?? {}) as Fields
+  const { storageId, round, vote, kind, initialState, version, voterCount, sees } = (value ?? {}) as Fields
   const { cluster, rounds } = (vote ?? {}) as Fields
   return (
     isMemberList([value]) &&
     isUint(storageId) &&
     isUint(round) &&
     isUint(version) &&
+    isUint(voterCount) &&
     typeof kind === 'string' &&
     (initialState === null || typeof initialState === 'string') &&
     (sees === null || (Array.isArray(sees) && sees.every(isUint))) &&

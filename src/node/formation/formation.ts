@@ -46,6 +46,7 @@ type Options = Config<
   | 'limits'
   | 'initialMembers'
   | 'expectedSize'
+  | 'voterCount'
   | 'version'
   | 'replicatesInitialState'
   | 'maxCommandBytes'
@@ -326,7 +327,8 @@ export class Formation {
     const { applier, identity, snapshots } = this.#parts
     await this.#verifyInitialState()
     log('info', phrases.bootstrapping, { clusterId: identity.clusterId })
-    await applier.initialize(initialMembership(voters), identity.cluster?.initialState === replicatedState)
+    const { voterCount, initialState } = identity.cluster as Cluster
+    await applier.initialize(initialMembership(voters, voterCount), initialState === replicatedState)
     const snapshot = await snapshots.saveInitial()
     await storage.write({
       hardState: { term: 1, vote: null, commit: 1 },

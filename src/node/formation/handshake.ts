@@ -23,7 +23,7 @@ import type { Mismatch } from '../cluster/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 
-type Options = Config<'id' | 'choosesId' | 'initialMembers' | 'storage' | 'electionTimeoutMs'>
+type Options = Config<'id' | 'choosesId' | 'initialMembers' | 'voterCount' | 'storage' | 'electionTimeoutMs'>
 
 /** The conclusion drawn from a peer's {@link Hello}. */
 type Verdict =
@@ -76,6 +76,7 @@ export class Handshake {
       bootstrap: this.#options.initialMembers,
       initialState: this.#initialState,
       version: this.#identity.initialVersion,
+      voterCount: this.#options.voterCount,
       ...(this.#mismatches().length > 0 && { hasMismatch: true }),
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
@@ -222,18 +223,24 @@ export class Handshake {
   }
 
   #origin(): string {
-    return `${formatInitialMembers(this.#options.initialMembers ?? [])} ${this.#initialState}`
+    return `${formatInitialMembers(this.#options.initialMembers ?? [])} ${this.#initialState} ${this.#options.voterCount}`
   }
 
-  #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState }: Hello): Verdict {
+  #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
     const { id, initialMembers } = this.#options
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (theirs === null) return compatible
     // An initial member that was started without the list of initial members learns it from its peers, but still has its own state.
     const ours = initialMembers ?? (cluster && initialMemberOf(cluster, id) && cluster.initialMembers)
-    return ours
-      ? compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
-      : compatible
+    if (!ours) return compatible
+    const verdict = compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
+    // Once the cluster exists, its own count applies.
+    if (verdict.type === 'mismatch' || cluster !== null || voterCount === this.#options.voterCount)
+      return verdict
+    const name = ours.find((initial) => initial.id === peer)?.name ?? peer
+    return mismatch(
+      `node ${name} has the \`voterCount\` ${voterCount}, but this node has ${this.#options.voterCount}; it must be the same on all initial members`,
+    )
   }
 
   /** Returns a running cluster of which this node is an initial member that has never started. */
@@ -266,7 +273,7 @@ export class Handshake {
       id === self ? this.#identity.initialVersion : (this.#hellos.get(id)?.version ?? 1),
     )
     return 2 * started.length > initialMembers.length
-      ? newCluster(initialMembers, this.#initialState, Math.min(...versions))
+      ? newCluster(initialMembers, this.#initialState, Math.min(...versions), this.#options.voterCount)
       : null
   }
 

@@ -25,14 +25,22 @@ import {
   findMember,
   type Membership,
   planChange,
-  type RequestedChange,
+  type MembershipChange,
   type ResolvedChange,
   type Step,
 } from '../state/membership.ts'
 import { stateOf } from './status.ts'
 
 type Options = Config<
-  'id' | 'clock' | 'log' | 'storage' | 'transport' | 'tickMs' | 'electionTimeoutMs' | 'assertCanRemove'
+  | 'id'
+  | 'clock'
+  | 'log'
+  | 'storage'
+  | 'transport'
+  | 'tickMs'
+  | 'electionTimeoutMs'
+  | 'assertCanRemove'
+  | 'autopilot'
 >
 type Parts = Pick<
   AllParts,
@@ -74,7 +82,7 @@ export class Admin {
 
   /** Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps. */
   async changeMembership(
-    change: RequestedChange,
+    change: MembershipChange<NodeId>,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
   ): Promise<ConfState> {
@@ -95,8 +103,7 @@ export class Admin {
               context.timeoutMs,
             ),
         })
-        // A member that has left stops by itself, and has not been removed for good.
-        if (!('evict' in change)) await this.#awaitLocally(result, context)
+        await this.#awaitLocally(result, context)
         return result.confState
       } catch (error) {
         if (error instanceof IncompleteChangeError && isRetryable(error)) partial = error
@@ -218,10 +225,12 @@ export class Admin {
           `Node ${change.revoke} cannot revoke itself; call \`revoke\` on another member`,
         )
       this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
-      await this.#runSteps(planChange(change, applier.membership), context)
+      const steps = planChange(change, applier.membership)
+      this.#assertVoterCount(change, steps)
+      await this.#runSteps(steps, context)
       const result = { confState: applier.membership.confState, index: applier.index }
       // This includes a change without steps, which may be the retry of one whose outcome was unknown.
-      if ('remove' in change || 'replace' in change || 'evict' in change || 'revoke' in change)
+      if (['remove', 'replace', 'revoke', 'reassign', 'evict'].some((kind) => kind in change))
         await this.#awaitVoters(result, context)
       return result
     } finally {
@@ -230,18 +239,21 @@ export class Admin {
   }
 
   /**
-   * Transfers leadership to `target`, or to the first voter that is ready, and returns the new leader.
+   * Transfers leadership to `target`, or to the first of several or all voters that is ready, and returns the new leader.
    * @throws RefusedError if the transfer was not started
    */
-  async transferAsLeader(target: NodeId | null, context: RequestContext): Promise<NodeId> {
+  async transferAsLeader(
+    target: NodeId | readonly NodeId[] | null,
+    context: RequestContext,
+  ): Promise<NodeId> {
     const { applier, tasks, succession, core } = this.#parts
     const { id } = this.#options
     this.#assertLeader()
     if (target === id) return id
-    if (target !== null && !applier.membership.confState.voters.includes(target))
+    if (typeof target === 'number' && !applier.membership.confState.voters.includes(target))
       throw this.#refusal('not-a-voter', `Node ${this.#nameOf(target)} is not a voter`)
     const transferee = await tasks.race(
-      succession.findTransferee(target === null ? null : [target]),
+      succession.findTransferee(typeof target === 'number' ? [target] : target),
       context,
       (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
     )
@@ -249,7 +261,7 @@ export class Admin {
     if (transferee === null)
       throw this.#refusal(
         'transferee-not-ready',
-        `${target === null ? 'Every other voter' : `Node ${this.#nameOf(target)}`} is unreachable, stopping or behind`,
+        `${typeof target === 'number' ? `Node ${this.#nameOf(target)}` : 'Every other voter'} is unreachable, stopping or behind`,
       )
     const { refused } = core.request((raw) => raw.transferLeadership(transferee))
     if (refused !== undefined && refused !== 'in-progress')
@@ -519,14 +531,10 @@ export class Admin {
   }
 
   /** Refuses a configuration without an active quorum, which could not even commit the change that reverts it. */
-  #awaitQuorum({ change }: Step, context: RequestContext): Promise<void> {
+  #awaitQuorum(step: Step, context: RequestContext): Promise<void> {
     const { applier, core, peers } = this.#parts
     const { id: self, clock, electionTimeoutMs } = this.#options
-    const voters = new Set(applier.membership.confState.voters)
-    for (const { type, nodeId } of change.changes) {
-      if (type === 'AddNode') voters.add(nodeId)
-      else if (type !== 'UpdateNode') voters.delete(nodeId)
-    }
+    const voters = votersAfter(applier.membership.confState, [step])
     if (voters.size === 0) throw this.#refusal('no-voters-left', 'The change removes every voter')
     // The leader may not have heard from every voter since its last quorum check.
     const deadline = clock.now() + 2 * electionTimeoutMs
@@ -543,6 +551,25 @@ export class Admin {
       throw this.#refusal('quorum-at-risk', problem)
     }
     return this.#until(hasQuorum, context, 'The new configuration has no active quorum')
+  }
+
+  /** Refuses a request that the autopilot would undo at once, or would never carry out. */
+  #assertVoterCount(change: ResolvedChange, steps: readonly Step[]): void {
+    const { confState, voterCount } = this.#parts.applier.membership
+    if (this.#options.autopilot === null) {
+      if ('voterCount' in change)
+        throw this.#refusal(
+          'invalid-conf-change',
+          '`voterCount` needs the autopilot. Without it, promote or remove members',
+        )
+      return
+    }
+    const { size } = votersAfter(confState, steps)
+    if (!('reassign' in change) && size > Math.max(voterCount, confState.voters.length))
+      throw this.#refusal(
+        'too-many-voters',
+        `The change would give the cluster ${size} voters, but its \`voterCount\` is ${voterCount}`,
+      )
   }
 
   #assertLeader(): void {
@@ -581,6 +608,15 @@ export class Admin {
   #refusal(reason: RefusalReason, what: string): RefusedError {
     return new RefusedError(reason, what, this.#options.id)
   }
+}
+
+function votersAfter({ voters: before }: ConfState, steps: readonly Step[]): ReadonlySet<NodeId> {
+  const voters = new Set(before)
+  for (const { type, nodeId } of steps.flatMap(({ change }) => change.changes)) {
+    if (type === 'AddNode') voters.add(nodeId)
+    else if (type !== 'UpdateNode') voters.delete(nodeId)
+  }
+  return voters
 }
 
 function incomplete(

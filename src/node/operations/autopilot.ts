@@ -1,64 +1,36 @@
 /**
- * Keeps three or five live voters among the named members, and evicts dead learners
- * (docs/internals/adr/0017-named-members.md). The leader does the work, based on the members' reports.
+ * The leader's management of the membership (docs/internals/adr/0017-named-members.md). It observes the members, carries out
+ * the plan of `voter-plan.ts`, tells members when they may start, stop or leave, and evicts dead learners.
+ *
+ * It works in rounds, one at a time. A round first confirms the leadership and the configuration, then asks every live member
+ * for a new report, and only then plans. Earlier reports are not enough: a change that counted on a member which had just died
+ * or had begun to leave could end the quorum, and no further change could be committed to undo it.
  */
 
-import { isJoint, memberIds } from '../../core/conf-state.ts'
-import type { NodeId, Term } from '../../core/types.ts'
-import { withoutFix } from '../api/errors.ts'
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { LogIndex, NodeId, Term } from '../../core/types.ts'
+import { RefusedError, withoutFix } from '../api/errors.ts'
+import type { MemberReport } from '../cluster/member-report.ts'
+import type { Clearance } from '../cluster/rpc.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
+import type { RequestContext } from '../runtime/waiters.ts'
 import { membersOf, type ResolvedChange } from '../state/membership.ts'
+import { type Deferred, deferred } from '../util/async.ts'
 import type { Admin } from './admin.ts'
+import { type MemberFacts, planVoters, type VoterPlan } from './voter-plan.ts'
 
-type Options = Config<'id' | 'role' | 'clock' | 'log' | 'autopilot' | 'canEvict' | 'electionTimeoutMs'>
+type Options = Config<'id' | 'clock' | 'log' | 'limits' | 'autopilot' | 'canEvict' | 'electionTimeoutMs'>
 type Parts = Pick<AllParts, 'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'reports'>
 
-/** What the leader has observed. Each list is a subset of the members. */
-export interface Observation {
-  readonly voters: readonly NodeId[]
-  /** The learners that could vote now, the best first. */
-  readonly candidates: readonly NodeId[]
-  /** The members that have been unable to serve for `voterTimeoutMs`. */
-  readonly dead: readonly NodeId[]
-  /** The members that have been able to serve for `voterTimeoutMs`. */
-  readonly stable: readonly NodeId[]
+interface Request {
+  readonly member: NodeId
+  readonly clearance: Clearance
+  readonly answer: Deferred<boolean>
 }
 
-/** Returns the voters after the next change, or `null` if none is needed. They are never fewer than before. */
-export function planVoters({ voters, candidates, dead, stable }: Observation): readonly NodeId[] | null {
-  const [candidate] = candidates
-  if (candidate === undefined) return null
-  const replaced = voters.find((id) => dead.includes(id))
-  if (replaced !== undefined) return [...voters.filter((id) => id !== replaced), candidate]
-  if (voters.length < 3) return [...voters, ...candidates].slice(0, 3)
-  if (voters.length === 4) return [...voters, candidate]
-  // Growth cannot be undone, so it needs five members that have been running together. Suppose that two of three machines
-  // are being replaced, and that their successors join a moment before they stop. With five voters, the three machines
-  // that remain would tolerate no failure.
-  const five = [...voters, ...candidates.filter((id) => stable.includes(id))].slice(0, 5)
-  return voters.length === 3 && five.length === 5 && five.every((id) => stable.includes(id)) ? five : null
-}
-
-/** Returns whether a member has reported recently that it can serve. */
-export function canServe(options: Options, { core, peers, reports }: Parts, id: NodeId): boolean {
-  if (id === options.id) return true
-  const report = reports.latest(id)
-  if (report === null || reports.silenceMs(id) >= 2 * options.electionTimeoutMs) return false
-  // The report may have been relayed. A member whose responses do not reach the leader adds nothing to a quorum.
-  if (core.leader === options.id && !peers.isActive(id)) return false
-  return report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
-}
-
-/** Returns the named learners that could vote now, those with the least lag first. */
-export function findCandidates(options: Options, parts: Parts): readonly NodeId[] {
-  const { applier, reports } = parts
-  const { confState, names } = applier.membership
-  const lagOf = (id: NodeId): number => reports.latest(id)?.lag ?? 0
-  return confState.learners
-    .filter((id) => names.has(id) && reports.latest(id)?.role === 'voter' && canServe(options, parts, id))
-    .sort((a, b) => lagOf(a) - lagOf(b))
-}
+/** The number of election timeouts for which a learner must have served before it takes the vote of a working member. */
+const stableTimeouts = 10
 
 export class Autopilot {
   readonly #options: Options
@@ -67,79 +39,206 @@ export class Autopilot {
   /** Whether each member can serve, and the time since which this leader has observed that without interruption. */
   #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
   #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
-  #isChanging = false
-  #isAwaitingVote = false
+  /** The requests that the next round answers, at most one per member and kind. */
+  #requests: Request[] = []
+  #isWorking = false
 
   constructor(options: Options, parts: Parts, admin: Admin) {
     this.#options = options
     this.#parts = parts
     this.#admin = admin
-    parts.reports.provide('isAwaitingVote', () => this.#isAwaitingVote)
   }
 
   /** Manages the membership whenever this node is the leader, until it stops. */
   async run(): Promise<void> {
-    const { autopilot, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, reports } = this.#parts
-    if (autopilot === null) return
-    reports.onReceived((_, { isAwaitingVote }) => void (isAwaitingVote && this.#evaluate(autopilot)))
+    const { lifecycle, tasks } = this.#parts
     while (lifecycle.isServing) {
-      void this.#evaluate(autopilot)
-      await tasks.sleep(electionTimeoutMs)
+      if (this.#isLeader()) {
+        this.#observe()
+        void this.#work()
+      }
+      await tasks.sleep(this.#options.electionTimeoutMs)
     }
   }
 
   /**
-   * Waits until this learner, which has caught up, is a voter or is not needed as one. It is not `ready` until then.
-   *
-   * A rolling replacement stops the next machine as soon as the previous replacement is ready. If that were before the
-   * replacement had taken over the vote of its predecessor, two of three voters would be gone.
+   * Resolves after the next round with whether a member may go on. A member that may not asks again later.
+   * @throws RefusedError if this node is not the leader, or the member is a host that cannot be evicted
    */
-  async awaitVote(): Promise<void> {
-    const { id: self, clock, autopilot, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, applier, reports } = this.#parts
-    const start = clock.now()
-    const limitMs = Math.min(autopilot?.voterTimeoutMs ?? 0, 20 * electionTimeoutMs) + 10 * electionTimeoutMs
-    // Only a response to a later request proves that a voter is alive. Any other report may have been delayed.
-    const responded = new Set<NodeId>()
-    reports.onReceived((peer, _, sentAt) => {
-      if (this.#isAwaitingVote && sentAt !== null && sentAt >= start) responded.add(peer)
-    })
-    const isAlive = (id: NodeId): boolean => responded.has(id) && canServe(this.#options, this.#parts, id)
-    const isDecided = (): boolean => {
-      const { confState } = applier.membership
-      const { voters } = confState
-      if (!lifecycle.isServing || clock.now() - start >= limitMs) return true
-      if (isJoint(confState)) return false
-      return voters.includes(self) || ((voters.length === 3 || voters.length >= 5) && voters.every(isAlive))
+  clear(member: NodeId, clearance: Clearance): Promise<boolean> {
+    const request = this.#requests.find((one) => one.member === member && one.clearance === clearance) ?? {
+      member,
+      clearance,
+      answer: deferred<boolean>(),
     }
-    this.#isAwaitingVote = true
-    reports.refresh()
-    await tasks.when(isDecided)
-    this.#isAwaitingVote = false
+    if (!this.#requests.includes(request)) this.#requests.push(request)
+    void this.#work()
+    return request.answer.promise
   }
 
-  /** Updates the observations, and makes the next change unless one is in progress. Never rejects. */
-  async #evaluate(timeouts: NonNullable<Options['autopilot']>): Promise<void> {
-    const { id: self, log, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, core, applier } = this.#parts
-    if (core.leader !== self || !lifecycle.isServing) return
-    this.#observe()
-    const { confState, confIndex } = applier.membership
-    if (this.#isChanging || isJoint(confState)) return
-    this.#isChanging = true
-    try {
-      const plan =
-        this.#planPromotion(timeouts.voterTimeoutMs) ?? (await this.#planEviction(timeouts.removalTimeoutMs))
-      if (plan === null) return
-      await this.#admin.changeAsLeader(plan.change, confIndex, tasks.backgroundContext(5 * electionTimeoutMs))
-      if (plan.warning !== null) log('warn', plan.warning)
-    } catch (error) {
-      if (core.leader === self && (lifecycle.isServing as boolean))
-        log('info', `an automatic membership change is not complete; retrying: ${withoutFix(error)}`)
-    } finally {
-      this.#isChanging = false
+  #isLeader(): boolean {
+    return this.#parts.core.leader === this.#options.id && this.#parts.lifecycle.isServing
+  }
+
+  /** Runs rounds while they have an effect or a member is waiting. Never rejects. */
+  async #work(): Promise<void> {
+    if (this.#isWorking) return
+    this.#isWorking = true
+    let isDue = this.#isLeader() && this.#seemsToHaveWork()
+    while (isDue || this.#requests.length > 0) {
+      const requests = this.#requests.splice(0)
+      try {
+        isDue = await this.#round(requests)
+      } catch (error) {
+        isDue = false
+        for (const { answer } of requests) answer.reject(error)
+        if (this.#isLeader())
+          this.#options.log(
+            'info',
+            `an automatic membership change is not complete; retrying: ${withoutFix(error)}`,
+          )
+      }
     }
+    this.#isWorking = false
+  }
+
+  /** Returns whether the latest reports call for a round. The leader of a settled cluster thus sends no further messages. */
+  #seemsToHaveWork(): boolean {
+    const { next, successors } = this.#plan((id) => this.#recentReport(id))
+    return next !== null || successors.length > 0 || this.#deadLearners().size > 0
+  }
+
+  /** Answers the requests, and makes at most one change. Returns whether it has made one. */
+  async #round(requests: readonly Request[]): Promise<boolean> {
+    const { id: self, electionTimeoutMs } = this.#options
+    const { applier, peers, reports } = this.#parts
+    // This changes nothing, but ends only once a quorum of the voters has applied the configuration. Until then they may
+    // need a member that the last change has demoted.
+    await this.#change({ evict: [] }, null)
+    const { confState, confIndex } = applier.membership
+    const isLive = (id: NodeId): boolean => peers.isActive(id) || requests.some(({ member }) => member === id)
+    const responses = await reports.poll(
+      memberIds(confState).filter((id) => id !== self && isLive(id)),
+      electionTimeoutMs,
+    )
+    if (applier.membership.confIndex !== confIndex || !this.#isLeader())
+      throw new RefusedError('membership-changed', 'The membership or the leader has changed')
+    this.#observe()
+    const plan = this.#plan((id) => responses.get(id) ?? null)
+    const isCleared = ({ member, clearance }: Request): boolean =>
+      isMember(confState, member)
+        ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
+        : clearance !== 'start'
+    for (const request of requests.filter(isCleared)) request.answer.resolve(true)
+    const leaving = plan.cleared.leave.filter((id) =>
+      requests.some(({ member, clearance }) => member === id && clearance === 'eviction'),
+    )
+    const hasChanged = (await this.#evict(leaving, confIndex)) || (await this.#moveVotes(plan, confIndex))
+    for (const { member, clearance, answer } of requests.filter((request) => !isCleared(request))) {
+      if (clearance === 'eviction' && leaving.includes(member)) answer.resolve(true)
+      else if (hasChanged) this.clear(member, clearance).then(answer.resolve, answer.reject)
+      else answer.resolve(false)
+    }
+    return hasChanged
+  }
+
+  /** Evicts the leaving and the dead learners in one change, so that a large scale-in takes no longer than a small one. */
+  async #evict(leaving: readonly NodeId[], confIndex: LogIndex): Promise<boolean> {
+    const dead = [...this.#deadLearners()].filter(([id]) => !leaving.includes(id))
+    const evict = [...leaving, ...dead.map(([id]) => id)]
+    if (evict.length === 0) return false
+    await this.#change({ evict }, confIndex)
+    for (const [id, cause] of dead)
+      this.#options.log(
+        'warn',
+        `removed node ${this.#parts.peers.nameOf(id)}, ${cause}; it rejoins if it returns`,
+      )
+    return true
+  }
+
+  async #moveVotes({ next, successors }: VoterPlan, confIndex: LogIndex): Promise<boolean> {
+    const { log, autopilot } = this.#options
+    const { applier, peers, reports } = this.#parts
+    if (next === null) {
+      if (successors.length > 0) await this.#admin.transferAsLeader(successors, this.#context())
+      return false
+    }
+    const { voters } = applier.membership.confState
+    const dead = voters.filter((id) => !next.includes(id) && this.#isDead(id))
+    await this.#change({ reassign: next }, confIndex)
+    const namesOf = (ids: readonly NodeId[]): string => ids.map((id) => peers.nameOf(id)).join(', ')
+    log('info', `the voters are now ${namesOf(next)} instead of ${namesOf(voters)}`)
+    for (const id of dead) {
+      const health = reports.latest(id)?.health ?? 'ready'
+      const problem = this.#isSilent(id, 0) || health === 'ready' ? 'unreachable' : health
+      log(
+        'warn',
+        `node ${peers.nameOf(id)} has been ${problem} for ${autopilot?.voterTimeoutMs} ms, and no longer votes`,
+      )
+    }
+    return true
+  }
+
+  #change(change: ResolvedChange, confIndex: LogIndex | null): Promise<unknown> {
+    return this.#admin.changeAsLeader(change, confIndex, this.#context())
+  }
+
+  #context(): RequestContext {
+    return this.#parts.tasks.backgroundContext(5 * this.#options.electionTimeoutMs)
+  }
+
+  /** @param reportOf - returns the report that shows that a member is running, or `null` */
+  #plan(reportOf: (id: NodeId) => MemberReport | null): VoterPlan {
+    const { id: self, autopilot, electionTimeoutMs } = this.#options
+    const { applier, reports } = this.#parts
+    const { membership } = applier
+    const stableMs = Math.min(autopilot?.voterTimeoutMs ?? 0, stableTimeouts * electionTimeoutMs)
+    const members = membersOf(membership).map(({ id, name, role }): MemberFacts => {
+      const current = id === self ? null : reportOf(id)
+      const report = current ?? reports.latest(id)
+      const state = this.#stateOf(id, role === 'voter', current)
+      // Without the autopilot, the operator chooses the voters. A voter that has lost its disk keeps its place.
+      const isEligible = autopilot === null ? membership.vacancies.has(name) : membership.names.has(id)
+      return {
+        id,
+        zone: report?.zone ?? null,
+        state,
+        departure: report?.departure ?? null,
+        isVoter: role === 'voter',
+        mayVote: isEligible && report?.role === 'voter',
+        isStable: this.#hasBeen(id, 'serving', stableMs),
+        isAwaitingVote: state === 'serving' && report?.isAwaitingVote === true,
+        lag: report?.lag ?? 0,
+      }
+    })
+    const chosen = members.filter(
+      ({ isVoter, mayVote, state }) => isVoter || (mayVote && state === 'serving'),
+    )
+    return planVoters({
+      voterCount: autopilot === null ? chosen.length : membership.voterCount,
+      suspectsExpire: Number.isFinite(autopilot?.voterTimeoutMs),
+      leader: self,
+      members,
+    })
+  }
+
+  #stateOf(id: NodeId, isVoter: boolean, report: MemberReport | null): MemberFacts['state'] {
+    if (this.#canServe(id, report)) return 'serving'
+    if (this.#isDead(id)) return 'dead'
+    // A voter that has just restarted counts toward the quorum long before it is ready.
+    return isVoter && report?.health === 'starting' && this.#parts.peers.isActive(id) ? 'serving' : 'suspect'
+  }
+
+  #canServe(id: NodeId, report: MemberReport | null): boolean {
+    if (id === this.#options.id) return true
+    // A member whose Raft responses do not reach the leader adds nothing to a quorum.
+    if (report === null || !this.#parts.peers.isActive(id)) return false
+    return report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
+  }
+
+  #recentReport(id: NodeId): MemberReport | null {
+    const { reports } = this.#parts
+    return reports.silenceMs(id) < 2 * this.#options.electionTimeoutMs ? reports.latest(id) : null
   }
 
   #observe(): void {
@@ -152,7 +251,7 @@ export class Autopilot {
     this.#lastObservation = { term: core.leaderTerm, at: now }
     this.#observed = new Map(
       memberIds(applier.membership.confState).map((id) => {
-        const current = { canServe: canServe(this.#options, this.#parts, id), since: now }
+        const current = { canServe: this.#canServe(id, this.#recentReport(id)), since: now }
         const previous = this.#observed.get(id)
         return [id, previous?.canServe === current.canServe ? previous : current]
       }),
@@ -171,51 +270,35 @@ export class Autopilot {
     return isConfirmed && !peers.isActive(id) && reports.silenceMs(id) >= ms
   }
 
-  #planPromotion(timeoutMs: number): Plan | null {
-    const { applier, peers, reports } = this.#parts
-    const { confState, names } = applier.membership
-    const members = memberIds(confState)
-    const isDead = (id: NodeId): boolean =>
+  #isDead(id: NodeId): boolean {
+    const { autopilot, electionTimeoutMs } = this.#options
+    const timeoutMs = autopilot?.voterTimeoutMs ?? Infinity
+    return (
       this.#isSilent(id, timeoutMs) ||
-      this.#hasBeen(id, 'failing', Math.max(timeoutMs, 2 * this.#options.electionTimeoutMs))
-    // With `Infinity`, the cluster must still grow.
-    const stableMs = Math.min(timeoutMs, 60 * this.#options.electionTimeoutMs)
-    const voters = planVoters({
-      voters: confState.voters,
-      candidates: findCandidates(this.#options, this.#parts),
-      dead: members.filter((id) => names.has(id) && isDead(id)),
-      stable: members.filter((id) => this.#hasBeen(id, 'serving', stableMs)),
-    })
-    if (voters === null) return null
-    const change = { replace: { voters, learners: members.filter((id) => !voters.includes(id)) } }
-    const demoted = confState.voters.find((id) => !voters.includes(id))
-    if (demoted === undefined) return { change, warning: null }
-    const health = reports.latest(demoted)?.health ?? 'ready'
-    const problem = this.#isSilent(demoted, 0) || health === 'ready' ? 'unreachable' : health
-    const successor = peers.nameOf(voters.at(-1) as NodeId)
-    return {
-      change,
-      warning: `node ${peers.nameOf(demoted)} has been ${problem} for ${timeoutMs} ms; node ${successor} votes in its place`,
-    }
+      this.#hasBeen(id, 'failing', Math.max(timeoutMs, 2 * electionTimeoutMs))
+    )
   }
 
-  async #planEviction(timeoutMs: number): Promise<Plan | null> {
-    const { membership } = this.#parts.applier
-    for (const member of membersOf(membership)) {
-      const { id, name, role } = member
-      const isExpired = role === 'learner' && membership.names.has(id) && this.#isSilent(id, timeoutMs)
-      if (isExpired && (await this.#options.canEvict(member)))
-        return {
-          change: { evict: id, voters: membership.confState.voters },
-          warning: `removed node ${name}, which has been silent for ${timeoutMs} ms; it rejoins if it returns`,
-        }
+  /**
+   * Returns the silent learners to evict, each with the cause. Their number is limited even without the autopilot, because the
+   * leader keeps connecting to each, and a release that crashes at startup can leave hundreds of them behind.
+   */
+  #deadLearners(): ReadonlyMap<NodeId, string> {
+    const { limits, autopilot, canEvict } = this.#options
+    const { applier, reports } = this.#parts
+    const hasLeft = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
+    const silent = membersOf(applier.membership)
+      .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || hasLeft(id)))
+      .filter((member) => this.#isSilent(member.id, 0) && canEvict(member))
+      .sort((a, b) => reports.silenceMs(a.id) - reports.silenceMs(b.id))
+    const timeoutMs = autopilot?.removalTimeoutMs ?? Infinity
+    const dead = new Map<NodeId, string>()
+    for (const [i, { id }] of silent.entries()) {
+      if (hasLeft(id)) dead.set(id, 'which stopped while it was leaving')
+      else if (reports.silenceMs(id) >= timeoutMs) dead.set(id, `which has been silent for ${timeoutMs} ms`)
+      else if (i >= limits.maxDeadLearners)
+        dead.set(id, `because more than ${limits.maxDeadLearners} learners are silent`)
     }
-    return null
+    return dead
   }
-}
-
-interface Plan {
-  readonly change: ResolvedChange
-  /** Logged once the change is complete. */
-  readonly warning: string | null
 }

@@ -10,7 +10,8 @@ import type { StartedNode } from './start.ts'
 /** Options of {@link RaftNode.stop} and `RaftHost.stop`. */
 export interface StopOptions {
   /**
-   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout.
+   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout, and whether
+   * a voter that the quorum needs waits for a learner to take over. That takes at most five election timeouts, or five times `timeoutMs`.
    * @defaultValue true
    */
   readonly transfer?: boolean | undefined

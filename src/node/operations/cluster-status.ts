@@ -4,10 +4,15 @@ import type { NodeId, Term } from '../../core/types.ts'
 import type { Health } from '../api/health.ts'
 import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 
 /** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
 export interface MemberStatus extends Member {
+  /** Its `zone` option, or `null` if it has none or that is unknown. */
+  readonly zone: string | null
+  /** Whether it is alive, and has called `leave`. */
+  readonly isLeaving: boolean
   /** Whether any member has heard from it within four election timeouts. */
   readonly isAlive: boolean
   /** The time since a member last heard from it, in milliseconds. */
@@ -34,6 +39,10 @@ export interface ClusterStatus {
   readonly leader: string | null
   /** The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost. */
   readonly failureTolerance: number
+  /** The number of voters that the autopilot keeps, or `null` if this member runs without it. */
+  readonly voterCount: number | null
+  /** Whether the quorum would now survive the loss of any one zone, or `null` if no member has a `zone`. */
+  readonly toleratesZoneLoss: boolean | null
   /** The version of the application in effect. */
   readonly version: number
   /**
@@ -50,7 +59,8 @@ export interface ClusterStatus {
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
 const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing'])
 
-export function clusterStatusOf({ core, applier, identity, peers, reports, versions }: Parts): ClusterStatus {
+export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
+  const { config, core, applier, identity, peers, reports, versions } = parts
   const { membership } = applier
   const { commit, term } = core.status()
   const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
@@ -66,6 +76,8 @@ export function clusterStatusOf({ core, applier, identity, peers, reports, versi
       name,
       address,
       role,
+      zone: report?.zone ?? null,
+      isLeaving: isAlive && report?.departure === 'leaving',
       isAlive,
       silenceMs,
       health,
@@ -83,22 +95,29 @@ export function clusterStatusOf({ core, applier, identity, peers, reports, versi
     !members.some(({ health }) => health === 'ready')
   const works = ({ health }: MemberStatus): boolean =>
     workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
-  const tolerance = (voters: readonly NodeId[]): number =>
+  const toleranceOf = (voters: readonly NodeId[], survivors: readonly MemberStatus[]): number =>
     Math.min(
-      members.filter((member) => voters.includes(member.id) && works(member)).length -
+      survivors.filter((member) => voters.includes(member.id) && works(member)).length -
         (Math.floor(voters.length / 2) + 1),
       isLeaderless ? -1 : Infinity,
     )
   const { voters, votersOutgoing } = membership.confState
+  const tolerance = (survivors: readonly MemberStatus[]): number =>
+    Math.min(
+      toleranceOf(voters, survivors),
+      toleranceOf(votersOutgoing.length > 0 ? votersOutgoing : voters, survivors),
+    )
+  const zones = [...new Set(members.map(({ zone }) => zone))]
   const leader = peers.activeLeader
   return {
     clusterId: identity.clusterId,
     term,
     leader: leader === null ? null : peers.nameOf(leader),
-    failureTolerance: Math.min(
-      tolerance(voters),
-      tolerance(votersOutgoing.length > 0 ? votersOutgoing : voters),
-    ),
+    failureTolerance: tolerance(members),
+    voterCount: config.autopilot === null ? null : membership.voterCount,
+    toleratesZoneLoss: zones.every((zone) => zone === null)
+      ? null
+      : zones.every((lost) => tolerance(members.filter(({ zone }) => zone !== lost)) >= 0),
     version: applier.version,
     blockedBy: versions.blockedBy(),
     revoked: [...membership.revoked],

@@ -26,9 +26,8 @@ import { type Description, discover, type Discovery } from '../formation/discove
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
-import type { Admin } from './admin.ts'
-import type { Autopilot } from './autopilot.ts'
-import { type MemberParts, rejoinIfEvicted } from './leave.ts'
+import { awaitClearance, type MemberParts } from './clearance.ts'
+import { rejoinIfEvicted } from './leave.ts'
 
 /**
  * Returns the id of a node, and no `initialMembers` if the node must join.
@@ -194,16 +193,11 @@ export async function joinCluster(
 }
 
 /**
- * Waits until this node has caught up with the cluster, then updates a named node's address and has it promoted if necessary.
+ * Waits until this node has caught up with the cluster, then updates a named node's address and waits for any vote that is due to it.
  * Retries until that is done or the node stops.
  */
-export async function completeStartup(
-  options: ResolvedNodeOptions,
-  parts: Parts,
-  admin: Admin,
-  autopilot: Autopilot,
-): Promise<void> {
-  const { tasks, lifecycle, reads, applier, peers } = parts
+export async function completeStartup(options: ResolvedNodeOptions, parts: MemberParts): Promise<void> {
+  const { tasks, lifecycle, reads, applier, peers, admin } = parts
   const { name, role, transport, electionTimeoutMs } = options
   const context = () => tasks.backgroundContext(5 * electionTimeoutMs)
   while (lifecycle.isServing) {
@@ -215,10 +209,12 @@ export async function completeStartup(
       const address = transport.advertisedAddress ?? self.address
       if (address !== null && address !== self.address)
         await admin.changeMembership({ update: id, address }, null, context())
-      if (role === 'voter' && self.role === 'learner')
-        await (options.autopilot === null
-          ? admin.changeMembership({ promote: id }, null, context())
-          : autopilot.awaitVote())
+      if (role === 'voter' && self.role === 'learner') {
+        lifecycle.isAwaitingVote = true
+        await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity))
+        // The node's own view then shows whether it has become a voter.
+        await reads.barrier('linearizable', context())
+      }
       return lifecycle.markCaughtUp()
     } catch (error) {
       if (!(lifecycle.isServing as boolean)) break

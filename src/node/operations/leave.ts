@@ -1,72 +1,85 @@
-/** How a member leaves its cluster, and how an evicted member returns (docs/internals/adr/0017-named-members.md). */
+/** How a member stops, leaves its cluster, and returns after an eviction (docs/internals/adr/0017-named-members.md). */
 
 import type { NodeId } from '../../core/types.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import { RefusedError, withoutFix } from '../api/errors.ts'
 import { isSameCluster } from '../cluster/cluster-record.ts'
-import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Discovery } from '../formation/discovery.ts'
-import type { NodeConfig } from '../runtime/config.ts'
 import type { RequestContext } from '../runtime/waiters.ts'
-import type { Admin } from './admin.ts'
-import { canServe, findCandidates } from './autopilot.ts'
+import { awaitClearance, type MemberParts } from './clearance.ts'
+import { clusterStatusOf } from './cluster-status.ts'
 
-export type MemberParts = AllParts & { readonly config: NodeConfig; readonly admin: Admin }
+/**
+ * Waits until this node can stop without ending the quorum, or the leader can do nothing about that. Never rejects.
+ *
+ * Votes move when voters are restarted, so any member may hold one. Suppose that two of the three votes are with the members
+ * that an autoscaler stops. The three members that remain would have no quorum, although two of them are idle learners.
+ */
+export async function handOverVote(parts: MemberParts, timeoutMs: number): Promise<void> {
+  const { config, tasks, applier } = parts
+  const { learners, votersOutgoing } = applier.membership.confState
+  if (config.autopilot === null || learners.length + votersOutgoing.length === 0 || timeoutMs === 0) return
+  // The leader promotes no member that is still catching up.
+  if (learners.includes(config.id) && !parts.lifecycle.hasCaughtUp && !parts.lifecycle.isAwaitingVote) return
+  const context = tasks.context(5 * Math.min(timeoutMs, config.electionTimeoutMs))
+  const isFutile = (): boolean =>
+    parts.lifecycle.departure === 'leaving' || clusterStatusOf(parts).failureTolerance < 0
+  await awaitClearance(parts, 'stop', context, isFutile).catch(() => {})
+}
 
 /**
  * Takes this node out of the membership, after which the caller must stop it. A named node is evicted, so that it rejoins
- * at its next start. Fails like a membership change.
+ * at its next start.
+ * @throws RefusedError if the cluster may still need this node. It is then still a member
  */
 export async function leaveCluster(parts: MemberParts, context: RequestContext): Promise<void> {
-  const { config, lifecycle, tasks, core, applier, reads, admin, stopHooks } = parts
-  const { id: self, name, clock, electionTimeoutMs } = config
+  const { config, lifecycle, tasks, reports, stopHooks } = parts
+  const { clock, log, electionTimeoutMs } = config
   const withdraw = lifecycle.announceLeave()
-  let doubt: OutcomeUnknownError | null = null
+  reports.refresh()
   try {
-    await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
-    for (;;) {
-      // A leader that removes itself leaves the cluster without one for an election timeout (thesis §4.2.2).
-      if (core.leader === self) {
-        const timeoutMs = Math.min(3 * electionTimeoutMs, (context.deadline - clock.now()) / 2)
-        await admin.transferAsLeader(null, tasks.context(timeoutMs, context.signal)).catch(() => {})
-      }
-      await reads.barrier('linearizable', context)
-      const voters = votersAfterLeaving(parts)
-      if (voters.length === 0)
-        throw new RefusedError(
-          'no-voters-left',
-          `Node ${name ?? self} cannot leave, because it is the only voter and no learner can take over`,
-        )
-      const change = name === null ? { remove: self } : { evict: self, voters }
-      try {
-        return void (await admin.changeMembership(change, applier.membership.confIndex, context))
-      } catch (error) {
-        // The leader may itself have left before it responded. The barrier succeeds only if this node is still a member.
-        if (error instanceof OutcomeUnknownError && clock.now() < context.deadline) doubt = error
-        else if (!(error instanceof RefusedError && error.reason === 'membership-changed')) throw error
-      }
-    }
+    await awaitClearance(parts, 'leave', context)
   } catch (error) {
     withdraw()
-    stopHooks.reset()
-    const isDecided =
-      !(error instanceof RefusedError) ||
-      ['no-voters-left', 'host-in-use', 'invalid-conf-change'].includes(error.reason)
-    throw isDecided ? error : (doubt ?? error)
+    throw error instanceof RefusedError && error.reason === 'timeout'
+      ? stillNeeded(parts, context, error)
+      : error
+  }
+  // Locks and jobs are given up only now, so that a refused call does not cost them.
+  await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
+  try {
+    const timeoutMs = Math.max(1, Math.min(5 * electionTimeoutMs, context.deadline - clock.now()))
+    await awaitClearance(parts, 'eviction', tasks.context(timeoutMs, context.signal))
+  } catch (error) {
+    if (error instanceof RefusedError && error.reason === 'host-in-use') {
+      withdraw()
+      stopHooks.reset()
+      throw error
+    }
+    // The cluster does not depend on a learner, and the leader evicts one that has stopped while it was leaving.
+    log('info', `stopping as a learner, before the eviction is confirmed: ${withoutFix(error)}`)
   }
 }
 
-function votersAfterLeaving(parts: MemberParts): readonly NodeId[] {
-  const { config, core, applier } = parts
-  const { confState, names } = applier.membership
-  const others = confState.voters.filter((id) => id !== config.id)
-  if (config.autopilot === null || others.length === confState.voters.length) return others
-  const [candidate] = findCandidates(config, parts)
-  if (candidate !== undefined) return [...others, candidate]
-  if (others.length !== 4) return others
-  // Three voters tolerate as many failures as four, and the learner can then replace a voter that fails.
-  const followers = others.filter((id) => id !== core.leader && names.has(id))
-  const demoted = followers.find((id) => !canServe(config, parts, id)) ?? followers.at(-1)
-  return others.filter((id) => id !== demoted)
+/** Returns the error of a call to `leave` that has timed out. It says what a stop would lose. */
+function stillNeeded(
+  { config, applier, peers }: MemberParts,
+  { timeoutMs }: RequestContext,
+  cause: RefusedError,
+): RefusedError {
+  const { voters, votersOutgoing, learners } = applier.membership.confState
+  const what = `Node ${peers.nameOf(config.id)} cannot leave`
+  const others = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== config.id)
+  if (others.length === 0) {
+    const loss = learners.length === 0 ? 'all data is lost' : 'the latest writes may be lost'
+    return new RefusedError(
+      'no-voters-left',
+      `${what}: it is the only voter, and no other member has taken over within ${timeoutMs} ms. If it stops, the cluster stops. If its disk is then discarded, ${loss}`,
+    )
+  }
+  const loss = learners.includes(config.id)
+    ? 'It last knew itself to be a learner, so a stop probably loses nothing'
+    : `It still votes with ${others.map((id) => peers.nameOf(id)).join(', ')}. If it stops for good, they may never have a quorum again`
+  return new RefusedError('timeout', `${what}. ${withoutFix(cause)}. ${loss}`, null, cause)
 }
 
 /**

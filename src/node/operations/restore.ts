@@ -79,7 +79,12 @@ export async function restoreBackup(
   const state = await readHeader(position, reader, false, defaultLimits, timeSlices(clock))
   // The certificates of revoked names are as valid as before.
   const revoked = new Set([...state.membership.revoked].filter((other) => other !== (name ?? String(id))))
-  state.membership = { ...membership, confIndex: position.index, revoked }
+  state.membership = {
+    ...membership,
+    confIndex: position.index,
+    revoked,
+    voterCount: state.membership.voterCount,
+  }
   // This is the only way back for a timestamp that a majority of wrong clocks has moved into the future.
   state.timestamp = 0
   async function* snapshot(): AsyncGenerator<Uint8Array> {

@@ -14,6 +14,7 @@ import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Admin } from './admin.ts'
+import type { Autopilot } from './autopilot.ts'
 
 type Options = Config<'id' | 'kind'>
 type Parts = Pick<
@@ -38,12 +39,14 @@ export class RpcServer {
   readonly #parts: Parts
   readonly #driver: Driver
   readonly #admin: Admin
+  readonly #autopilot: Autopilot
 
-  constructor(options: Options, parts: Parts, driver: Driver, admin: Admin) {
+  constructor(options: Options, parts: Parts, driver: Driver, admin: Admin, autopilot: Autopilot) {
     this.#options = options
     this.#parts = parts
     this.#driver = driver
     this.#admin = admin
+    this.#autopilot = autopilot
   }
 
   /** Returns the response to a request. Never rejects. */
@@ -94,6 +97,8 @@ export class RpcServer {
     if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)
     if (request.type === 'report') return reports.respond(peer, request.report)
     if (request.type === 'readyToLead') return succession.confirmReady(request).then(() => null)
+    // An evicted member asks again if the response was lost.
+    if (request.type === 'clearance') return this.#autopilot.clear(peer, request.clearance)
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(
         'not-leader',

@@ -30,6 +30,7 @@ import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 export interface StartedNode extends Parts {
   readonly config: NodeConfig
   readonly admin: Admin
+  readonly autopilot: Autopilot
   readonly shutdown: Shutdown
 }
 
@@ -60,8 +61,9 @@ export async function startNode(
   const parts = createParts(config, await Identity.open(config), profile, createTicker)
   const driver = new Driver(config, parts)
   const admin = new Admin(config, parts)
+  const autopilot = new Autopilot(config, parts, admin)
   const shutdown = new Shutdown(config, parts, driver)
-  const server = new RpcServer(config, parts, driver, admin)
+  const server = new RpcServer(config, parts, driver, admin, autopilot)
   await parts.formation.open()
   parts.incarnations.resumeShutOut()
   await profile.open(parts)
@@ -82,7 +84,7 @@ export async function startNode(
   if (parts.lifecycle.shutOut === null) await listen()
   driver.start()
   parts.formation.announce()
-  return Object.assign(parts, { config, admin, shutdown })
+  return Object.assign(parts, { config, admin, autopilot, shutdown })
 }
 
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
@@ -104,7 +106,6 @@ export async function startMember(
   if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
   const node = await startNode(config, memberProfile, createTicker)
   onStarted(node)
-  const autopilot = new Autopilot(config, node, node.admin)
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
@@ -124,8 +125,8 @@ export async function startMember(
     throw error
   }
   hasStarted = true
-  void completeStartup(config, node, node.admin, autopilot)
-  void autopilot.run()
+  void completeStartup(config, node)
+  void node.autopilot.run()
   if (config.name !== null) {
     inviteEmptyNodes(config, node)
     const active = bootstrapOrJoin(config, node)

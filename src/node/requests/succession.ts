@@ -120,6 +120,8 @@ export class Succession {
     )
     timekeeper.learn(index, elapsed)
     assertCanLead()
+    if (lifecycle.departure !== null)
+      throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is ${lifecycle.departure}`)
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is waiting for its storage`)
     // If the same command stalls every member, they would otherwise pass leadership around.

@@ -53,7 +53,7 @@ interface Environment {
   /** Returns the health of a node that could serve requests itself. */
   readonly environmentHealth: () => Health
   /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */
-  readonly canEvict: (member: Member) => boolean | Promise<boolean>
+  readonly canEvict: (member: Member) => boolean
   readonly phrases: Phrases
   /** The agreed time of another node in this process, or `null` if the node compares clocks with its own peers. */
   readonly agreedTime: AgreedTime | null

@@ -19,6 +19,8 @@ export const removal: Cancellation = {
 
 /** Each transition happens at most once. Listeners are called in the order in which they were added. */
 export class Lifecycle {
+  /** Whether the node has caught up, and is `starting` only until the leader has decided whether it votes. */
+  isAwaitingVote = false
   /** Set before the node is stopped for a reason other than a request of the application, which must then be told. */
   interruption: RefusedError | null = null
   readonly #options: Options
@@ -134,6 +136,7 @@ export class Lifecycle {
 
   markCaughtUp(): void {
     this.#hasCaughtUp = true
+    this.isAwaitingVote = false
   }
 
   /**

@@ -13,7 +13,15 @@ import type {
 } from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
 import { RefusedError } from '../api/errors.ts'
-import { type Addresses, type InitialMember, isAddresses, isMemberName, type Member } from '../api/members.ts'
+import {
+  type Addresses,
+  defaultVoterCount,
+  type InitialMember,
+  isAddresses,
+  isMemberName,
+  isVoterCount,
+  type Member,
+} from '../api/members.ts'
 
 /** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
 export type MembershipChange<Reference = NodeId | string> =
@@ -27,8 +35,10 @@ export type MembershipChange<Reference = NodeId | string> =
       /** The member's transport address. */
       readonly address?: string | undefined
     }
-  /** Promotes a learner to a voter once it has caught up. */
+  /** Promotes a learner to a voter once it has caught up. The autopilot allows no more voters than `voterCount`. */
   | { readonly promote: Reference }
+  /** Sets the number of voters that the autopilot keeps. It then promotes or demotes members in the background. */
+  | { readonly voterCount: number }
   /** Changes the address of a member, and nothing else. */
   | { readonly update: Reference; readonly address: string }
   /** Removes a member. Its id can never be added again. */
@@ -44,18 +54,13 @@ export type MembershipChange<Reference = NodeId | string> =
       readonly addresses?: Readonly<Record<number, string>> | undefined
     }
 
-/** Takes a named member out of the configuration without barring its id, and sets the voters in the same change. */
-interface Eviction {
-  readonly evict: NodeId
-  readonly voters: readonly NodeId[]
-}
-
-/** A change that a member can request from the leader. */
-export type RequestedChange = MembershipChange<NodeId> | Eviction
-
 /** A change that the leader can plan: members are given by id, and a joining node has a name. */
 export type ResolvedChange =
-  | RequestedChange
+  | MembershipChange<NodeId>
+  /** Makes these members the voters, and all others learners. */
+  | { readonly reassign: readonly NodeId[] }
+  /** Takes learners out of the configuration. The ids of those that have names are not barred. */
+  | { readonly evict: readonly NodeId[] }
   | (Addition & { readonly name: string })
   /** Removes a member to make room for a new one with the same name. */
   | { readonly remove: NodeId; readonly isReplaced: true }
@@ -66,8 +71,10 @@ type Addition = Extract<MembershipChange, { add: NodeId }>
 interface ChangeContext {
   readonly addresses?: Addresses
   readonly names?: Addresses
-  /** The member that the change evicts. */
-  readonly evicted?: NodeId
+  readonly evicted?: readonly NodeId[]
+  /** The member that the change removes to make room for a new one with the same name. */
+  readonly replaced?: NodeId
+  readonly voterCount?: number
   readonly revoked?: readonly string[]
 }
 
@@ -79,6 +86,10 @@ export interface Membership {
   readonly confState: ConfState
   /** The index of the last requested change. Leaving a joint configuration automatically does not count. */
   readonly confIndex: LogIndex
+  /** The declared number of voters. */
+  readonly voterCount: number
+  /** The names of the voters that have lost their storage, until a member with that name votes again. */
+  readonly vacancies: ReadonlySet<string>
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
   /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. They are in order of admission. */
@@ -94,6 +105,8 @@ export interface Membership {
 export const emptyMembership: Membership = {
   confState: emptyConfState,
   confIndex: 0,
+  voterCount: defaultVoterCount,
+  vacancies: new Set(),
   addresses: new Map(),
   names: new Map(),
   storageIds: new Map(),
@@ -103,9 +116,13 @@ export const emptyMembership: Membership = {
 }
 
 /** Returns the membership at index 1. */
-export function initialMembership(voters: readonly InitialMember[]): Membership {
+export function initialMembership(
+  voters: readonly InitialMember[],
+  voterCount = defaultVoterCount,
+): Membership {
   return {
     ...emptyMembership,
+    voterCount,
     confState: { ...emptyConfState, voters: voters.map(({ id }) => id) },
     confIndex: 1,
     addresses: new Map(voters.flatMap(({ id, address }) => (address === null ? [] : [[id, address]]))),
@@ -136,9 +153,10 @@ export function encodeMembership(membership: Membership): string {
 
 export function decodeMembership(json: string): Membership {
   const parsed = JSON.parse(json) as Membership
-  const { addresses, names, storageIds, evicted, removed, revoked } = parsed
+  const { vacancies, addresses, names, storageIds, evicted, removed, revoked } = parsed
   return {
     ...parsed,
+    vacancies: new Set(vacancies),
     addresses: new Map(addresses),
     names: new Map(names),
     storageIds: new Map(storageIds),
@@ -156,13 +174,15 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
   const confState = changeConfig(before.confState, change).config
   const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
   const context = decodeContext(change?.context ?? null)
-  const { addresses = {}, names = {}, revoked = [] } = context
+  const { addresses = {}, names = {}, revoked = [], voterCount = before.voterCount } = context
   const evicted = evictedAfter(before, stepsOf(change), context)
   const isKept = (id: NodeId): boolean => isMember(confState, id) || evicted.has(id)
   const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
   return {
     confState,
     confIndex: change === null ? before.confIndex : index,
+    voterCount,
+    vacancies: vacanciesAfter(before, stepsOf(change), context),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(ofMember)),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
@@ -177,18 +197,33 @@ export function revokedBy({ change }: ConfChangeEntry): readonly string[] {
   return decodeContext(change?.context ?? null).revoked ?? []
 }
 
+/** A vacancy ends when a member with that name is promoted, or is taken out for any reason other than another replacement. */
+function vacanciesAfter(
+  { confState, names, vacancies: before }: Membership,
+  changes: readonly ConfChangeSingle[],
+  { replaced }: ChangeContext,
+): Membership['vacancies'] {
+  const vacancies = new Set(before)
+  for (const { type, nodeId } of changes) {
+    const name = names.get(nodeId)
+    if (name === undefined || type === 'UpdateNode') continue
+    if (nodeId !== replaced) vacancies.delete(name)
+    else if (confState.voters.includes(nodeId)) vacancies.add(name)
+  }
+  return vacancies
+}
+
 /** An eviction ends when the id is added or removed, or when another node takes the name, or the name is revoked. */
 function evictedAfter(
   before: Membership,
   changes: readonly ConfChangeSingle[],
-  { names = {}, evicted: id = 0, revoked = [] }: ChangeContext,
+  { names = {}, evicted: ids = [], revoked = [] }: ChangeContext,
 ): Membership['evicted'] {
   const taken = new Set([...Object.values(names), ...revoked])
   const evicted = [...before.evicted].filter(
     ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.has(name),
   )
-  const name = before.names.get(id)
-  if (name !== undefined) evicted.push([id, name])
+  evicted.push(...[...before.names].filter(([id]) => ids.includes(id)))
   return new Map(evicted.slice(-maxEvicted))
 }
 
@@ -202,15 +237,11 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
 function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
-    const {
-      addresses = {},
-      names = {},
-      evicted = 0,
-      revoked = [],
-    } = JSON.parse(decodeText(context)) as ChangeContext
-    return isAddresses(addresses) && isAddresses(names) && revoked.every(isMemberName)
-      ? { addresses, names, evicted, revoked }
-      : {}
+    const fields = JSON.parse(decodeText(context)) as ChangeContext
+    const { addresses = {}, names = {}, evicted = [], revoked = [], voterCount = 1 } = fields
+    const isValid =
+      isAddresses(addresses) && isAddresses(names) && evicted.every(isNodeId) && revoked.every(isMemberName)
+    return isValid && isVoterCount(voterCount) ? fields : {}
   } catch {
     return {}
   }
@@ -223,13 +254,14 @@ const changeProperties = {
   remove: ['remove'],
   revoke: ['revoke'],
   replace: ['replace', 'addresses'],
+  voterCount: ['voterCount'],
 }
 
 /** Returns the problem with a {@link MembershipChange}, or `null` if it is valid. */
 export function validateChange(value: unknown): string | null {
   if (!isObject(value)) return 'it is not an object'
   const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
-  if (kind === undefined) return 'it has none of add, promote, update, remove, revoke and replace'
+  if (kind === undefined) return 'it has none of add, promote, update, remove, revoke, replace and voterCount'
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
   const {
@@ -245,6 +277,7 @@ export function validateChange(value: unknown): string | null {
     return isNodeId(target)
       ? null
       : '`add` is not a node id (a named node adds itself when it starts with `join`)'
+  if (kind === 'voterCount') return isVoterCount(target) ? null : '`voterCount` is not a positive integer'
   if (kind === 'revoke') return isMemberName(target) ? null : '`revoke` is not a name'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
@@ -253,12 +286,6 @@ export function validateChange(value: unknown): string | null {
   const [other] = Object.keys(others)
   if (other !== undefined) return `\`replace.${other}\` is unknown`
   return validateConfState({ ...emptyConfState, voters, learners })
-}
-
-/** Validates an {@link Eviction} from the network. */
-export function isEviction(value: unknown): boolean {
-  const { evict, voters, ...others } = (value ?? {}) as Record<string, unknown>
-  return isNodeId(evict) && validateChange({ ...others, replace: { voters } }) === null
 }
 
 /** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */
@@ -337,22 +364,24 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
   if ('revoke' in change) return stepsToRevoke(change.revoke, membership)
   if ('replace' in change) return stepsToReplace(change, membership)
-  if ('evict' in change) return stepsToEvict(change, membership)
+  if ('voterCount' in change)
+    return change.voterCount === membership.voterCount ? [] : [step(noChange(membership), change)]
+  if ('reassign' in change) {
+    const learners = without(memberIds(confState), change.reassign)
+    return stepsToReplace({ replace: { voters: change.reassign, learners } }, membership)
+  }
+  if ('evict' in change) {
+    const evicted = change.evict.filter((id) => confState.learners.includes(id))
+    return evicted.length === 0 ? [] : [step(changesOf('RemoveNode', evicted), { evicted })]
+  }
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
-  return isKnown
-    ? [{ ...step(changesOf('RemoveNode', [change.remove])), isReplacement: 'isReplaced' in change }]
-    : []
-}
-
-function stepsToEvict({ evict, voters }: Eviction, { confState }: Membership): readonly Step[] {
-  if (!isMember(confState, evict)) return []
-  const promoted = without(voters, confState.voters)
-  const changes = [
-    ...changesOf('AddNode', promoted),
-    ...changesOf('AddLearnerNode', without(confState.voters, [...voters, evict])),
-    ...changesOf('RemoveNode', [evict]),
+  if (!isKnown) return []
+  const removal = changesOf('RemoveNode', [change.remove])
+  return [
+    'isReplaced' in change
+      ? { ...step(removal, { replaced: change.remove }), isReplacement: true }
+      : step(removal),
   ]
-  return [step(changes, { evicted: evict }, promoted)]
 }
 
 function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {
@@ -394,11 +423,7 @@ function stepsToUpdate(id: NodeId, address: string, { confState, addresses }: Me
 function stepsToRevoke(name: string, membership: Membership): readonly Step[] {
   if (membership.revoked.has(name)) return []
   const member = findMember(membership, name)
-  // An entry without changes would mean leaving a joint configuration. Updating a voter has no effect.
-  const changes =
-    member === undefined
-      ? changesOf('UpdateNode', membership.confState.voters.slice(0, 1))
-      : changesOf('RemoveNode', [member.id])
+  const changes = member === undefined ? noChange(membership) : changesOf('RemoveNode', [member.id])
   return [{ ...step(changes, { revoked: [name] }), isRevocation: true }]
 }
 
@@ -420,6 +445,11 @@ function stepsToReplace(
   const context = Object.keys(addresses).length === 0 ? {} : { addresses }
   const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), context)]
   return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
+}
+
+/** An entry without changes would mean leaving a joint configuration. Updating a voter has no effect. */
+function noChange({ confState }: Membership): readonly ConfChangeSingle[] {
+  return changesOf('UpdateNode', confState.voters.slice(0, 1))
 }
 
 function promotion(id: NodeId): Step {

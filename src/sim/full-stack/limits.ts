@@ -32,6 +32,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   snapshotStallMs: [5, 200],
   handoverTimeouts: [2],
   backupFrameBytes: [64, 500],
+  maxDeadLearners: [2],
   maxGreetedPeers: [8],
   maxUnwrittenBytes: [2_000, 20_000],
   maxUnappliedBytes: [1, 2_000],

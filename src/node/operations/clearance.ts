@@ -1,0 +1,58 @@
+/** How a member asks the leader whether it may become ready, stop or leave. `autopilot.ts` answers. */
+
+import { RefusedError } from '../api/errors.ts'
+import type { Clearance } from '../cluster/rpc.ts'
+import type { Parts } from '../driver/parts.ts'
+import type { NodeConfig } from '../runtime/config.ts'
+import { refusalError, type RequestContext } from '../runtime/waiters.ts'
+import type { Admin } from './admin.ts'
+import type { Autopilot } from './autopilot.ts'
+
+export interface MemberParts extends Parts {
+  readonly config: NodeConfig
+  readonly admin: Admin
+  readonly autopilot: Autopilot
+}
+
+/**
+ * Asks each leader in turn until one grants the clearance, or `isFutile` returns true. The request changes nothing that a
+ * repetition could change again.
+ * @throws RefusedError if the request is cancelled, or this node has been removed or is a host with replicas
+ */
+export async function awaitClearance(
+  { config, lifecycle, tasks, core, rpc, autopilot }: MemberParts,
+  clearance: Clearance,
+  context: RequestContext,
+  isFutile: () => boolean = () => false,
+): Promise<void> {
+  const { id: self, clock, heartbeatIntervalMs, electionTimeoutMs } = config
+  let isCleared = false
+  let refusal: RefusedError | null = null
+  let asked = { leader: core.leader, retryAt: -Infinity }
+  const ask = async (leader: number): Promise<void> => {
+    const attempt = (asked = { leader, retryAt: Infinity })
+    try {
+      const isGranted = await (leader === self
+        ? autopilot.clear(self, clearance)
+        : rpc.request(leader, { type: 'clearance', clearance }, 2 * electionTimeoutMs))
+      isCleared ||= isGranted
+      attempt.retryAt = clock.now() + electionTimeoutMs / 2
+    } catch (error) {
+      const finalReasons = clearance === 'eviction' ? ['removed', 'host-in-use'] : ['removed']
+      if (error instanceof RefusedError && finalReasons.includes(error.reason)) refusal = error
+      attempt.retryAt = clock.now() + heartbeatIntervalMs
+    }
+    tasks.wake()
+  }
+  const isDone = (): boolean => {
+    if (isCleared || isFutile()) return true
+    if (refusal !== null) throw refusal
+    lifecycle.assertServing()
+    const { leader } = core
+    if (leader !== null && (leader !== asked.leader || clock.now() >= asked.retryAt)) void ask(leader)
+    return false
+  }
+  await tasks.until(isDone, context, (cancellation) =>
+    refusalError('The leader has not released it', cancellation),
+  )
+}

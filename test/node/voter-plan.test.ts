@@ -1,0 +1,149 @@
+import { describe, expect, test } from 'vitest'
+import { type ClusterFacts, type MemberFacts, planVoters } from '../../src/node/operations/voter-plan.ts'
+
+type Kind = Partial<MemberFacts>
+
+const voter: Kind = { isVoter: true }
+const defaults = {
+  zone: null,
+  state: 'serving',
+  departure: null,
+  isVoter: false,
+  mayVote: true,
+  isStable: true,
+  isAwaitingVote: false,
+  lag: 0,
+} as const
+
+/** Yields every multiset of at most `size` kinds. */
+function* multisets(kinds: readonly Kind[], size: number, from = 0): Generator<readonly Kind[]> {
+  yield []
+  if (size === 0) return
+  for (let i = from; i < kinds.length; i++)
+    for (const rest of multisets(kinds, size - 1, i)) yield [kinds[i] as Kind, ...rest]
+}
+
+const votersOf = ({ members }: ClusterFacts) => members.filter(({ isVoter }) => isVoter)
+const works = ({ state, departure }: MemberFacts) => state === 'serving' && departure === null
+const toleranceOf = (voters: readonly MemberFacts[], isUp: (member: MemberFacts) => boolean) =>
+  voters.filter(isUp).length - (Math.floor(voters.length / 2) + 1)
+
+/** Follows the plan until nothing changes, checks each step, and returns the first violation or the final facts. */
+function settle(start: ClusterFacts): ClusterFacts | string {
+  let facts = start
+  const hasDeparture = votersOf(start).some(({ departure }) => departure !== null)
+  for (let steps = 0; steps < 6; steps++) {
+    const { next, successors, cleared } = planVoters(facts)
+    const before = votersOf(facts)
+    if (before.some(({ id }) => cleared.leave.includes(id))) return 'a voter may leave'
+    const [successor] = successors
+    if (successor !== undefined) {
+      if (!before.some((one) => one.id === successor && works(one))) return 'the successor cannot lead'
+      facts = { ...facts, leader: successor }
+      continue
+    }
+    if (next === null) return facts
+    if (!next.includes(facts.leader)) return 'the leader demotes itself'
+    const after = facts.members.filter(({ id }) => next.includes(id))
+    if (after.some((one) => !one.isVoter && !(works(one) && one.mayVote)))
+      return 'an unfit member is promoted'
+    if (toleranceOf(after, (one) => works(one) || one.id === facts.leader) < 0)
+      return 'the change cannot commit'
+    const isUp = ({ state }: MemberFacts) => state === 'serving'
+    const isAsked = hasDeparture || before.length > facts.voterCount
+    if (!isAsked && toleranceOf(after, isUp) < toleranceOf(before, isUp))
+      return 'fewer failures are tolerated'
+    if (!hasDeparture && after.length < Math.min(before.length, facts.voterCount)) return 'the voters shrink'
+    if (!hasDeparture && before.length === 1 && after.length === 2 && facts.voterCount > 2)
+      return 'two voters'
+    facts = { ...facts, members: facts.members.map((one) => ({ ...one, isVoter: next.includes(one.id) })) }
+  }
+  return 'there is no fixed point'
+}
+
+function checkOutcome(facts: ClusterFacts): string | null {
+  const voters = votersOf(facts)
+  const spare = facts.members.filter((one) => !one.isVoter && one.mayVote && works(one))
+  if (!facts.members.some((one) => (one.isVoter || one.mayVote) && works(one))) return null
+  if (voters.some(({ departure }) => departure === 'leaving')) return 'a leaving voter has a successor'
+  if (spare.length > 0 && voters.some(({ state }) => state === 'dead')) return 'a dead voter has a successor'
+  if (voters.length > facts.voterCount && toleranceOf(voters, works) >= 0) return 'there are too many voters'
+  const sizeOf = (zone: string | null) => voters.filter((one) => one.zone === zone).length
+  const isUneven = spare.some(
+    ({ zone, isStable }) => isStable && voters.some((one) => sizeOf(one.zone) > sizeOf(zone) + 1),
+  )
+  return voters.every(works) && isUneven ? 'the zones are uneven' : null
+}
+
+/** Checks every cluster of up to seven members whose running voters can commit a change. */
+function checkAll(leaders: readonly Kind[], kinds: readonly Kind[], voterCounts: readonly number[]): number {
+  let count = 0
+  for (const others of multisets(kinds, 6))
+    for (const leader of leaders) {
+      const members = [...others, { ...voter, ...leader }].map((kind, i) => ({
+        ...defaults,
+        ...kind,
+        id: i + 1,
+      }))
+      for (const voterCount of voterCounts) {
+        const facts = { voterCount, suspectsExpire: true, leader: members.length, members }
+        if (toleranceOf(votersOf(facts), ({ state }) => state === 'serving') < 0) continue
+        const settled = settle(facts)
+        const problem = typeof settled === 'string' ? settled : checkOutcome(settled)
+        if (problem !== null) expect.fail(`${problem}: ${JSON.stringify({ voterCount, leader, others })}`)
+        count++
+      }
+    }
+  return count
+}
+
+describe('for every cluster of up to seven members, each step is safe and the steps end', () => {
+  const departures = [null, 'stopping', 'leaving'] as const
+
+  test('with any states and departures', () => {
+    const voters = (['serving', 'suspect', 'dead'] as const).flatMap((state) =>
+      departures.map((departure) => ({ ...voter, state, departure })),
+    )
+    const learners: Kind[] = [
+      {},
+      { isStable: false },
+      { mayVote: false },
+      { state: 'suspect' },
+      { departure: 'leaving' },
+    ]
+    const leaders = departures.map((departure) => ({ departure }))
+    expect(checkAll(leaders, [...voters, ...learners], [1, 3, 4, 5, 7])).toBeGreaterThan(100_000)
+  })
+
+  test('in three zones', () => {
+    const kinds: Kind[] = [
+      voter,
+      { ...voter, state: 'suspect' },
+      { ...voter, state: 'dead' },
+      { ...voter, departure: 'leaving' },
+      {},
+    ]
+    const zoned = ['a', 'b', 'c'].flatMap((zone) => kinds.map((kind) => ({ ...kind, zone })))
+    expect(checkAll([{ zone: 'a' }, { zone: 'a', departure: 'leaving' }], zoned, [3, 5])).toBeGreaterThan(
+      50_000,
+    )
+  })
+})
+
+describe('the members that may become ready', () => {
+  const starting: Kind = { isAwaitingVote: true, isStable: false }
+  const suspect: Kind = { ...voter, state: 'suspect' }
+  test.each<[string, readonly Kind[], readonly number[]]>([
+    ['no vote is due', [voter, voter, voter, starting], [4]],
+    ['a lone voter has one learner', [voter, starting], [2]],
+    ['a lone voter has two learners', [voter, starting, starting], []],
+    ['one vote is due, and two members start', [voter, voter, suspect, starting, starting], [5]],
+    ['a vote is due to a ready learner', [voter, voter, suspect, {}, starting], []],
+    ['a zone has no voter', [voter, voter, voter, { ...starting, zone: 'b' }], []],
+  ])('%s', (_, kinds, expected) => {
+    const members = kinds.map((kind, i) => ({ ...defaults, ...kind, id: i + 1 }))
+    expect(planVoters({ voterCount: 3, suspectsExpire: true, leader: 1, members }).cleared.start).toEqual(
+      expected,
+    )
+  })
+})
