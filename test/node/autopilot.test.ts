@@ -251,6 +251,7 @@ describe('stop', () => {
     const start = cluster.host(1).clock.now()
     await Promise.all(cluster.ids.map((host) => cluster.node(host).stop()))
     expect(cluster.host(1).clock.now() - start).toBeLessThan(450)
+    for (const host of cluster.ids) cluster.crash(host)
     await Promise.all([1, 2, 3].map((host) => add(cluster, host, { members })))
     expect(await cluster.converged([1, 2, 3])).toEqual(['a'])
   })

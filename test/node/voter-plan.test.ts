@@ -66,8 +66,10 @@ function checkOutcome(facts: ClusterFacts): string | null {
   const spare = facts.members.filter((one) => !one.isVoter && one.mayVote && works(one))
   if (!facts.members.some((one) => (one.isVoter || one.mayVote) && works(one))) return null
   if (voters.some(({ departure }) => departure === 'leaving')) return 'a leaving voter has a successor'
+  // Too many voters are about to stop for any change to help.
+  if (toleranceOf(voters, works) < 0) return null
   if (spare.length > 0 && voters.some(({ state }) => state === 'dead')) return 'a dead voter has a successor'
-  if (voters.length > facts.voterCount && toleranceOf(voters, works) >= 0) return 'there are too many voters'
+  if (voters.length > facts.voterCount) return 'there are too many voters'
   const sizeOf = (zone: string | null) => voters.filter((one) => one.zone === zone).length
   const isUneven = spare.some(
     ({ zone, isStable }) => isStable && voters.some((one) => sizeOf(one.zone) > sizeOf(zone) + 1),
