@@ -44,7 +44,9 @@ export class Rereplicator {
   #isRunning = false
   /** The facts of the latest round, apart from the catalog. */
   #lastFacts = ''
-  /** The index of the catalog at which those facts required no move, so that an idle cluster does not visit its groups. */
+  /** The records of the groups for which those facts require no move. */
+  #idleGroups = new WeakSet<Group>()
+  /** The index of the catalog at which that held for all groups, so that an idle cluster does not visit them. */
   #idleIndex: number | null = null
 
   constructor(client: CatalogClient, observer: HostObserver, balancer: Balancer, config: HostConfig) {
@@ -71,9 +73,11 @@ export class Rereplicator {
       isLeaving,
     ])
     const facts = JSON.stringify([states, mayRetry])
-    if (facts !== this.#lastFacts) this.#pauseTimeouts = 1
-    else if (now < this.#dueAt || this.#idleIndex === view.applied.index) return
-    this.#lastFacts = facts
+    if (facts !== this.#lastFacts) {
+      this.#lastFacts = facts
+      this.#idleGroups = new WeakSet()
+      this.#pauseTimeouts = 1
+    } else if (now < this.#dueAt || this.#idleIndex === view.applied.index) return
     void this.#run(hosts, mayRetry)
   }
 
@@ -85,10 +89,13 @@ export class Rereplicator {
     this.#isRunning = true
     this.#idleIndex = null
     try {
-      const due = [...catalog.groups.values()].filter((group) => {
-        const plan = this.#plan(group, hosts, null, mayRetry)
-        return plan.type === 'place' || plan.type === 'undo'
-      })
+      const due: Group[] = []
+      for (const group of catalog.groups.values()) {
+        if (this.#idleGroups.has(group)) continue
+        const { type } = this.#plan(group, hosts, null, mayRetry)
+        if (type === 'place' || type === 'undo') due.push(group)
+        else this.#idleGroups.add(group)
+      }
       if (due.length === 0) this.#idleIndex = index
       else hasProgressed = await this.#move(due, mayRetry, member.tasks.backgroundContext(timeoutMs))
     } catch (error) {
@@ -102,9 +109,11 @@ export class Rereplicator {
 
   /** Asks the hosts which replicas work, and plans again with that. Returns whether any group can move. */
   async #move(due: readonly Group[], mayRetry: boolean, context: RequestContext): Promise<boolean> {
-    const { catalog } = this.#client
+    const { catalog, member } = this.#client
     const { clock, limits, electionTimeoutMs } = this.#config
     const reports = await this.#balancer.collect(context)
+    // A leader that was paused has heard from nobody, and would take live hosts for dead.
+    if (member.view.leader !== member.config.id) return false
     const responders = new Set(reports.map(({ host }) => host))
     const hosts = this.#observer.observe((name) => responders.has(name))
     const quorums = quorumsOf(reports)
