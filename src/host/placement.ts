@@ -115,15 +115,15 @@ class Draft {
 
   grow(): void {
     const { replicaCount, replicas } = this.#group
-    let { hosts } = this
+    const hosts = [...this.hosts]
     while (hosts.length < replicaCount) {
       const added = this.#successor(hosts)
       if (added === undefined) break
-      hosts = [...hosts, added]
+      hosts.push(added)
     }
     // Two replicas stop if either fails. A second host that runs only briefly would otherwise end the group's quorum.
     const isPair = replicas.length > 0 && hosts.length === 2 && replicaCount > 2
-    if (!isPair) this.hosts = hosts
+    if (!isPair && hosts.length > this.hosts.length) this.hosts = hosts
   }
 
   /**

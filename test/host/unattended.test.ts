@@ -280,8 +280,8 @@ describe('a dead host', () => {
   hostTest('is replaced by a host that has lost its own replicas during a reboot', async (cluster) => {
     const [a, , c] = await cluster.bootstrap(groupNames(6))
     await add(cluster, 'd')
-    const areAllOn = (names: string) => () =>
-      a.groups().every(({ hosts, isMoving }) => hosts.join('') === names && !isMoving)
+    const areAllOn = (expected: string) => () =>
+      a.groups().every(({ hosts, isMoving }) => hosts.join('') === expected && !isMoving)
     await c.stop()
     await cluster.until(areAllOn('abd'))
     await add(cluster, 'c')
