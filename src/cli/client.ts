@@ -74,7 +74,8 @@ export class Client {
     const tls = ca === undefined || cert === undefined || key === undefined ? undefined : { ca, cert, key }
     if (tls === undefined && (ca ?? cert ?? key) !== undefined)
       throw usageError('Pass all of --ca, --cert and --key')
-    const secret = read('secret-file')?.replace(/\r?\n$/, '') ?? (env['QUORATE_SECRET'] || undefined)
+    const lines = (read('secret-file') ?? (env['QUORATE_SECRET'] || undefined))?.split(/\r?\n/)
+    const secret = lines?.filter((line) => line !== '')
     this.#context = new TransportContext(
       resolveTcpOptions({
         cluster: setting('cluster') ?? 'quorate',

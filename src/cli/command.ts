@@ -40,7 +40,7 @@ export const connectionOptions: readonly OptionName[] = [
 export const options: Readonly<Record<OptionName, Option>> = {
   endpoints: { value: 'HOST:PORT,...', help: 'Raft addresses of any members (127.0.0.1:7100)' },
   cluster: { value: 'NAME', help: "The members' `cluster` option (quorate)" },
-  'secret-file': { value: 'FILE', help: "A file with the members' `secret`" },
+  'secret-file': { value: 'FILE', help: "A file with the members' `secret`, one per line" },
   ca: { value: 'FILE', help: 'The CA certificate, if the members use `tls`' },
   cert: { value: 'FILE', help: "An operator's or a member's certificate" },
   key: { value: 'FILE', help: 'The private key of that certificate' },

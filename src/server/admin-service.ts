@@ -5,9 +5,11 @@ import { RaftHost } from '../host/raft-host.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
 import type { CallOptions } from '../node/api/options.ts'
+import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
 import type { AdminRequest, AdminRequests, AdminResponse, AdminType } from './admin-protocol.ts'
+import { type Access, authorize } from './authorize.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
 type Host = RaftHost<never, unknown, never, unknown>
@@ -139,6 +141,8 @@ async function nodeOf(
 export class AdminService {
   /** `null` until the member has started. */
   member: AdministeredMember | null = null
+  /** The node that replicates the membership. It is set before `member`. */
+  node: StartedNode | null = null
   readonly #name: string
   readonly #access: boolean | 'read-only'
   readonly #log: Log
@@ -160,7 +164,7 @@ export class AdminService {
   }
 
   async #serve(call: AdminCall): Promise<AdminResponse<AdminType>> {
-    const { request, caller, signal } = call
+    const { request, caller, names, signal } = call
     let action: string | null = null
     try {
       const { type, timeoutMs, ...args } = parse(request)
@@ -174,8 +178,9 @@ export class AdminService {
           '',
           type,
         )
-      if (this.member === null)
+      if (this.member === null || this.node === null)
         throw new RefusedError('starting', `${this.#name} is still loading its data or joining its cluster`)
+      await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
       // The default logger omits `info`.
       if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })
       const result = await handler.run(this.member, args as never, { timeoutMs, signal }, call)
@@ -190,6 +195,11 @@ export class AdminService {
       return { error: { code, reason, message } }
     }
   }
+}
+
+function accessOf(kind: Handlers[AdminType]['kind'], args: object): Access {
+  if (kind === 'query') return kind
+  return kind === 'download' && 'isLocal' in args && args.isLocal === true ? 'local' : 'quorum'
 }
 
 function parse(bytes: Uint8Array): AdminRequest<AdminType> {

@@ -45,8 +45,11 @@ export interface NetworkOptions {
   /**
    * A random string of at least 16 characters that all members share. It authenticates and encrypts their connections.
    * Non-loopback addresses require this option, `tls` or `insecure`.
+   *
+   * With a list of up to four secrets, two members can connect if they have any in common. To change the secret, do one rolling
+   * restart with `[oldSecret, newSecret]`, and then another with `newSecret`.
    */
-  readonly secret?: string | undefined
+  readonly secret?: string | readonly string[] | undefined
   /** The files for mutual TLS, as an alternative to `secret`. They are reloaded when they change. */
   readonly tls?: TlsFiles | undefined
   /**

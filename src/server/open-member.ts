@@ -104,7 +104,12 @@ export async function openMember<
     },
   })
   let opened = null as { readonly membershipLog: AsyncStorage; readonly wasEmpty: boolean } | null
-  const start: typeof kind.start = (storage, embedding) => {
+  const start: typeof kind.start = (storage, given) => {
+    const onStarted: typeof given.onStarted = (node) => {
+      admin.node = node
+      given.onStarted(node)
+    }
+    const embedding = { ...given, onStarted }
     if (embedding.rejoin !== null) return kind.start(storage, embedding)
     const membershipLog = kind.membershipLog(storage())
     opened = { membershipLog, wasEmpty: isEmpty(membershipLog) && membershipLog.metadata() === null }

@@ -1,7 +1,8 @@
 /** Members on real sockets and directories, which are stopped when the current test finishes. */
 
-import type { RaftNode, StateMachine } from 'quorate'
-import { openNode, type OpenNodeOptions } from 'quorate/node'
+import type { RaftNode, StateMachine, Transport, TransportMessage } from 'quorate'
+import type { RaftHost } from 'quorate/host'
+import { openHost, type OpenHostOptions, openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
 import { until } from '../support/recorder.ts'
 import { freePorts, generousTimeouts } from '../support/tcp-network.ts'
@@ -9,6 +10,8 @@ import { temporaryDirectory } from '../support/temporary.ts'
 
 export type Node = RaftNode<number, number, null, number>
 export type Options = OpenNodeOptions<number, number, null, number>
+export type Host = RaftHost<number, number, null, number>
+export type HostOptions = OpenHostOptions<number, number, null, number>
 
 export const secret = 'correct horse battery staple'
 
@@ -51,15 +54,26 @@ export class Member {
   }
 
   async open(options: Partial<Options> = {}): Promise<Node> {
+    const node = await openNode({ stateMachine: counter(), ...this.#allOptions(), ...options })
+    onTestFinished(() => node.stop({ transfer: false }))
+    return node
+  }
+
+  async openHost(options: Partial<HostOptions> = {}): Promise<Host> {
+    const host = await openHost({ ...this.#allOptions(), stateMachine: counter, ...options } as HostOptions)
+    onTestFinished(() => host.stop({ transfer: false }))
+    return host
+  }
+
+  #allOptions(): Partial<Options> & Pick<Options, 'name' | 'directory'> {
     const log = (level: keyof Member['logs']) => (_: unknown, message: string) => {
       // A busy machine can cause this warning in any test.
       if (!message.startsWith('the event loop was blocked')) this.logs[level].push(message)
     }
-    const node = await openNode({
+    return {
       name: this.name,
       directory: this.directory,
       listen: this.address,
-      stateMachine: counter(),
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 500,
       timeoutMs: 30_000,
@@ -67,11 +81,19 @@ export class Member {
       wal: { segmentSize: 65_536 },
       tcp: { ...generousTimeouts, backoff: { min: 10, max: 50 } },
       ...this.#options,
-      ...options,
-    })
-    onTestFinished(() => node.stop({ transfer: false }))
-    return node
+    }
   }
+}
+
+/** Makes a transport lose the incoming Raft messages that `drops` selects. */
+export function interceptInput(
+  transport: Transport,
+  drops: (message: TransportMessage) => boolean,
+): Transport {
+  const start = transport.start.bind(transport)
+  transport.start = (id, handler) =>
+    start(id, { ...handler, receive: (message) => (drops(message) ? undefined : handler.receive(message)) })
+  return transport
 }
 
 /** Creates the initial members `a`, `b` and `c`, and opens them one after another. */

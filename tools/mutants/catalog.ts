@@ -1595,6 +1595,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/strangers.test.ts'],
   },
   {
+    id: 'N72b',
+    description: "a member authorizes an operator's change against its own list of revoked names",
+    file: 'src/server/authorize.ts',
+    find: "await reads.barrier('linearizable', beginRequest(node, options))",
+    replace: 'void [reads, beginRequest(node, options)]',
+    suites: ['test/cli/credentials.test.ts'],
+  },
+  {
+    id: 'N72c',
+    description: 'a new member trusts the revoked names of a snapshot from before it joined',
+    file: 'src/node/cluster/revocations.ts',
+    find: 'isMember(confState, id) ||',
+    replace: 'confState.voters.length > 0 ||',
+    suites: ['test/cli/credentials.test.ts'],
+  },
+  {
     id: 'N110',
     description: 'the time on a slow link counts toward the timeout of a request',
     file: 'src/node/cluster/rpc.ts',

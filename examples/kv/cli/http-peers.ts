@@ -17,6 +17,7 @@ export function withHttpTransport(
   { http, advertiseHttp, token }: ApiSettings,
 ): ServiceOptions & { readonly transport: HttpTransport } {
   const { name, cluster, members = {}, join = [] } = options
+  if (typeof secret === 'object') throw new Error('--transport http takes only one secret')
   if (tls !== undefined) throw new Error('the --tls options do not apply to --transport http')
 
   const address = advertise ?? members[name] ?? formatAddress(advertiseHttp)

@@ -1,10 +1,11 @@
 /** The revoked names that this node enforces. They are replicated with the membership, and are permanent. */
 
+import { isMember } from '../../core/conf-state.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'
 import { revokedBy } from '../state/membership.ts'
 
-type Options = Config<'storage' | 'transport' | 'limits'>
+type Options = Config<'id' | 'storage' | 'transport' | 'limits'>
 
 interface Parts {
   readonly applier: Pick<Applier, 'index' | 'membership'>
@@ -14,18 +15,33 @@ export class Revocations {
   readonly #options: Options
   readonly #parts: Parts
   #names: readonly string[] = []
+  #areKnown = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
   }
 
+  /**
+   * Whether the list has at least the names that were revoked before this node was added. Having a membership is not enough,
+   * because the first snapshot of a new member may be as old as the cluster.
+   */
+  get areKnown(): boolean {
+    return this.#areKnown
+  }
+
   has(name: string | undefined): boolean {
-    return name !== undefined && this.#names.includes(name)
+    // A restored membership becomes readable shortly before it is passed to `add`.
+    return (
+      name !== undefined && (this.#names.includes(name) || this.#parts.applier.membership.revoked.has(name))
+    )
   }
 
   /** Enforces the revocations in a membership that has been applied or restored. */
   add(names: Iterable<string>): void {
+    const { id } = this.#options
+    const { confState, removed, evicted } = this.#parts.applier.membership
+    this.#areKnown ||= isMember(confState, id) || removed.has(id) || evicted.has(id)
     const all = [...new Set([...this.#names, ...names])]
     if (all.length === this.#names.length) return
     this.#names = all
@@ -37,14 +53,20 @@ export class Revocations {
    * revokes could connect until then, so they are read ahead. The stored commit index covers each change that was applied.
    */
   load(): void {
-    const { storage } = this.#options
+    const { id, storage } = this.#options
     const { index, membership } = this.#parts.applier
     this.add(membership.revoked)
     const end = (storage.hardState()?.commit ?? 0) + 1
     for (let next = index + 1; next < end;) {
       const page = storage.entries(next, end, this.#options.limits.maxCommittedBytesPerReady)
       if (typeof page === 'string') return
-      for (const entry of page) if (entry.type !== 'EntryNormal') this.add(revokedBy(entry))
+      for (const entry of page) {
+        if (entry.type === 'EntryNormal') continue
+        this.add(revokedBy(entry))
+        const { change } = entry
+        this.#areKnown ||=
+          change !== null && 'changes' in change && change.changes.some(({ nodeId }) => nodeId === id)
+      }
       next += page.length
     }
   }

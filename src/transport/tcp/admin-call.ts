@@ -5,6 +5,8 @@ export interface AdminCall {
   readonly request: Uint8Array
   /** Names the caller in the log: the names in its certificate, if it has one, and its address. */
   readonly caller: string
+  /** The names in the caller's certificate. Empty unless certificates are in use. */
+  readonly names: readonly string[]
   /** Aborted when the connection closes. */
   readonly signal: AbortSignal
   /** Sends a part of a download, and waits until the dialer has made room for more. */

@@ -70,7 +70,7 @@ export function serveAdminStream(
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
     timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
-    const response = await handler({ request, caller, signal, send, upload: upload() })
+    const response = await handler({ request, caller, names, signal, send, upload: upload() })
     clearInterval(timer)
     write(FrameType.response, response)
     socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()

@@ -14,7 +14,7 @@ import {
 import type { TransportContext } from './context.ts'
 import { checkSecure, isName } from './options.ts'
 import { connectionError, handshakeError, TransportError } from './errors.ts'
-import { dialerOptions, peerAltNames, tlsError } from './tls.ts'
+import { type Credentials, dialerOptions, nextCredentials, peerAltNames, tlsError } from './tls.ts'
 
 /** A socket that has completed the handshake. */
 export interface DialResult {
@@ -74,13 +74,25 @@ export function dial(
       ),
     )
   }, options.connectTimeoutMs)
+  const connect = (remote: PeerAddress, credentials: Credentials | null): void => {
+    const attempt = openSocket(credentials, remote)
+    socket = attempt
+    let isNegotiating = false
+    attempt.once('connect', () => (isNegotiating = true)).once('secureConnect', () => (isNegotiating = false))
+    clientHandshake(context, target, attempt, settle, (error) => {
+      // Any failure of the TLS handshake counts, because a reset can overtake the alert that names the cause.
+      const next = isNegotiating && !isSettled ? nextCredentials(credentials) : null
+      if (next === null) return fail(error)
+      attempt.destroy()
+      connect(remote, next)
+    })
+  }
   // Deferred so that address errors also reach `done` asynchronously.
   const start = setImmediate(() => {
     try {
       address = typeof to === 'number' ? addressOf(context, to) : to
       checkSecure(options, address.host, `connect to ${target.label}`)
-      socket = openSocket(context, address)
-      clientHandshake(context, target, socket, settle, fail)
+      connect(address, context.credentials)
     } catch (error) {
       fail(error)
     }
@@ -100,7 +112,7 @@ function addressOf(context: TransportContext, to: NodeId): PeerAddress {
   return address
 }
 
-function openSocket({ credentials }: TransportContext, { host, port }: PeerAddress): Socket {
+function openSocket(credentials: Credentials | null, { host, port }: PeerAddress): Socket {
   if (credentials === null) return connectTcp({ host, port, noDelay: true, lookup })
   return connectTls({ host, port, lookup, ...dialerOptions(credentials) }).setNoDelay(true)
 }

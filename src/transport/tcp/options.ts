@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
 import type { TransportError } from './errors.ts'
-import { checkTls, type Credentials, deriveKey, type TcpTlsOptions } from './tls.ts'
+import { checkTls, type Credentials, deriveKeys, type TcpTlsOptions } from './tls.ts'
 
 /** Serializes messages for the TCP transport. */
 export interface TcpCodec {
@@ -50,8 +50,10 @@ export interface TcpOptions {
   /**
    * A random string of at least 16 characters that all nodes share, as an alternative to `tls`. It enables
    * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name. Not available on Bun and Deno.
+   *
+   * A list of up to four secrets allows a rotation: two nodes can connect if they have any secret in common.
    */
-  readonly secret?: string | undefined
+  readonly secret?: string | readonly string[] | undefined
   /**
    * Allows plaintext TCP on non-loopback addresses. Any host that can reach the port can then read and write
    * the log.
@@ -222,7 +224,7 @@ export function checkName(name: unknown): void {
 }
 
 function resolveCredentials({ tls, secret }: TcpOptions): Credentials | null {
-  if (tls === undefined) return secret === undefined ? null : deriveKey(secret)
+  if (tls === undefined) return secret === undefined ? null : deriveKeys(secret)
   if (secret !== undefined)
     throw new OptionsError('secret', 'omitted if `tls` is set', redacted, 'Pass only one of them')
   checkTls(tls)

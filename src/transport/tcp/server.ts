@@ -135,18 +135,20 @@ export class Listener {
         handshakeError(`${hostOf(socket)} uses a \`secret\`, but this node uses \`tls\``, sameCredentialsFix),
         null,
       )
-    return createTls(listenerOptions(credentials, onUnexpectedKey))
+    // These failures are routine while a secret is being rotated.
+    const retrying = new WeakSet<Socket>()
+    return createTls(listenerOptions(credentials, onUnexpectedKey, (socket) => retrying.add(socket)))
       .on('secureConnection', (socket) => this.#readHello(socket))
       .on('tlsClientError', (cause, socket) => {
         const error = tlsError(credentials, hostOf(socket), socket, cause)
-        if (error !== null) context.report(error, null)
+        if (error !== null && !retrying.has(socket)) context.report(error, null)
       })
   }
 
   /** Inspects the first byte, because OpenSSL would disconnect a plaintext dialer without telling it why. */
   #startTls(tlsServer: TlsServer, socket: Socket, chunk: Buffer): void {
     if (chunk[0] !== tlsHandshakeRecord) {
-      const option = 'psk' in (this.#context.credentials ?? {}) ? 'a `secret`' : '`tls`'
+      const option = 'keys' in (this.#context.credentials ?? {}) ? 'a `secret`' : '`tls`'
       const problem = `${hostOf(socket)} connected without TLS, but the listening node requires ${option}`
       return this.#reject(socket, rejection('identity', problem, sameCredentialsFix))
     }

@@ -251,7 +251,7 @@ export class TcpTransport implements Transport {
    */
   setTls(tls: TcpTlsOptions): void {
     const { credentials } = this.#context
-    if (credentials === null || 'psk' in credentials)
+    if (credentials === null || 'keys' in credentials)
       throw new OptionsError(
         'tls',
         'passed to the constructor first',

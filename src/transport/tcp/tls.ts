@@ -25,10 +25,20 @@ export interface TcpTlsOptions {
   readonly key: string | Buffer
 }
 
-/** Certificates, or the key derived from the `secret` option. */
-export type Credentials = TcpTlsOptions | { readonly psk: Buffer }
+interface PresharedKey {
+  readonly psk: Buffer
+  /** Identifies the key to the listener. It is sent in plaintext. */
+  readonly id: string
+}
 
-const pskIdentity = 'quorate'
+/** Certificates, or the keys derived from the `secret` option. A dialer offers the first key, and a listener accepts any. */
+export type Credentials = TcpTlsOptions | { readonly keys: readonly [PresharedKey, ...PresharedKey[]] }
+
+/** A dialer's PSK identity is this word, the id of the key that it offers, and the ids of those that it will try next. */
+const identityPrefix = 'quorate'
+
+/** The ids must fit in a PSK identity, which OpenSSL limits to 128 bytes. */
+const maxSecrets = 4
 
 /** OpenSSL associates the key from `pskCallback` with SHA-256, so the cipher suite must use that hash. */
 const pskOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } as const
@@ -36,10 +46,10 @@ const pskOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } 
 export const sameCredentialsFix = 'Pass the same `secret` on all nodes, or `tls` on all nodes'
 
 /**
- * Derives the pre-shared key. A recorded handshake allows offline guessing, which scrypt makes expensive.
- * @throws OptionsError if the secret is too short, or the runtime lacks pre-shared keys; the error does not contain it
+ * Derives the pre-shared keys. A recorded handshake allows offline guessing, which scrypt makes expensive.
+ * @throws OptionsError if a secret is too short, or the runtime lacks pre-shared keys; the error does not contain it
  */
-export function deriveKey(secret: unknown): Credentials {
+export function deriveKeys(option: unknown): Credentials {
   // These runtimes ignore `pskCallback`, so every handshake would fail with a misleading error.
   const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
   if (runtime !== undefined)
@@ -49,14 +59,27 @@ export function deriveKey(secret: unknown): Credentials {
       redacted,
       'Use `tls` instead',
     )
-  if (typeof secret === 'string' && secret.length >= 16)
-    return { psk: scryptSync(secret, 'quorate pre-shared key', 32) }
-  throw new OptionsError(
-    'secret',
-    'a string of at least 16 characters',
-    redacted,
-    'Generate one with `openssl rand -base64 32`',
-  )
+  const secrets: readonly unknown[] = Array.isArray(option) ? option : [option]
+  if (secrets.length === 0 || secrets.length > maxSecrets)
+    throw new OptionsError('secret', `a string, or a list of 1 to ${maxSecrets} strings`, redacted)
+  const keys = Array.from(secrets, (secret, index): PresharedKey => {
+    if (typeof secret !== 'string' || secret.length < 16)
+      throw new OptionsError(
+        secrets === option ? `secret[${index}]` : 'secret',
+        'a string of at least 16 characters',
+        redacted,
+        'Generate one with `openssl rand -base64 32`',
+      )
+    const bytes = scryptSync(secret, 'quorate pre-shared key', 40)
+    return { psk: bytes.subarray(0, 32), id: bytes.toString('hex', 32) }
+  })
+  return { keys: keys as [PresharedKey] }
+}
+
+/** Returns the credentials to try after a listener has refused these, or `null`. Node offers only one key per handshake. */
+export function nextCredentials(credentials: Credentials | null): Credentials | null {
+  const [, next, ...rest] = credentials !== null && 'keys' in credentials ? credentials.keys : []
+  return next === undefined ? null : { keys: [next, ...rest] }
 }
 
 /** @throws OptionsError if a credential is missing or invalid, or the key does not match the certificate */
@@ -102,28 +125,41 @@ export function dialerOptions(credentials: Credentials): ConnectionOptions {
   // Certificates identify members, not hosts, so SNI and the host name check are disabled. The handshake checks
   // the name once the peer has stated it.
   const common = { servername: '', rejectUnauthorized: true }
-  if (!('psk' in credentials))
+  if (!('keys' in credentials))
     return { ...common, ...certificateOptions(credentials), checkServerIdentity: () => undefined }
+  const { keys } = credentials
+  const identity = [identityPrefix, ...keys.map(({ id }) => id)].join(' ')
   return {
     ...common,
     ...pskOptions,
-    pskCallback: () => ({ psk: credentials.psk, identity: pskIdentity }),
+    pskCallback: () => ({ psk: keys[0].psk, identity }),
     // An impostor can ignore the key and present a certificate from a public CA. Node trusts those by default, so the
     // handshake would succeed without the secret. Node calls this function only if the server presented a certificate.
     checkServerIdentity: () => new Error('The peer did not use the pre-shared key'),
   }
 }
 
-/** @param onUnexpectedKey - Called if a dialer offers a pre-shared key to a listener that uses certificates. */
+/**
+ * @param onUnexpectedKey - Called if a dialer offers a pre-shared key to a listener that uses certificates.
+ * @param onRetryExpected - Called if the handshake is about to fail, but the dialer has another key that will be accepted.
+ */
 export function listenerOptions(
   credentials: Credentials,
   onUnexpectedKey: (socket: Socket) => void,
+  onRetryExpected: (socket: Socket) => void,
 ): TlsOptions {
   // Without a certificate of its own, the listener cannot complete a handshake with a dialer that lacks the key.
-  if ('psk' in credentials)
+  if ('keys' in credentials)
     return {
       ...pskOptions,
-      pskCallback: (_, identity) => (identity === pskIdentity ? credentials.psk : null),
+      pskCallback(socket, identity) {
+        const { keys } = credentials
+        const [, offered, ...others] = identity.split(' ')
+        const key = keys.find(({ id }) => id === offered)
+        if (key === undefined && keys.some(({ id }) => others.includes(id))) onRetryExpected(socket)
+        // With a wrong key, both sides learn that the secrets differ. Without any, the error would be a missing certificate.
+        return (key ?? keys[0]).psk
+      },
     }
   return {
     ...certificateOptions(credentials),
@@ -132,7 +168,7 @@ export function listenerOptions(
     // `validateCertificateChain` instead and sends the reason to the peer.
     rejectUnauthorized: false,
     pskCallback: (socket, identity) => {
-      if (identity === pskIdentity) onUnexpectedKey(socket)
+      if (identity.startsWith(identityPrefix)) onUnexpectedKey(socket)
       return null
     },
   }
@@ -148,7 +184,7 @@ export function tlsError(
   const { code = '', reason = cause.message } = cause
   const fail = (problem: string, fix: string): TransportError =>
     handshakeError(`TLS handshake with ${peer} failed: ${problem}`, fix, cause)
-  const usesKey = 'psk' in credentials
+  const usesKey = 'keys' in credentials
   if (typeof (socket as { readonly authorizationError?: unknown }).authorizationError === 'string')
     return usesKey
       ? fail('it presented a certificate, but this node uses a `secret`', sameCredentialsFix)
@@ -160,7 +196,10 @@ export function tlsError(
       `Check the address. ${sameCredentialsFix}`,
     )
   if (usesKey && /BINDER_DOES_NOT_VERIFY|ILLEGAL_PARAMETER|DECRYPT_ERROR/.test(code))
-    return fail('it has a different `secret`', 'Pass the same `secret` on all nodes')
+    return fail(
+      'it has a different `secret`',
+      'Pass the same `secret` on all nodes. To change it, first pass a list of the old and the new one',
+    )
   return fail(usesKey ? `it does not use a \`secret\` (${reason})` : reason, sameCredentialsFix)
 }
 
@@ -175,7 +214,7 @@ export function certificateName(cluster: string, name: string | number): string 
 
 /** Returns the subject alternative names of the peer's certificate, or `null` unless certificates are in use. */
 export function peerAltNames(credentials: Credentials | null, socket: Socket): string | null {
-  if (credentials === null || 'psk' in credentials) return null
+  if (credentials === null || 'keys' in credentials) return null
   return socket instanceof TLSSocket ? (socket.getPeerCertificate().subjectaltname ?? '') : ''
 }
 

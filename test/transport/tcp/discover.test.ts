@@ -9,7 +9,7 @@ import { inspect } from 'node:util'
 import { type TcpOptions, TcpTransport, type TransportError } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeReply } from '../../../src/transport/tcp/handshake.ts'
-import { dialerOptions, deriveKey } from '../../../src/transport/tcp/tls.ts'
+import { deriveKeys, dialerOptions } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { until } from '../../support/recorder.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'
@@ -20,6 +20,7 @@ const shared = await authority.issue('URI:quorate://test/*')
 
 const secret = 'correct horse battery staple'
 const otherSecret = 'incorrect horse battery staple'
+const unknownSecrets = [1, 2, 3].map((number) => `${secret} ${number}`)
 
 function createTransport(options: Partial<TcpOptions> = {}): TcpTransport {
   const transport = new TcpTransport({
@@ -58,6 +59,9 @@ function failureOf(discovery: Promise<unknown>): Promise<TransportError> {
 
 test.each([
   ['a secret', { secret }, { secret }],
+  ["any of the listener's secrets", { secret: [otherSecret, secret] }, { secret }],
+  ["any of the dialer's secrets", { secret }, { secret: [otherSecret, secret] }],
+  ['the last of four secrets', { secret: [otherSecret, secret] }, { secret: [...unknownSecrets, secret] }],
   ['a shared certificate', { tls: shared }, { tls: shared, name: 'app-1' }],
   [
     'a certificate, but no name or id yet',
@@ -75,6 +79,12 @@ describe('fails permanently, and both sides report the cause', async () => {
   test.each<[string, Partial<TcpOptions>, Partial<TcpOptions>, RegExp, RegExp?]>([
     ['another cluster', {}, { cluster: 'other' }, /expects cluster "other", but node app-0 is in "test"/],
     ['a wrong secret', { secret }, { secret: otherSecret }, /has a different `secret`/],
+    [
+      'lists with no secret in common',
+      { secret: [secret, otherSecret] },
+      { secret: unknownSecrets },
+      /has a different `secret`/,
+    ],
     ['a dialer without a secret', { secret }, {}, /without TLS, but the listening node requires a `secret`/],
     ['a listener without a secret', {}, { secret }, /has neither `secret` nor `tls`/],
     ['a dialer without a certificate', { tls: shared }, {}, /the listening node requires `tls`/],
@@ -186,7 +196,7 @@ describe('a secret', () => {
     const address = await listen(createTlsServer({ cert: shared.cert, key: shared.key }))
     const port = Number(address.split(':')[1])
     // `ca` stands in for the public CAs that Node trusts by default.
-    const options = { ...dialerOptions(deriveKey(secret)), ca: shared.ca as string }
+    const options = { ...dialerOptions(deriveKeys(secret)), ca: shared.ca as string }
     const socket = connectTls({ host: '127.0.0.1', port, ...options })
     onTestFinished(() => void socket.destroy())
     await expect(once(socket, 'secureConnect')).rejects.toThrow('did not use the pre-shared key')
@@ -194,6 +204,10 @@ describe('a secret', () => {
 
   test.each([
     ['too short', { secret: 'horse' }, /at least 16 characters/],
+    ['too short in a list', { secret: [secret, 'horse'] }, /`secret\[1\]` to be a string of at least 16/],
+    ['listed with a missing one', { secret: [secret, undefined] }, /`secret\[1\]` to be a string/],
+    ['an empty list', { secret: [] }, /a list of 1 to 4/],
+    ['one of too many', { secret: [...unknownSecrets, secret, otherSecret] }, /a list of 1 to 4/],
     ['combined with `tls`', { secret, tls: shared }, /omitted if `tls` is set/],
     ['misspelled', { secrets: secret }, /Unknown option `secrets`/],
   ])('is not revealed if it is %s', (_, options, reason) => {

@@ -1,0 +1,40 @@
+/**
+ * Checks the certificate of an operator against the revocations.
+ *
+ * The transport refuses the names that this member knows to be revoked. That is not enough, because a member that is new,
+ * behind or cut off has not applied the latest revocations, and would forward a change to the leader in its own name.
+ */
+
+import { RefusedError } from '../node/api/errors.ts'
+import type { CallOptions } from '../node/api/options.ts'
+import { beginRequest } from '../node/operations/call-options.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import { revokedError } from '../transport/tcp/errors.ts'
+
+/**
+ * - `quorum`: a change or a consistent backup. It is checked against all revocations that were committed before it arrived.
+ * - `local`: a local backup. It must work without a quorum, so it is checked against this member's list.
+ * - `query`: like `local`, but a node without a cluster also responds. It has no data, and its operator needs its status.
+ */
+export type Access = 'quorum' | 'local' | 'query'
+
+/**
+ * @param node - The member, or the node of a host's catalog.
+ * @param names - The names in the caller's certificate. Without certificates there are none, and nothing can be revoked.
+ * @throws TransportError (`ERR_TRANSPORT_HANDSHAKE`) if one of the names is revoked
+ * @throws RefusedError if this member cannot tell
+ */
+export async function authorize(
+  node: StartedNode,
+  names: readonly string[],
+  access: Access,
+  options: CallOptions,
+): Promise<void> {
+  if (names.length === 0) return
+  const { config, identity, reads, revocations } = node
+  if (access === 'quorum') await reads.barrier('linearizable', beginRequest(node, options))
+  else if (!revocations.areKnown && (access === 'local' || identity.cluster !== null))
+    throw new RefusedError('starting', `${config.name} has not received the list of revoked names yet`)
+  const revoked = names.find((name) => revocations.has(name))
+  if (revoked !== undefined) throw revokedError(revoked)
+}

@@ -1,0 +1,162 @@
+/** Revoked operators at members that have not applied the revocation, and the rotation of a secret. */
+
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Transport, TransportMessage } from 'quorate'
+import type { TlsFiles } from 'quorate/node'
+import { describe, expect, test, vi } from 'vitest'
+import { bootstrapCluster, interceptInput, Member, secret, untilMembers } from '../server/nodes.ts'
+import { TestCa } from '../support/certificates.ts'
+import { quorate, runCommand } from '../support/command.ts'
+import { until } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const authority = await TestCa.create()
+
+async function issue(uri: string): Promise<TlsFiles> {
+  const [directory, pem] = [temporaryDirectory(), await authority.issue(`URI:${uri}`)]
+  for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(join(directory, name), String(pem[name]))
+  return { ca: `${directory}/ca`, cert: `${directory}/cert`, key: `${directory}/key` }
+}
+
+/** Returns a function that runs the command with an operator's certificate. */
+async function operator(name: string) {
+  const { ca, cert, key } = await issue(`quorate-admin://quorate/${name}`)
+  const credentials = ['--ca', ca, '--cert', cert, '--key', key]
+  return ({ address }: Member, line: string, timeout = '30') =>
+    quorate(...line.split(' '), '--endpoints', address, '--timeout', timeout, ...credentials)
+}
+
+describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) => {
+  const open = (member: Member) => (kind === 'node' ? member.open() : member.openHost())
+  const backup = (file: string): string => (kind === 'node' ? `backup ${file}` : `group backup g ${file}`)
+
+  /** Starts the voter `a`, and prepares a learner `b` that loses the messages which `network.drops` selects. */
+  async function setUp() {
+    const a = await Member.create('a', { tls: await issue('quorate://quorate/a') })
+    const network = { drops: (_: TransportMessage): boolean => false }
+    const b = await Member.create('b', {
+      tls: await issue('quorate://quorate/b'),
+      join: [a.address],
+      role: 'learner',
+      transport: (tcp: Transport) => interceptInput(tcp, (message) => network.drops(message)),
+    })
+    const file = join(temporaryDirectory(), 'backup')
+    return { a, b, network, file, leader: await open(a), former: await operator('former') }
+  }
+
+  test.each([
+    ['no snapshot', ({ type }: TransportMessage) => type === 'MsgApp', []],
+    [
+      'only a snapshot from before the revocation',
+      (message: TransportMessage) => message.type === 'MsgApp' && message.prevLogIndex === 1,
+      ['a'],
+    ],
+  ])('gets nothing from a new member that has %s', async (_, drops, known) => {
+    const { a, b, network, file, leader, former } = await setUp()
+    await leader.revoke('former')
+    network.drops = drops
+    const joined = await open(b)
+    await vi.waitFor(
+      () => expect(joined.clusterStatus().members.map(({ name }) => name)).toEqual(known),
+      30_000,
+    )
+
+    for (const line of ['member revoke victim --yes', 'member list', `${backup(file)} --local`]) {
+      const { out, error } = await former(b, line, '2')
+      expect([out, error]).toEqual([
+        '',
+        expect.stringContaining('has not received the list of revoked names'),
+      ])
+    }
+    expect((await former(b, 'health')).out).toContain('is starting')
+    expect(leader.clusterStatus().revoked).toEqual(['former'])
+
+    network.drops = () => false
+    await until(() => joined.health() === 'ready', 'the new member')
+    expect((await former(b, 'member list')).error).toContain('former has been revoked')
+    expect(await (await operator('current'))(b, 'member revoke victim --yes')).toMatchObject({ code: 0 })
+    expect(a.logs.warn.join()).not.toContain('from former')
+  })
+
+  test('changes nothing through a member that is behind', async () => {
+    const { b, network, file, leader, former } = await setUp()
+    const behind = await open(b)
+    if ('createGroup' in leader) await leader.createGroup('g', { hosts: ['b'] })
+    await vi.waitFor(async () => expect((await former(b, `${backup(file)}.1`)).code).toBe(0), 30_000)
+    network.drops = ({ type }) => type === 'MsgApp'
+    await leader.revoke('former')
+
+    const changes = kind === 'node' ? [] : ['drain b', 'group delete g --yes']
+    const lines = ['member revoke victim --yes', backup(file), ...changes]
+    for (const { code, error } of await Promise.all(lines.map((line) => former(b, line, '1'))))
+      expect([code, error]).toEqual([1, expect.stringContaining('is not applied yet')])
+    expect(leader.clusterStatus().revoked).toEqual(['former'])
+    expect(existsSync(file)).toBe(false)
+    expect(behind.metrics()).not.toMatchObject({ isDraining: true })
+
+    // This request is still waiting when the member learns of the revocation.
+    const waiting = former(b, 'member revoke victim --yes')
+    const logged = b.logs.warn.length
+    await former(b, 'member list')
+    network.drops = () => false
+    expect((await waiting).code).not.toBe(0)
+    expect(b.logs.warn.slice(logged).join()).toContain('former has been revoked')
+    await leader.revoke('other')
+    expect(leader.clusterStatus().revoked).toEqual(['former', 'other'])
+  })
+
+  test('stays out after a restart without a quorum, where the others get the status and a local backup', async () => {
+    const { b, file, leader, former } = await setUp()
+    const survivor = await open(b)
+    if ('createGroup' in leader) await leader.createGroup('g', { hosts: ['b'] })
+    if ('group' in survivor) await (await survivor.group('g')).propose(1)
+    await survivor.revoke('former')
+    await leader.stop({ transfer: false })
+    await survivor.stop({ transfer: false })
+    await open(b)
+
+    const current = await operator('current')
+    expect((await current(b, 'member list')).out).toContain('Revoked: former')
+    expect(await current(b, `${backup(file)} --local`)).toMatchObject({ code: 0 })
+    for (const line of ['status', `${backup(file)} --local --yes`])
+      expect((await former(b, line)).error).toContain('former has been revoked')
+  })
+})
+
+test('a node that waits for its first peers shows its status to an operator, but gives no backup', async () => {
+  const a = await Member.create('a', { tls: await issue('quorate://quorate/a') })
+  await a.open({ members: { a: a.address, b: '127.0.0.1:1' } })
+  const current = await operator('current')
+  expect((await current(a, 'status')).out).toContain('a has not bootstrapped or joined a cluster')
+  const { error } = await current(a, `backup ${join(temporaryDirectory(), 'backup')} --local`)
+  expect(error).toContain('has not received the list of revoked names')
+})
+
+test('two rolling restarts change the secret, while members join and the command works', async () => {
+  const next = 'the next secret of this test'
+  const { members, nodes } = await bootstrapCluster({ secret })
+  const endpoints = members.map(({ address }) => address)
+  const health = (value: string) =>
+    runCommand(['health', '--endpoints', endpoints.join(), '--timeout', '30'], {
+      env: { QUORATE_SECRET: value },
+    })
+  let total = 0
+  for (const [option, forCommand] of [
+    [[secret, next], secret],
+    [next, `${secret}\n${next}\n`],
+  ] as const)
+    for (const [i, member] of members.entries()) {
+      await nodes[i]!.stop()
+      nodes[i] = await member.open({ secret: option })
+      expect((await nodes[i].propose(1)).result).toBe(++total)
+      await vi.waitFor(async () => expect(await health(forCommand)).toMatchObject({ code: 0 }), 30_000)
+      if (i > 0) continue
+      const joiner = await Member.create('d', { secret: option, join: [members[1].address], role: 'learner' })
+      await (await joiner.open()).leave()
+    }
+  await untilMembers(nodes[0], 'a:voter b:voter c:voter')
+  expect(members.flatMap(({ logs }) => logs.warn).join()).not.toContain('`secret`')
+  expect(await health(next)).toMatchObject({ code: 0 })
+  expect((await health(secret)).error).toContain('a different `secret`')
+})
