@@ -1,6 +1,7 @@
 /** The commands for a running cluster of nodes or hosts. */
 
 import { setTimeout } from 'node:timers/promises'
+import { isVoterCount } from '../node/api/members.ts'
 import { saveBackup } from './backup-file.ts'
 import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
@@ -106,7 +107,8 @@ export const clusterCommands: Commands = {
     args: ['NAME'],
     options: connectionOptions,
     summary: 'Make a learner a voter',
-    details: "The cluster promotes learners when it needs voters, except those with `role: 'learner'`.",
+    details:
+      "The autopilot chooses the voters by itself, and allows no more than their declared number; see `voters`. Use this command with `autopilot: false`, or for a member with `role: 'learner'`.",
     example: 'member promote app-3',
     async run(invocation) {
       const [name] = invocation.args
@@ -156,6 +158,26 @@ export const clusterCommands: Commands = {
       )
       await client.call(await handOver(client, views, name), { type: 'revoke', name })
       return { json: { revoked: name }, lines: [`Revoked ${name}.`] }
+    },
+  },
+
+  voters: {
+    args: ['COUNT'],
+    options: connectionOptions,
+    summary: 'Set the number of voters',
+    details:
+      'Three voters tolerate one failure, and five tolerate two. The leader then promotes or demotes members. Any further members are learners.',
+    example: 'voters 5',
+    async run(invocation) {
+      const count = Number(invocation.args[0])
+      if (!isVoterCount(count))
+        throw usageError(`COUNT must be a positive integer, got ${invocation.args[0]}`)
+      const { client, views } = await connect(invocation)
+      await client.call(views[0].endpoint, { type: 'setVoterCount', count })
+      return {
+        json: { voterCount: count },
+        lines: [`The cluster keeps ${plural(count, 'voter')} from now on.`],
+      }
     },
   },
 

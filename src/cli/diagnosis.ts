@@ -161,7 +161,10 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
   ]
 }
 
-function ofMember(best: Reached, { name, role, health, silenceMs, clockOffsetMs }: MemberStatus): Finding[] {
+function ofMember(
+  best: Reached,
+  { name, role, health, silenceMs, clockOffsetMs, isLeaving }: MemberStatus,
+): Finding[] {
   if (health === null) {
     const replace =
       best.groups !== null
@@ -184,6 +187,17 @@ function ofMember(best: Reached, { name, role, health, silenceMs, clockOffsetMs 
       nextStep: 'Check its log.',
     }
     findings.push({ problem: `${name} ${problem}.`, nextStep })
+  }
+  if (isLeaving) {
+    const isLast = best.members.every((other) => other.role === 'learner' || other.isLeaving)
+    findings.push(
+      isLast && role === 'voter'
+        ? {
+            problem: `${name} is leaving, and no member that stays has a vote. If its disk is discarded now, data is lost.`,
+            nextStep: 'Start another member before it stops.',
+          }
+        : { problem: `${name} is leaving.`, nextStep: 'Wait until that is complete.' },
+    )
   }
   if (clockOffsetMs !== null && Math.abs(clockOffsetMs) > maxClockErrorMs)
     findings.push({

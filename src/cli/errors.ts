@@ -28,6 +28,7 @@ const advice: Readonly<Record<string, string>> = {
   starting: 'Retry in a moment, or pass another member in --endpoints',
   timeout: checkStatus,
   'quorum-at-risk': 'Nothing has changed. Restore the unreachable voters first',
+  'too-many-voters': 'To have more voters, run `quorate voters COUNT`',
   'transferee-not-ready': `${checkStatus}, and retry when a voter is ready`,
   'version-blocked': 'Upgrade, start or remove those members',
   'host-in-use': 'See `quorate group list` and `quorate group move`',

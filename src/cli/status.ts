@@ -1,6 +1,6 @@
 /** Formats the output of `quorate status`, in 80 columns. */
 
-import type { MemberStatus } from '../node/operations/cluster-status.ts'
+import type { ClusterStatus, MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
 import { formatDuration, plural, style, table, wrap } from './terminal.ts'
@@ -14,12 +14,11 @@ export function formatStatus(
   { views, failures }: Survey,
   { verdict, members, findings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, leader, failureTolerance, version, groups }] = views
-  const tolerated =
-    failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'
+  const [{ clusterId, leader, version, groups }] = views
+  const tolerance = describeTolerance(views[0], members)
   const summary = {
-    healthy: `The cluster tolerates ${tolerated}.`,
-    degraded: `The cluster tolerates ${tolerated}.`,
+    healthy: tolerance,
+    degraded: tolerance,
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
     split: 'The members belong to more than one cluster. One of them follows.',
   }[verdict]
@@ -30,11 +29,18 @@ export function formatStatus(
       `application version ${version}`,
       ...(groups === null ? [] : [plural(groups.count, 'group')]),
     ]
-    const rows = members.map((member) => formatMember(member, leader))
+    const hasZones = members.some(({ zone }) => zone !== null)
+    const rows = members.map((member) => [
+      ...formatMember(member, leader),
+      ...(hasZones ? [member.zone ?? '-'] : []),
+    ])
     lines.push(
       style('dim', facts.join(', ')),
       '',
-      ...table([['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK'], ...rows]),
+      ...table([
+        ['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK', ...(hasZones ? ['ZONE'] : [])],
+        ...rows,
+      ]),
     )
   }
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
@@ -64,6 +70,22 @@ export function formatStatus(
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))
   }
   return lines
+}
+
+function describeTolerance(
+  { failureTolerance, voterCount, toleratesZoneLoss }: ClusterStatus,
+  members: readonly MemberStatus[],
+): string {
+  const voters = members.filter(({ role }) => role === 'voter')
+  const sentences = [
+    `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,
+  ]
+  if (toleratesZoneLoss !== null)
+    sentences.push(`It ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`)
+  if (voterCount !== null && voters.length < voterCount)
+    sentences.push(`It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are ready.`)
+  if (voters.length === 1) sentences.push(`${voters[0]?.name} alone holds the latest writes.`)
+  return sentences.join(' ')
 }
 
 function formatMember(member: MemberStatus, leader: string | null): string[] {

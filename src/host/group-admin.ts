@@ -3,7 +3,7 @@
 import { argumentError, OptionsError } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
 import { OutcomeUnknownError, withoutFix } from '../node/api/errors.ts'
-import type { CallOptions } from '../node/api/options.ts'
+import { assertKnownOptions, type CallOptions } from '../node/api/options.ts'
 import {
   callOptionNames,
   type CatalogNode,
@@ -197,6 +197,18 @@ export class GroupAdmin {
     )
     const hosts = this.#client.findHostsOf(group, plan.type === 'place' ? plan.hosts : group.target)
     return this.#move({ type: 'place', group: name, hosts, policy }, context)
+  }
+
+  async changeVoters(
+    change: { readonly voterCount: number } | { readonly promote: string },
+    options: CallOptions,
+  ): Promise<void> {
+    assertKnownOptions('change', change, ['voterCount', 'promote'])
+    if (!('promote' in change)) assertInteger('voterCount', change.voterCount, 1)
+    const context = this.#member.beginRequest(options)
+    await this.#member.reads.barrier('linearizable', context)
+    const resolved = 'promote' in change ? { promote: this.#client.findHost(change.promote).id } : change
+    await this.#member.admin.changeMembership(resolved, null, context)
   }
 
   async removeHost(name: string, options: CallOptions): Promise<void> {

@@ -248,6 +248,19 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
+   * Sets the number of hosts that vote in the catalog, or promotes a host, like {@link RaftNode.changeMembership}. The replicas
+   * of the groups are not affected.
+   * @throws GroupError (`unknown-host`) if no host has the name
+   * @throws RefusedError (`too-many-voters`) if the autopilot is on, and a promotion would exceed `voterCount`
+   */
+  changeVoters(
+    change: { readonly voterCount: number } | { readonly promote: string },
+    options: CallOptions = {},
+  ): Promise<void> {
+    return this.#parts.admin.changeVoters(change, options)
+  }
+
+  /**
    * Revokes the name of a host permanently, like {@link RaftNode.revoke}. The host may still have replicas, which the
    * autopilot then replaces at once.
    * @throws RefusedError (`quorum-at-risk`) if the catalog or a group would have no active quorum without that host

@@ -25,6 +25,7 @@ export interface AdminRequests {
   status: { args: object; result: MemberView }
   removeMember: { args: { name: string }; result: null }
   promote: { args: { name: string }; result: null }
+  setVoterCount: { args: { count: number }; result: null }
   revoke: { args: { name: string }; result: null }
   transferLeadership: { args: { name?: string | undefined; group?: string | undefined }; result: string }
   activateVersion: { args: object; result: number }

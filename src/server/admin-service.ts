@@ -62,11 +62,11 @@ const handlers: Handlers = {
   },
   promote: {
     kind: 'change',
-    async run(member, { name }, options) {
-      if (member instanceof RaftHost) throw argumentError('Hosts choose their voters themselves', '', name)
-      await member.changeMembership({ promote: name }, options)
-      return null
-    },
+    run: (member, { name }, options) => changeVoters(member, { promote: name }, options),
+  },
+  setVoterCount: {
+    kind: 'change',
+    run: (member, { count }, options) => changeVoters(member, { voterCount: count }, options),
   },
   revoke: {
     kind: 'change',
@@ -212,4 +212,15 @@ function parse(bytes: Uint8Array): AdminRequest<AdminType> {
   const { type } = (request ?? {}) as { readonly type?: unknown }
   if (typeof type === 'string' && Object.hasOwn(handlers, type)) return request as AdminRequest<AdminType>
   throw argumentError(`This release of quorate has no admin request of type ${describeValue(type)}`, '', type)
+}
+
+async function changeVoters(
+  member: AdministeredMember,
+  change: { readonly voterCount: number } | { readonly promote: string },
+  options: CallOptions,
+): Promise<null> {
+  await (member instanceof RaftHost
+    ? member.changeVoters(change, options)
+    : member.changeMembership(change, options))
+  return null
 }

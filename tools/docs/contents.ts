@@ -45,7 +45,7 @@ export const mainTypes: readonly string[] =
 
 /** The groups of the options of nodes and hosts. The required ones precede them, and all others follow as "Advanced". */
 export const optionGroups: Readonly<Record<string, string>> = {
-  Cluster: 'listen members join expectedSize advertise cluster role autopilot joinTimeoutMs',
+  Cluster: 'listen members join expectedSize advertise cluster role zone voterCount autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',
   Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs',
   State: 'holdVersion codecs snapshots checksumIntervalMs leases',
