@@ -5,7 +5,7 @@ import type { Health } from '../node/api/health.ts'
 import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Reached, Survey } from './client.ts'
-import { formatDuration, plural } from './terminal.ts'
+import { formatDuration, formatTime, plural } from './terminal.ts'
 
 export interface Finding {
   readonly problem: string
@@ -119,7 +119,10 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
   for (const { clusterId, name } of views)
     if (clusterId !== null) clusters.set(clusterId, [...(clusters.get(clusterId) ?? []), name])
   if (clusters.size < 2) return []
-  const list = Array.from(clusters, ([id, names]) => `${id} (${names.join(', ')})`).join(' and ')
+  const list = Array.from(clusters, ([id, names]) => {
+    const createdAt = views.find(({ clusterId }) => clusterId === id)?.createdAt ?? 0
+    return `${id} (${names.join(', ')}; created ${formatTime(createdAt)})`
+  }).join(' and ')
   const latest = views.reduce((a, b) => (b.term > a.term ? b : a))
   return [
     {

@@ -3,7 +3,7 @@
 import type { ClusterStatus, MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
-import { formatDuration, plural, style, table, wrap } from './terminal.ts'
+import { formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
 
@@ -14,7 +14,7 @@ export function formatStatus(
   { views, failures }: Survey,
   { verdict, members, findings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, leader, version, groups }] = views
+  const [{ clusterId, createdAt, leader, version, groups }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
@@ -26,6 +26,7 @@ export function formatStatus(
   if (members.length > 0) {
     const facts = [
       `Cluster ${clusterId}`,
+      `created ${formatTime(createdAt ?? 0)}`,
       `application version ${version}`,
       ...(groups === null ? [] : [plural(groups.count, 'group')]),
     ]
@@ -35,7 +36,7 @@ export function formatStatus(
       ...(hasZones ? [member.zone ?? '-'] : []),
     ])
     lines.push(
-      style('dim', facts.join(', ')),
+      ...wrap(facts.join(', ')).map((line) => style('dim', line)),
       '',
       ...table([
         ['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK', ...(hasZones ? ['ZONE'] : [])],

@@ -39,6 +39,8 @@ test('status names the next step as members fail, and works without a quorum', a
   const run = at(members[0])
   const healthy = await untilStatus(run, 'HEALTHY: The cluster tolerates the failure of 1 voter.')
   expect(healthy.code).toBe(0)
+  const createdAt = Date.parse(/, created (\S+),/.exec(healthy.out)?.[1] ?? '')
+  expect(Math.abs(createdAt - (nodes[0].clusterStatus().createdAt ?? 0))).toBeLessThan(5000)
   expect(healthy.out).toMatch(/^c +(voter|leader) +1 +ready +0 +[\d.]+ ms$/m)
   await vi.waitFor(
     async () => expect(await run('health')).toMatchObject({ code: 0, out: 'a is ready\n' }),

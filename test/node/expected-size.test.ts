@@ -41,6 +41,61 @@ clusterTest('identical replicas bootstrap, and later ones join', async (cluster)
   expect(await cluster.converged()).toEqual(['a'])
 })
 
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)
+
+test.each([
+  [4, 0],
+  [20, 0],
+  [10, 15],
+  [10, 70],
+  [10, 130],
+])('%i replicas that appear %i ms apart form one cluster with three voters', (count, intervalMs) =>
+  new TestCluster(count + intervalMs).run(async (cluster) => {
+    const starts = []
+    for (const host of upTo(count)) {
+      publish(cluster, upTo(intervalMs === 0 ? count : host))
+      starts.push(start(cluster, host))
+      await cluster.sleep(intervalMs)
+    }
+    await Promise.all(starts)
+    await expectOneCluster(cluster)
+    await cluster.node(1).barrier()
+    const members = cluster.node(1).members()
+    expect([members.length, members.filter(({ role }) => role === 'voter').length]).toEqual([count, 3])
+  }),
+)
+
+clusterTest(
+  'sets that overlap only in a node that is not an initial member form one cluster',
+  async (cluster) => {
+    let queries = 0
+    cluster.resolve = async (name, from) => {
+      if (name !== 'app') return [name]
+      // The first set sees that node 4 agrees with it while that node waits for its second answer.
+      if (from === 4 && ++queries === 2) await cluster.sleep(300)
+      return addressesOf(from < 4 || (from === 4 && queries === 1) ? [1, 2, 3, 4] : [4, 5, 6, 7])
+    }
+    cluster.intercept = () => Promise.reject(new Error('lost'))
+    for (const host of [1, 2, 3, 5, 6, 7]) await start(cluster, host)
+    // Node 4 draws the highest id.
+    await start(cluster, 4, { random: () => 0.999_999 })
+    await cluster.sleep(1500)
+    expect(clusterIds(cluster)).toHaveLength(1)
+  },
+)
+
+test('one cluster forms if any of five replicas disappears at any point of the agreement', async () => {
+  for (let delayMs = 0; delayMs < 200; delayMs += 10)
+    await new TestCluster(delayMs + 1).run(async (cluster) => {
+      publish(cluster, upTo(5))
+      for (const host of upTo(5)) await start(cluster, host)
+      await cluster.sleep(delayMs)
+      cluster.crash(5)
+      publish(cluster, upTo(4))
+      await expectOneCluster(cluster)
+    })
+})
+
 clusterTest('a node that is waiting joins a cluster that appears', async (cluster) => {
   await start(cluster, 2)
   await (await cluster.start(1, { name: 'n1' })).propose('a')
@@ -51,7 +106,6 @@ clusterTest('a node that is waiting joins a cluster that appears', async (cluste
 const machine = () => Object.assign(new ListMachine(), { items: [1] })
 for (const [title, listed, started, third, reason] of [
   ['too few nodes', [1, 2], [1, 2], {}, 'found 2 at app: n1, n2'],
-  ['too many nodes', [1, 2, 3, 4], [1, 2, 3, 4], {}, 'found 4 at app'],
   ['an address that does not respond', [1, 2, 3, 4], [1, 2, 3], {}, 'No node is reachable at host-4'],
   ['a name that omits this node', [2, 3], [1, 2, 3], {}, 'this node is not among the addresses'],
   ['another expected size', [1, 2, 3], [1, 2, 3], { expectedSize: 5 }, 'n3 does not see the same nodes'],

@@ -262,3 +262,39 @@ clusterTest('a node asks again if the leader evicts it before it is admitted', a
   Object.assign(transport, { send, request })
   await joined
 })
+
+clusterTest('all members show when their cluster was created', async (cluster) => {
+  await cluster.sleep(60_000)
+  await start(cluster, 1)
+  const startedAt = cluster.host(1).clock.wallTime()
+  expect(cluster.node(1).clusterStatus().createdAt).toBeNull()
+  for (const host of [2, 3]) await start(cluster, host)
+  await ready(cluster)
+  const readyAt = cluster.host(1).clock.wallTime()
+  await cluster.sleep(2000)
+  await start(cluster, 4)
+  await cluster.restart(2, { name: 'n2', members })
+  const times = new Set(cluster.ids.map((host) => cluster.node(host).clusterStatus().createdAt))
+  expect([...times]).toEqual([expect.toSatisfy((time: number) => time > startedAt && time < readyAt)])
+})
+
+clusterTest(
+  'a node joins, and an evicted one returns, if the members do not fit in a description',
+  async (cluster) => {
+    const leader = await start(cluster, 1, {})
+    // With these addresses, 20 members take as much space as 800 usually do.
+    const learner = (host: number) =>
+      ({ join: ['host-1'], role: 'learner', address: `host-${host}`.padEnd(4000, 'x') }) as const
+    for (let host = 2; host <= 21; host++) {
+      await start(cluster, host, learner(host))
+      if (host > 3) cluster.crash(host)
+    }
+    await leader.propose('a')
+    expect(cluster.host(1).handler.describe().length).toBeLessThan(64 * 1024)
+    await start(cluster, 22, { join: [learner(2).address] })
+    await cluster.node(3).leave()
+    await cluster.restart(3, { name: 'n3', ...learner(3) })
+    await ready(cluster)
+    expect(await cluster.converged()).toEqual(['a'])
+  },
+)

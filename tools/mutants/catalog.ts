@@ -693,7 +693,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N25',
     description: 'recovery keeps the identity of the old cluster',
     file: 'src/node/operations/recover.ts',
-    find: 'await renewIdentity(writer, metadata, random)',
+    find: 'await renewIdentity(writer, metadata, random, clock)',
     replace: 'await Promise.resolve()',
   },
   {
@@ -1582,8 +1582,16 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N70',
     description: 'candidates bootstrap as soon as they see the same set, without a vote',
     file: 'src/node/formation/candidacy.ts',
-    find: "return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }",
+    find: "return { round: self.round, vote: { cluster, rounds, phase: 'voted' } }",
     replace: 'return cluster',
+    suites: ['test/node/expected-size.test.ts'],
+  },
+  {
+    id: 'N70a',
+    description: 'only the initial members of a set of candidates must vote',
+    file: 'src/node/formation/candidacy.ts',
+    find: 'prepared.length > 0 || isUnanimous',
+    replace: 'prepared.length > 0 || voted.length === members.length',
     suites: ['test/node/expected-size.test.ts'],
   },
   {

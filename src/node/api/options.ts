@@ -119,8 +119,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly join?: readonly string[] | undefined
   /**
-   * With `join`, instead of `members`: the number of nodes that bootstrap the cluster as its voters if none is running. They
-   * do so once `join` resolves to exactly that many nodes, all respond, none has ever held data or seen a running cluster,
+   * With `join`, instead of `members`: the minimum number of nodes that bootstrap a cluster if none is running. They
+   * do so once `join` resolves to at least that many nodes, all respond, none has ever held data or seen a running cluster,
    * and all see the same nodes. Until then the node is `starting`, and logs what it is waiting for.
    */
   readonly expectedSize?: number | undefined
@@ -297,7 +297,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
-  /** `null` unless the node may bootstrap a cluster of that size. */
+  /** `null` unless the node may bootstrap a cluster of at least that size. */
   readonly expectedSize: number | null
   readonly zone: string | null
   /** Whether the node has chosen its own id. Until it is active, `Formation.takeNewId` may then change `id` and `initialMembers`. */

@@ -21,6 +21,11 @@ export interface InitialMemberRecord extends InitialMember {
 
 export interface Cluster {
   readonly id: number
+  /**
+   * The wall time of the bootstrap, recovery or restore. It is not part of the identity: each initial member sets it when it
+   * stores the record, and the members then adopt the earliest one.
+   */
+  readonly createdAt?: number | undefined
   /** Sorted by id. */
   readonly initialMembers: readonly InitialMemberRecord[]
   /** The checksum of the initial members' initial state, {@link replicatedState}, or `null` if there is only one initial member. */
@@ -103,6 +108,7 @@ export function isCluster(value: unknown): boolean {
   const { id, initialMembers, initialState, version = 1, voterCount } = (value ?? {}) as Cluster
   return (
     isId(id) &&
+    isUint((value as Cluster).createdAt ?? 0) &&
     isUint(version) &&
     isVoterCount(voterCount) &&
     (initialState === null || typeof initialState === 'string') &&

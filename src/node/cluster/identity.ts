@@ -11,6 +11,7 @@ import { type Cluster, fingerprintOf, formatClusterId } from './cluster-record.t
 import type { Incarnation, IncarnationList } from './incarnation.ts'
 import {
   type Ballot,
+  creationTime,
   hasSeenCluster,
   isEmpty,
   type Metadata,
@@ -20,7 +21,9 @@ import {
   writeMetadata,
 } from './metadata.ts'
 
-type Options = Config<'version' | 'holdVersion' | 'agreedVersion' | 'id' | 'name' | 'storage' | 'random'>
+type Options = Config<
+  'version' | 'holdVersion' | 'agreedVersion' | 'id' | 'name' | 'storage' | 'random' | 'clock'
+>
 
 export class Identity {
   readonly #options: Options
@@ -99,6 +102,20 @@ export class Identity {
     return this.#write(() => this.cluster && { cluster: { ...this.cluster, version } })
   }
 
+  get createdAt(): number | null {
+    return this.cluster?.createdAt ?? null
+  }
+
+  /** Adopts another member's time of the cluster's creation, if it is earlier. */
+  adoptCreatedAt(createdAt: number): Promise<void> {
+    return this.#write(() => {
+      const { cluster } = this
+      return cluster && createdAt < (cluster.createdAt ?? Infinity)
+        ? { cluster: { ...cluster, createdAt } }
+        : null
+    })
+  }
+
   get storageId(): number {
     return this.#metadata.storageId
   }
@@ -173,7 +190,8 @@ export class Identity {
    * @throws LogLostError if a peer has reported a wipe in the meantime. The log must then stay empty
    */
   async join(cluster: Cluster): Promise<void> {
-    await this.updateCluster(() => cluster)
+    const createdAt = cluster.createdAt ?? creationTime(this.#options.clock)
+    await this.updateCluster(() => ({ ...cluster, createdAt }))
     // A report that arrived during the write is queued behind it.
     await this.#updates
     const { node, wipeReportedBy } = this.#metadata
@@ -219,6 +237,8 @@ export class Identity {
       const changed = change()
       if (changed === null) return
       const metadata = { ...this.#metadata, ...changed }
+      // A ballot grows with the number of candidates, and would leave less room for the peers' incarnations.
+      if (hasSeenCluster(metadata)) delete metadata.ballot
       await writeMetadata(this.#storage, metadata)
       this.#metadata = metadata
       this.#fingerprint = fingerprintOf(metadata.cluster)

@@ -11,6 +11,8 @@ import type { Fields } from './request-envelope.ts'
 export interface MemberReport {
   readonly health: Health
   readonly incarnation: Incarnation
+  /** The wall time at which the cluster was created, as far as the member knows. */
+  readonly createdAt: number
   readonly applied: LogIndex
   readonly commit: LogIndex
   /** The number of entries that the member knows to be committed, and has not applied. */
@@ -41,6 +43,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   // A later release may have more values.
   health: (value) => typeof value === 'string',
   incarnation: isIncarnation,
+  createdAt: isUint,
   applied: isUint,
   commit: isUint,
   lag: isUint,

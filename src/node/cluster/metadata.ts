@@ -6,7 +6,7 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { defaultVoterCount, type InitialMember } from '../api/members.ts'
-import { randomId } from '../util/clock.ts'
+import { type Clock, randomId } from '../util/clock.ts'
 import { type Cluster, isCluster, isId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList } from './incarnation.ts'
 
@@ -62,8 +62,8 @@ export interface Ballot {
 
 export interface Vote {
   readonly cluster: Cluster
-  /** The round of each of its initial members. */
-  readonly rounds: readonly number[]
+  /** The round of each candidate that must vote, which includes the initial members. */
+  readonly rounds: readonly (readonly [storageId: number, round: number])[]
   readonly phase: 'voted' | 'prepared' | 'withdrawn'
 }
 
@@ -79,11 +79,13 @@ export async function renewIdentity(
   storage: AsyncStorage,
   owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
   random: Random,
+  clock: Clock,
 ): Promise<void> {
   const storageId = randomId(random)
   const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
   const cluster = {
     id: randomId(random),
+    createdAt: creationTime(clock),
     initialMembers,
     initialState: null,
     version: owner.cluster?.version,
@@ -95,6 +97,11 @@ export async function renewIdentity(
   const invitees =
     owner.invitees ?? owner.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
   await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, storageId, cluster, invitees })
+}
+
+/** Returns the `createdAt` of a cluster that is created now. */
+export function creationTime(clock: Clock): number {
+  return Math.max(0, Math.floor(clock.wallTime()))
 }
 
 /** Records that the data of a stopped node is being deleted. */

@@ -161,6 +161,8 @@ export class ReportExchange {
       known.report && { ...known.report, voters: [] },
     ])
     const limit = Math.floor(this.#options.maxMessageBytes / maxRelayedBytes)
+    // If not all fit, the silent members are left out.
+    if (others.length > limit) others.sort((a, b) => a[1] - b[1])
     return { report: this.#own(), others: others.filter(([id]) => id !== peer).slice(0, limit) }
   }
 

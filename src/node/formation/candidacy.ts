@@ -6,12 +6,14 @@
  * start, while a new DNS answer makes C agree with D and E. Each candidate therefore stores a vote for one set, and keeps it
  * until that set has become a cluster or provably never will:
  *
- * 1. It votes for a set once all its members see exactly that set.
- * 2. It is prepared once all of them have voted for it.
- * 3. The set becomes a cluster once a majority is prepared.
+ * 1. It votes for a set once all candidates in it see exactly that set. The vote names some of them as the initial members.
+ * 2. An initial member is prepared once the whole set has voted.
+ * 3. The cluster starts once a majority of the initial members is prepared. The rest of the set then joins it.
+ *
+ * The whole set must vote, because two sets may overlap only in candidates that are not initial members.
  *
  * Step 3 lets the others give up a set whose member has disappeared. They cannot know whether it saw all votes, but if half
- * of the set withdraws, and so never prepares, it cannot have bootstrapped.
+ * of the initial members withdraw, and so never prepare, it cannot have bootstrapped.
  */
 
 import { withoutFix } from '../api/errors.ts'
@@ -89,21 +91,21 @@ export class Candidacy {
   async advance(): Promise<void> {
     const { seeds, clock, log, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, identity, formation } = this.#parts
-    // DNS may no longer list the members of the set.
+    // DNS may no longer list the initial members.
     const nominees =
       identity.ballot.vote?.cluster.initialMembers.flatMap(({ address }) => address ?? []) ?? []
     const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees] }).catch(withoutFix)
     const { self } = this
     if (!lifecycle.isRunning || self === null) return
     const running = typeof found === 'string' ? [] : found.responses.map(({ cluster }) => cluster)
-    const own = running.find((cluster) => positionOf(self, cluster) >= 0)
+    const own = running.find((cluster) => isInitialMember(self, cluster))
     if (own === undefined && running.length > 0) {
       formation.setWaitingReason('this node is joining a running cluster')
       return void (await tasks.spawn(identity.markClusterSeen()))
     }
     const step = own ?? (typeof found === 'string' ? found : this.#nextStep(self, found))
     if (typeof step === 'string') {
-      const reason = `waiting to bootstrap a cluster of ${this.#options.expectedSize}: ${step}`
+      const reason = `waiting to bootstrap a cluster of at least ${this.#options.expectedSize}: ${step}`
       formation.setWaitingReason(reason)
       if (clock.now() - this.#changedAt >= 2 * electionTimeoutMs) log('warn', reason)
     } else if ('round' in step) {
@@ -131,17 +133,21 @@ export class Candidacy {
     this.#sees = sees
     const dissenter = others.find((other) => other.sees?.join() !== sees.join())
     if (dissenter !== undefined) return `node ${dissenter.name} does not see the same nodes: ${namesOf(all)}`
-    const members = all.map(({ id, name, address, storageId }) => ({ id, name, address, storageId }))
+    // The number of voters must not depend on how many candidates happen to be running.
+    const members = all
+      .slice(0, this.#options.expectedSize as number)
+      .map(({ id, name, address, storageId }) => ({ id, name, address, storageId }))
     const cluster = newCluster(
       members,
       self.initialState,
       Math.min(...all.map(({ version }) => version)),
       self.voterCount,
     )
-    return { round: self.round, vote: { cluster, rounds: all.map(({ round }) => round), phase: 'voted' } }
+    const rounds = all.map(({ storageId, round }) => [storageId, round] as const)
+    return { round: self.round, vote: { cluster, rounds, phase: 'voted' } }
   }
 
-  /** Returns why these nodes cannot be the initial members, or `null` if they can. */
+  /** Returns why these nodes cannot bootstrap a cluster, or `null` if they can. */
   #checkSet(
     self: Candidate,
     others: readonly Candidate[],
@@ -152,7 +158,8 @@ export class Candidacy {
     const all = [self, ...others]
     if (obstacles.length > 0) return obstacles.join('; ')
     if (!isListed) return `this node is not among the addresses of ${seeds.join(', ')}`
-    if (all.length !== expectedSize) return `found ${all.length} at ${seeds.join(', ')}: ${namesOf(all)}`
+    if (all.length < (expectedSize as number))
+      return `found ${all.length} at ${seeds.join(', ')}: ${namesOf(all)}`
     for (const other of others) {
       if (other.kind !== self.kind) return `node ${other.name} is a ${other.kind}, not a ${self.kind}`
       if (other.initialState !== self.initialState)
@@ -179,16 +186,22 @@ export class Candidacy {
         ),
       )
     const [prepared, voted] = [withPhase('prepared'), withPhase('voted', 'prepared', 'withdrawn')]
-    if (2 * prepared.length > members.length) return vote.cluster
+    const isInitial = isInitialMember(self, vote.cluster)
+    if (2 * prepared.length > members.length)
+      return isInitial
+        ? vote.cluster
+        : `${namesOf(members)} have agreed, and one of them must start the cluster`
     // A candidate votes once per round, and starts another only when the set of its vote can never become a cluster.
     const hasLeft = (one: Candidate): boolean =>
       one.round > (roundOf(one, vote) as number) ||
       (one.round === roundOf(one, vote) && one.vote !== null && !isOurs(one))
     if (present.some(hasLeft) || 2 * withPhase('withdrawn').length >= members.length)
       return { round: round + 1, vote: null }
-    if (vote.phase === 'voted') {
-      if (prepared.length > 0 || voted.length === members.length)
-        return { round, vote: { ...vote, phase: 'prepared' } }
+    const isUnanimous = vote.rounds.every(([storageId]) =>
+      present.some((one) => one.storageId === storageId && isOurs(one)),
+    )
+    if (isInitial && vote.phase === 'voted') {
+      if (prepared.length > 0 || isUnanimous) return { round, vote: { ...vote, phase: 'prepared' } }
       // A candidate that withdrew alone could no longer help a majority to prepare.
       if (
         clock.now() - this.#changedAt >= voteTimeouts * electionTimeoutMs &&
@@ -197,17 +210,17 @@ export class Candidacy {
         return { round, vote: { ...vote, phase: 'withdrawn' } }
     }
     const missing = members.filter((member) => !voted.includes(member))
-    return `${namesOf(members)} have agreed, and ${namesOf(missing) || 'a majority'} must confirm that. If most of them are gone for good, delete this node's directory`
+    return `${namesOf(members)} have agreed, and ${namesOf(missing) || (isUnanimous ? 'a majority' : 'the other nodes')} must confirm that. If most of them are gone for good, delete this node's directory`
   }
 }
 
-function positionOf({ id, storageId }: Nominee, { initialMembers }: Cluster): number {
-  return initialMembers.findIndex((member) => member.id === id && member.storageId === storageId)
+function isInitialMember({ id, storageId }: Nominee, { initialMembers }: Cluster): boolean {
+  return initialMembers.some((member) => member.id === id && member.storageId === storageId)
 }
 
 /** Returns the round in which a node is part of a vote's set, if it is. */
-function roundOf(node: Nominee, { cluster, rounds }: Vote): number | undefined {
-  return rounds[positionOf(node, cluster)]
+function roundOf(node: Nominee, { rounds }: Vote): number | undefined {
+  return rounds.find(([storageId]) => storageId === node.storageId)?.[1]
 }
 
 function setOf(vote: Vote | null): string {

@@ -13,9 +13,11 @@ export interface Candidate extends Nominee, Ballot {
   /** The latest version of the application with which it would bootstrap the cluster. */
   readonly version: number
   readonly voterCount: number
-  /** The sorted storage ids of the nodes that it has found, if those are the expected number of candidates. */
+  /** The sorted storage ids of the nodes that it has found, if those are enough candidates. */
   readonly sees: readonly number[] | null
 }
+
+const isRound = (value: unknown): boolean => Array.isArray(value) && isUint(value[0]) && isUint(value[1])
 
 export function isCandidate(value: unknown): boolean {
   const { storageId, round, vote, kind, initialState, version, voterCount, sees } = (value ?? {}) as Fields
@@ -29,6 +31,6 @@ export function isCandidate(value: unknown): boolean {
     typeof kind === 'string' &&
     (initialState === null || typeof initialState === 'string') &&
     (sees === null || (Array.isArray(sees) && sees.every(isUint))) &&
-    (vote === null || (isCluster(cluster) && Array.isArray(rounds) && rounds.every(isUint)))
+    (vote === null || (isCluster(cluster) && Array.isArray(rounds) && rounds.every(isRound)))
   )
 }

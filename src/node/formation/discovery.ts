@@ -1,11 +1,12 @@
 /** Finds out which cluster runs at the configured addresses. Unlike a hello, this needs no node ids. */
 
+import { encodeText } from '../../codec/bytes.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import { JoinError, withoutFix } from '../api/errors.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
-import { type Cluster, isCluster, isInitialMembers } from '../cluster/cluster-record.ts'
+import { type Cluster, initialMemberOf, isCluster, isInitialMembers } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'
 import { type IncarnationList, isIncarnationList } from '../cluster/incarnation.ts'
 import type { Incarnations } from '../cluster/incarnations.ts'
@@ -33,6 +34,7 @@ export interface Description {
   readonly id: NodeId
   readonly leader: NodeId | null
   readonly cluster: Cluster
+  /** The responder, the leader, and as many other members as fit. See {@link listMembers}. */
   readonly members: readonly Member[]
   readonly incarnations: IncarnationList
 }
@@ -62,6 +64,12 @@ export interface Discovery {
   readonly isReachable: boolean
 }
 
+/**
+ * A transport refuses a description of 64 KiB, and no node could then join. The other large fields come from the metadata,
+ * which has at most 32 KiB.
+ */
+const maxMemberListBytes = 24 * 1024
+
 /** Returns this node's response to `Transport.discover`. */
 export function describeCluster(
   { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
@@ -80,7 +88,13 @@ export function describeCluster(
   const isRunning = lifecycle.isActive && !lifecycle.isRemoved && !lifecycle.hasStopped()
   const description =
     isRunning && cluster !== null && members.length > 0
-      ? { id, leader: peers.activeLeader, cluster, members, incarnations: parts.incarnations.list }
+      ? {
+          id,
+          leader: peers.activeLeader,
+          cluster,
+          members: listMembers(id, members, cluster, peers),
+          incarnations: parts.incarnations.list,
+        }
       : {
           advertised: transport.advertisedAddress ?? null,
           joinedAs: isRunning && cluster !== null ? id : undefined,
@@ -89,6 +103,27 @@ export function describeCluster(
           inviter: parts.formation.inviter,
         }
   return encodeResponse(description satisfies Description | NonMember)
+}
+
+/**
+ * Returns the members that fit in a description, the most important first. An initial member that is left out joins under a
+ * new id, and a leaderless member that is left out asks the leader to add it, which has no effect.
+ */
+function listMembers(
+  self: NodeId,
+  all: readonly Member[],
+  cluster: Cluster,
+  peers: Parts['peers'],
+): Member[] {
+  const rank = ({ id, role }: Member): number => {
+    if (id === self || id === peers.activeLeader) return 0
+    if (initialMemberOf(cluster, id) !== undefined) return 1
+    return role === 'voter' ? 2 : 3
+  }
+  let bytes = 0
+  return all
+    .toSorted((a, b) => rank(a) - rank(b))
+    .filter((member) => (bytes += encodeText(JSON.stringify(member)).length + 1) <= maxMemberListBytes)
 }
 
 /**

@@ -64,7 +64,7 @@ interface Parts {
   readonly peers: Peers
   readonly rpc: RpcClient
   readonly strangers: Pick<Strangers, 'accepts'>
-  readonly reports: Pick<Reports, 'onReceived'>
+  readonly reports: Pick<Reports, 'provide' | 'onReceived'>
   readonly incarnations: Incarnations
   readonly proposals: Pick<Proposals, 'propose'>
   readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
@@ -89,6 +89,11 @@ export class Formation {
     this.#options = options
     this.#parts = parts
     this.#handshake = new Handshake(options, parts.identity)
+    const { tasks, identity, reports } = parts
+    reports.provide('createdAt', () => identity.createdAt ?? 0)
+    reports.onReceived((_, { createdAt }) => {
+      if (createdAt < (identity.createdAt ?? 0)) void tasks.spawn(identity.adoptCreatedAt(createdAt))
+    })
     // The process at the member's address may not know that it has been outranked.
     parts.reports.onReceived((peer, { incarnation }) => {
       if (parts.incarnations.isOutranked(peer, incarnation)) this.greet(peer)

@@ -33,6 +33,11 @@ export interface MemberStatus extends Member {
 export interface ClusterStatus {
   /** The unique id of the cluster, or `null` if this member has not bootstrapped or joined one. */
   readonly clusterId: string | null
+  /**
+   * When the cluster was bootstrapped, recovered or restored, in milliseconds since the epoch, or `null` if `clusterId` is. An
+   * unexpectedly recent time means that empty members have created a new cluster.
+   */
+  readonly createdAt: number | null
   /** The latest term that this member knows. */
   readonly term: Term
   /** The name of the leader, or `null` if this member is not in contact with one. */
@@ -111,6 +116,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   const leader = peers.activeLeader
   return {
     clusterId: identity.clusterId,
+    createdAt: identity.createdAt,
     term,
     leader: leader === null ? null : peers.nameOf(leader),
     failureTolerance: tolerance(members),

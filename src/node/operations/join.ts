@@ -154,9 +154,12 @@ export async function joinCluster(
       (member) => member.id === response.leader && member.name === name && member.address === address,
     )
     if (response !== undefined && response.leader !== null && isFormerSelf === false) {
-      // The leader must be reachable even if it has this node's name, so that it can refuse the request.
+      // The leader must be reachable even if it has this node's name, so that it can refuse the request. The learners are
+      // not needed for joining, and may be many.
       peers.introduce(
-        response.members.filter((member) => member.name !== name || member.id === response.leader),
+        response.members.filter(
+          (member) => member.id === response.leader || (member.role === 'voter' && member.name !== name),
+        ),
       )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {

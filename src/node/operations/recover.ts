@@ -109,7 +109,7 @@ export async function recoverCluster(
   const writer = toAsyncStorage(storage)
   // The identity changes first. After a crash in the opposite order, the node would be the only voter in its log but still
   // be accepted by the old members, and could overwrite their committed entries.
-  if (isRaftNode) await renewIdentity(writer, metadata, random)
+  if (isRaftNode) await renewIdentity(writer, metadata, random, clock)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before
 }

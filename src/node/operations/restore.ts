@@ -71,7 +71,7 @@ export async function restoreBackup(
       storage.lastIndex(),
     )
   // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
-  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
+  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock)
   const { info, data } = await decodeBackup(chunks)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const position = { ...(await skipAhead(info, clock)), confState: membership.confState }

@@ -17,8 +17,10 @@ export class Dns {
   readonly #rng: Rng
   /** The answers that differ from the correct one, by the number of the computer that asks. */
   readonly #answers = new Map<number, readonly Computer[]>()
-  /** The first this many computers have `expectedSize`. Any two sets of that size overlap, so only one may become a cluster. */
+  /** The first this many computers have `expectedSize`. Any two sets of at least that size overlap, so only one may become a cluster. */
   readonly candidates: number
+  /** The number of computers in the correct answer, until there is a cluster. */
+  readonly #listed: number
 
   constructor(world: World, all: readonly Computer[], hasCluster: () => boolean, maxSpares: number) {
     const { voters } = world.config
@@ -27,6 +29,7 @@ export class Dns {
     this.#hasCluster = hasCluster
     this.#rng = world.rng.fork('dns')
     this.candidates = world.faults.rate('dnsChange') === 0 ? 0 : voters + Math.min(voters - 1, maxSpares)
+    this.#listed = this.#rng.pick([voters, Math.max(voters, this.candidates)])
   }
 
   /** Returns the options of a computer, or `null` if it does not use DNS. */
@@ -35,11 +38,11 @@ export class Dns {
   }
 
   resolve(from: number): readonly string[] {
-    const { faults, config, time } = this.#world
+    const { faults, time } = this.#world
     if (faults.shouldInject('dnsChange', this.#rng, from)) this.#change(from)
     // Candidates that have voted and moved find each other only if DNS lists them for a while.
     const listsAll = this.#hasCluster() || (!faults.isActive && time.now % 8_000 >= 6_000)
-    const correct = listsAll ? this.#all : this.#all.slice(0, config.voters)
+    const correct = listsAll ? this.#all : this.#all.slice(0, this.#listed)
     const addresses = ((faults.isActive && this.#answers.get(from)) || correct).map(({ address }) => address)
     // The first node has two addresses.
     return [...addresses, ...addresses.slice(0, 1)]
@@ -49,7 +52,7 @@ export class Dns {
   #change(from: number): void {
     const rng = this.#rng
     const listed = this.#all.slice(0, this.candidates)
-    const size = this.#world.config.voters + rng.pick([0, 0, 0, 0, 1, -1])
+    const size = this.#world.config.voters + rng.pick([0, 0, 0, 1, 2, -1])
     // Two clusters are most likely if the computer that asks moves to a set without its previous peers.
     const previous = this.#answers.get(from) ?? listed.slice(0, this.#world.config.voters)
     while (listed.length > size) {
