@@ -85,7 +85,7 @@ test('listens on all interfaces and advertises another address', async () => {
   const a = await Member.create('a', { secret })
   const node = await a.open({ listen: a.address.replace('127.0.0.1', '0.0.0.0'), advertise: a.address })
   await (await Member.create('b', { secret, join: [a.address] })).open()
-  await untilMembers(node, 'a:voter b:voter')
+  await untilMembers(node, 'a:voter b:learner')
   expect(node.members()[0]?.address).toBe(a.address)
 })
 
@@ -95,7 +95,7 @@ test('uses a given transport, and stops it', async () => {
   const transport = new TcpTransport({ cluster: 'quorate', name: 'a', listen: { host: '127.0.0.1', port } })
   const node = await a.open({ transport, listen: undefined, tcp: undefined })
   await (await Member.create('b', { join: [address] })).open()
-  await untilMembers(node, 'a:voter b:voter')
+  await untilMembers(node, 'a:voter b:learner')
   await node.stop()
   await occupy(address)
 })
@@ -178,7 +178,7 @@ describe('a failed join', () => {
       expect(String(error)).toMatch(/ECONNREFUSED/)
     }, 30_000)
     const [joiner] = await Promise.all([b.open(), a.open()])
-    await untilMembers(joiner, 'a:voter b:voter')
+    await untilMembers(joiner, 'a:voter b:learner')
   })
 
   test('reports an HTTP server', async () => {
@@ -199,7 +199,7 @@ describe('a failed join', () => {
     const b = await Member.create('b', { join: [a.address] })
     await expect(b.open()).rejects.toThrow('Node b is in cluster "quorate", but node a is in "orders"')
     await b.open({ cluster: 'orders' })
-    await untilMembers(node, 'a:voter b:voter')
+    await untilMembers(node, 'a:voter b:learner')
   })
 
   test('reports the name of a live member, and leaves the directory usable under another', async () => {
@@ -207,7 +207,7 @@ describe('a failed join', () => {
     await a.open()
     const duplicate = await Member.create('a', { join: [a.address] })
     await expect(duplicate.open()).rejects.toMatchObject({ code: 'ERR_JOIN', reason: 'name-in-use' })
-    await untilMembers(await duplicate.open({ name: 'b' }), 'a:voter b:voter')
+    await untilMembers(await duplicate.open({ name: 'b' }), 'a:voter b:learner')
   })
 })
 
