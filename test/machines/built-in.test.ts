@@ -310,13 +310,23 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
         const next = hold(on(3))
         const stoppedAt = cluster.time.now
         const stopped = cluster.node(id)[method]()
-        await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
+        // A node that leaves keeps serving until the leader has released it.
+        if (method === 'stop')
+          await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
         await Promise.all([stopped, next])
         expect(cluster.time.now - stoppedAt).toSatisfy(
           (ms: number) => ms >= workMs && ms < 2000 === isReleased,
         )
       },
     )
+
+  clusterTest('is kept if leave() is refused', async (cluster) => {
+    const on = await start(cluster, machines)
+    const lock = await on(1).locks.acquire('a')
+    for (const id of [2, 3]) await cluster.node(id).leave()
+    await expect(cluster.node(1).leave()).rejects.toMatchObject({ reason: 'no-voters-left' })
+    expect(lock.signal.aborted).toBe(false)
+  })
 
   hostTest('passes on when its replica moves away', async (cluster) => {
     cluster.options = { stateMachine: () => combineMachines(machines) }

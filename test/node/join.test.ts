@@ -51,7 +51,7 @@ clusterTest('a node that is not among the initial members joins through them', a
   await bootstrapNamed(cluster)
   await start(cluster, 4, { members, autopilot: false })
   await ready(cluster)
-  expect(await roles(cluster)).toContain('n4 voter host-4')
+  expect(await roles(cluster)).toContain('n4 learner host-4')
 })
 
 clusterTest('a late initial member takes its own place', async (cluster) => {
@@ -162,6 +162,7 @@ clusterTest('the leader finds a new member that has moved before it received the
 clusterTest('members are given by name', async (cluster) => {
   const leader = await bootstrapNamed(cluster)
   await start(cluster, 4, { members, role: 'learner' })
+  await leader.changeMembership({ voterCount: 4 })
   await cluster.node(2).changeMembership({ promote: 'n4' })
   expect(await leader.transferLeadership('n4')).toBe(cluster.node(4).id)
   await leader.changeMembership({ remove: 'n3' })

@@ -61,6 +61,7 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       cluster: identity,
       bootstrap: null,
       initialState: null,
+      voterCount: 3,
       lastTerm: 1,
       incarnations: [[to, { progress: 1e6, generation: 1, startedAt: 0, token: 0 }]],
       recipient,

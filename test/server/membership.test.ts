@@ -18,7 +18,7 @@ test('a single node without addresses is durable, and can grow', async () => {
   const address = node.members()[0]!.address!
   const b = await Member.create('b', { join: [address] })
   const joiner = await b.open()
-  await untilMembers(node, 'a:voter b:voter')
+  await untilMembers(node, 'a:voter b:learner')
   expect((await joiner.propose(1)).result).toBe(6)
   expect([a.logs.warn, b.logs.warn]).toEqual([[], []])
 })
@@ -83,7 +83,7 @@ test('a wiped joiner returns under its name with a new id', async () => {
 test.each(['voter', 'learner'] as const)(
   'a %s restarts at another address and keeps its role',
   async (role) => {
-    const a = await Member.create('a')
+    const a = await Member.create('a', { voterCount: 2 })
     const node = await a.open()
     const b = await Member.create('b', { join: [a.address], role })
     const first = await b.open()

@@ -53,7 +53,7 @@ describe('a secret', () => {
     }
     expect(inspect([errors, a.logs, b.logs], { depth: 9 })).not.toContain('horse')
     await b.open({ secret })
-    await untilMembers(node, 'a:voter b:voter')
+    await untilMembers(node, 'a:voter b:learner')
   })
 })
 
@@ -200,7 +200,7 @@ describe('reloading', () => {
     await untilLogged(a.logs.info, /reloaded the TLS files/)
     await expectServed(a, renewed)
     await (await Member.create('b', { join: [a.address], tls: writeFiles(forB) })).open()
-    await untilMembers(node, 'a:voter b:voter')
+    await untilMembers(node, 'a:voter b:learner')
   })
 
   test('keeps the old credentials until the key and the certificate match again', async () => {
