@@ -39,7 +39,10 @@ const extended = [
 // Tests import the package by name, resolved through `paths` in tsconfig.json.
 const resolve = { tsconfigPaths: true }
 
+const setupFiles = ['test/support/vitest/seed.ts']
+
 const common = {
+  setupFiles,
   pool: 'threads',
   // Tests keep no module state, so each worker can load a module once for all files.
   isolate: false,
@@ -77,6 +80,7 @@ const test: TestUserConfig = {
       resolve,
       test: {
         name: 'slow',
+        setupFiles,
         include: [`${folders}/**/*.slow.ts`],
         pool: 'threads',
         // Some files start clusters of processes.
@@ -88,6 +92,7 @@ const test: TestUserConfig = {
       resolve,
       test: {
         name: 'visualizer',
+        setupFiles,
         include: ['examples/visualizer/test/browser/*.spec.ts'],
         // One browser at a time. Vite, Playwright and the library are loaded once.
         fileParallelism: false,

@@ -25,6 +25,7 @@ export default defineConfig({
   ],
   test: {
     include: ['test/**/*.test.ts'],
+    setupFiles: ['test/support/vitest/seed.ts'],
     // Threads end with the process, which is killed if a mutant causes an endless loop.
     pool: 'threads',
     isolate: false,

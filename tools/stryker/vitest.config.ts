@@ -6,6 +6,7 @@ export default defineConfig({
   test: {
     include: ['test/core/**/*.test.ts'],
     exclude: ['test/core/model/**'],
+    setupFiles: ['test/support/vitest/seed.ts'],
     isolate: false,
     testTimeout: 60_000,
     hookTimeout: 60_000,

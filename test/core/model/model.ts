@@ -30,14 +30,10 @@ const optionalCommands: Command['type'][] = [
 
 export function checkModel(defaultRuns: number): void {
   const numRuns = Number(process.env['QUORATE_RUNS'] ?? defaultRuns)
-  const seed = process.env['QUORATE_SEED']
   const anyCommands = fc.array(anyCommand, { maxLength: 280, size: 'max' })
   // Swarm testing: disabling some commands in a run makes otherwise rare states more likely.
   const anyDisabled = fc.oneof(fc.constant([]), fc.subarray(optionalCommands, { maxLength: 5 }))
-  fc.assert(fc.property(anyConfig, anyCommands, anyDisabled, run), {
-    numRuns,
-    ...(seed === undefined ? {} : { seed: Number(seed) }),
-  })
+  fc.assert(fc.property(anyConfig, anyCommands, anyDisabled, run), { numRuns })
 }
 
 function run(config: ModelConfig, commands: readonly Command[], disabled: readonly Command['type'][]): void {
