@@ -7,7 +7,7 @@ import type { ClusterTime } from '../node/api/state-machine.ts'
 export type TimerOptions =
   /** After this many milliseconds of the cluster's `elapsed` time, which no wall clock affects. */
   | { readonly afterMs: number; readonly at?: undefined }
-  /** Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch. */
+  /** Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch, even if the clocks are wrong. */
   | { readonly at: number; readonly afterMs?: undefined }
 
 interface Timer {

@@ -13,13 +13,40 @@ import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
+import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
 import { outcomeOf, range } from '../node/helpers.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { hostTest } from '../support/host-cluster.ts'
 import { running, start } from './cluster.ts'
 
 const aborted = ({ signal }: { signal: AbortSignal }) =>
   new Promise((resolve) => signal.addEventListener('abort', resolve))
+
+const hour = 3_600_000
+
+/** Sets all wall clocks, and waits for `ms` milliseconds. */
+function setClocks(cluster: TestCluster, offsetMs: number, ms: number): Promise<void> {
+  for (const id of cluster.ids) cluster.host(id).clock.wallOffsetMs = offsetMs
+  return cluster.sleep(ms)
+}
+
+for (const offsetMs of [hour, -hour])
+  clusterTest(
+    `keys and leases expire on time while the clocks are off by ${offsetMs} ms`,
+    async (cluster) => {
+      const on = await start(cluster, { values: map(), locks: locks() })
+      await on(1).values.set('key', 1, { ttlMs: 3000 })
+      await on(3).locks.acquire('lock', { ttlMs: 3000 })
+      let isGranted = false
+      void on(2).locks.request('lock', () => (isGranted = true))
+      await setClocks(cluster, offsetMs, 500)
+      cluster.crash(3)
+      await cluster.sleep(2000)
+      expect([await on(1).values.get('key'), isGranted]).toEqual([1, false])
+      await cluster.sleep(1500)
+      expect([await on(1).values.get('key'), isGranted]).toEqual([undefined, true])
+    },
+  )
 
 describe('map', () => {
   clusterTest('compares by contents, updates atomically and lists in order', async (cluster) => {
@@ -249,8 +276,49 @@ describe('scheduler', () => {
     const storage = await cluster.openStorage(4)
     await restoreBackup(storage, { id: 4, backup, clock }).then(() => storage.close())
     await cluster.start(4).then(() => run(4))
-    expect(cluster.host(4).warnings).toContainEqual(expect.stringContaining('in the future'))
+    expect(cluster.host(4).warnings).toContainEqual(expect.stringContaining('the time was set back'))
   })
+
+  /** Schedules a job on all members. Returns its slots, as seconds since the start of the test, and whether they were on time. */
+  async function recordRuns(cluster: TestCluster, everyMs: number) {
+    const on = await start(cluster, { jobs: scheduler() })
+    const runs: [seconds: number, isOnTime: boolean][] = []
+    for (const id of cluster.ids)
+      on(id).jobs.schedule('a', { everyMs }, ({ slot }) =>
+        runs.push([(slot - wallEpoch) / 1000, Math.abs(slot - wallEpoch - cluster.time.now) < 1500]),
+      )
+    await cluster.sleep(everyMs + 1000)
+    expect(runs.splice(0)).toEqual([[everyMs / 1000, true]])
+    return runs
+  }
+
+  clusterTest('runs the slots that ran early again when they are due', async (cluster) => {
+    const runs = await recordRuns(cluster, 10_000)
+    await setClocks(cluster, 30_000, 3000)
+    await setClocks(cluster, 0, 38_000)
+    const [early, onTime] = [[20, 30, 40].map((s) => [s, false]), [20, 30, 40, 50].map((s) => [s, true])]
+    expect(runs).toEqual([...early, ...onTime])
+  })
+
+  clusterTest('repeats no slot after a small backward step', async (cluster) => {
+    const runs = await recordRuns(cluster, 2000)
+    await setClocks(cluster, -4000, 10_000)
+    expect(runs.map(([seconds]) => seconds)).toEqual([4, 6, 8])
+  })
+
+  for (const offsets of [[-hour], [-hour, -2 * hour]])
+    clusterTest(
+      `does not repeat the past after the clocks were off by ${offsets.join(' and ')} ms`,
+      async (cluster) => {
+        const runs = await recordRuns(cluster, 10_000)
+        for (const offsetMs of offsets) await setClocks(cluster, offsetMs, 3000)
+        expect(cluster.ids.flatMap((id) => cluster.host(id).warnings)).toContainEqual(
+          expect.stringContaining('the time was set back'),
+        )
+        await setClocks(cluster, 0, 20_000)
+        expect(runs).toEqual([20, 30].map((s) => [s, true]))
+      },
+    )
 })
 
 describe.for(['lock', 'job'])('the lease of a %s', (kind) => {

@@ -74,7 +74,7 @@ clusterTest('a session id is not given to a second client, whatever the clock', 
 })
 
 clusterTest(
-  'a restore resets the timestamp, and keeps elapsed time and idempotency keys',
+  'a restore continues at the present, and keeps elapsed time and idempotency keys',
   async (cluster) => {
     const node = await cluster.bootstrap(1, { machine })
     await cluster.sleep(5000)

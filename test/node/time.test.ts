@@ -27,6 +27,10 @@ async function errors(
 const near = (value: number, tolerance = 50): unknown =>
   expect.toSatisfy((actual: number) => Math.abs(actual - value) <= tolerance, `near ${value}`)
 
+/** Returns the direction of each step of the time that was logged. */
+const loggedSteps = (messages: readonly string[]): string[] =>
+  messages.flatMap((message) => /have stepped (\w+)/.exec(message)?.[1] ?? [])
+
 function setClocks(cluster: TestCluster, offsets: readonly (number | null)[]): void {
   for (const [i, offset] of offsets.entries())
     if (offset === null) cluster.crash(i + 1)
@@ -50,6 +54,7 @@ describe('the timestamp', () => {
     ['ignores one wrong clock of two', [year, 0], 0],
     ['advances by monotonic time if no clocks agree', [2 * year, year, 0], 0],
     ['follows a majority', [0, year, year], year],
+    ['follows a majority backward', [0, -year, -year], -year],
     ['follows a sole voter', [year], year],
   ] as const)
     clusterTest(title, async (cluster) => {
@@ -61,16 +66,32 @@ describe('the timestamp', () => {
       expect(await errors(cluster, leader)).toEqual({ timestamp: near(expected), elapsed: near(elapsed) })
     })
 
-  clusterTest('advances slightly slower after a wrong majority is corrected', async (cluster) => {
+  for (const [offset, steps] of [
+    [year, ['forward', 'back']],
+    [-year, ['back', 'forward']],
+    [900, []],
+  ] as const)
+    clusterTest(`is correct again after all clocks were off by ${offset} ms`, async (cluster) => {
+      const leader = await cluster.bootstrap(3, { machine })
+      const { elapsed } = await errors(cluster, leader)
+      for (const current of [offset, 0]) {
+        setClocks(cluster, [current, current, current])
+        await cluster.sleep(500)
+        expect(await errors(cluster, leader)).toEqual({ timestamp: near(current), elapsed: near(elapsed) })
+      }
+      for (const id of cluster.ids) expect(loggedSteps(cluster.host(id).warnings)).toEqual(steps)
+    })
+
+  clusterTest('is correct again after a restart with corrected clocks, which is logged', async (cluster) => {
     const leader = await cluster.bootstrap(3, { machine })
     setClocks(cluster, [year, year, year])
     await cluster.sleep(500)
-    const { elapsed } = await errors(cluster, leader)
-    for (const id of cluster.ids) await cluster.node(id).snapshot()
-    setClocks(cluster, [0, 0, 0])
-    await cluster.elect(2)
-    await cluster.sleep(20_000)
-    expect(await errors(cluster, leader)).toEqual({ timestamp: near(year - 200), elapsed: near(elapsed) })
+    await errors(cluster, leader)
+    setClocks(cluster, [null, null, null])
+    await Promise.all([1, 2, 3].map((id) => start(cluster, id, 0)))
+    const next = await cluster.leader()
+    expect((await errors(cluster, next)).timestamp).toEqual(near(0))
+    expect(loggedSteps(cluster.host(next.id).warnings).at(-1)).toBe('back')
   })
 
   for (const [title, offsets, expected] of [
@@ -96,10 +117,10 @@ describe('the timestamp', () => {
     })
 
   clusterTest('is not set by the wrong clock of a member that has bootstrapped alone', async (cluster) => {
-    const leader = await cluster.bootstrap(1, { machine })
+    await cluster.bootstrap(1, { machine })
     setClocks(cluster, [year])
     await cluster.join(2)
-    expect((await errors(cluster, leader)).timestamp).toEqual(near(0))
+    expect((await errors(cluster, await cluster.elect(2))).timestamp).toEqual(near(0))
   })
 
   clusterTest('ignores a clock that is wrong from the start', async (cluster) => {
@@ -147,6 +168,7 @@ clusterTest('a wrong clock is reported, and does not expire idempotency keys', a
   expect(cluster.host(1).warnings).toEqual([
     expect.stringContaining('ms ahead of'),
     expect.stringContaining('no majority'),
+    expect.stringContaining('stepped forward'),
   ])
 })
 
@@ -205,3 +227,30 @@ hostTest(
     expect(await errors(cluster, leader())).toEqual({ timestamp: near(0), elapsed: near(elapsed, 200) })
   },
 )
+
+hostTest('groups follow corrected clocks backward, and each host logs a step once', async (cluster) => {
+  cluster.options = { stateMachine: machine }
+  const [groups, names] = [
+    ['g', 'h', 'i', 'j'],
+    ['a', 'b', 'c'],
+  ]
+  await cluster.bootstrap(groups)
+  const expectOffset = async (offset: number): Promise<void> => {
+    await cluster.sleep(3000)
+    for (const group of groups)
+      expect((await errors(cluster, cluster.replicas(group)[0] as TestNode)).timestamp).toEqual(
+        near(offset, 200),
+      )
+  }
+  for (const offset of [-year, year]) {
+    for (const name of names) cluster.machine(name).clock.wallOffsetMs = offset
+    await expectOffset(offset)
+  }
+  for (const name of names)
+    expect(loggedSteps(cluster.machine(name).logs.splice(0))).toEqual(['back', 'forward'])
+  await Promise.all(names.map(async (name) => cluster.machine(name).host?.stop()))
+  await Promise.all(names.map((name) => cluster.start(name)))
+  await expectOffset(0)
+  const counts = names.map((name) => loggedSteps(cluster.machine(name).logs).length)
+  expect(Math.max(...counts)).toBe(1)
+})

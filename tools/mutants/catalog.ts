@@ -802,8 +802,15 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N40',
     description: "timestamps follow the leader's own clock",
     file: 'src/node/cluster/timekeeper.ts',
-    find: 'const agreed = agreedTime.now()',
+    find: 'const agreed = this.#parts.agreedTime.now()',
     replace: 'const agreed = this.#options.clock.wallTime()',
+  },
+  {
+    id: 'N180',
+    description: 'timestamps never decrease',
+    file: 'src/node/state/applier.ts',
+    find: 'state.timestamp = timestampOf(data)',
+    replace: 'state.timestamp = Math.max(state.timestamp, timestampOf(data))',
   },
   {
     id: 'N80',
@@ -1264,6 +1271,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'this.#catalog?.checkIncarnation(peer, incarnation) === false',
     replace: 'false',
     suites: ['test/host/clones.test.ts'],
+  },
+  {
+    id: 'N181',
+    description: 'a job repeats the past after clocks that were behind are corrected',
+    file: 'src/machines/built-in/scheduler.ts',
+    find: 'rewoundFrom.findLast((time) => time <= now)',
+    replace: 'rewoundFrom.findLast(() => false)',
+    suites: ['test/machines/built-in.test.ts'],
   },
   {
     id: 'N83',

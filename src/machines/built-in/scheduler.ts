@@ -61,17 +61,19 @@ export interface SchedulerClient {
 }
 
 interface State extends LockTable {
-  /** For each job, the time up to which all slots are done. */
-  readonly doneUntil: Map<string, number>
+  readonly progress: Map<string, Progress>
 }
 
+/** The time up to which all slots of a job are done, and then the later times from which it was rewound, in ascending order. */
+type Progress = readonly [doneUntil: number, ...rewoundFrom: number[]]
+
 interface Handlers extends LockCommands {
-  readonly register: (context: CommandContext<State, string>, name: string) => number
-  readonly complete: (context: CommandContext<State, string>, name: string, slot: number) => number
+  readonly register: (context: CommandContext<State, string>, name: string) => Progress
+  readonly complete: (context: CommandContext<State, string>, name: string, slot: number) => Progress
   readonly progress: (
     context: QueryContext<State>,
     name: string,
-  ) => { doneUntil: number | undefined; isTaken: boolean }
+  ) => { progress: Progress | undefined; isTaken: boolean }
 }
 
 /**
@@ -90,24 +92,27 @@ interface Handlers extends LockCommands {
  */
 export function scheduler(): Machine<SchedulerClient> {
   return defineMachine({
-    state: (): State => ({ queues: new Map(), doneUntil: new Map() }),
+    state: (): State => ({ queues: new Map(), progress: new Map() }),
     eventKey: (id: string) => id,
     commands: {
       ...lockCommands,
       register({ state, timestamp }, name: string) {
-        if (needsStart(state.doneUntil.get(name), timestamp)) state.doneUntil.set(name, timestamp)
-        return state.doneUntil.get(name) as number
+        const progress = state.progress.get(name)
+        if (needsStart(progress, timestamp))
+          state.progress.set(name, [timestamp, ...(progress ?? []).slice(0, maxRewinds)])
+        return state.progress.get(name) as Progress
       },
       // A former holder may also record its slot. It started only after all earlier slots were done.
       complete({ state }, name: string, slot: number) {
-        const doneUntil = Math.max(slot, state.doneUntil.get(name) ?? slot)
-        state.doneUntil.set(name, doneUntil)
-        return doneUntil
+        const progress = state.progress.get(name) ?? [slot]
+        const doneUntil = Math.max(slot, progress[0])
+        state.progress.set(name, [doneUntil, ...progress.filter((time) => time > doneUntil)])
+        return state.progress.get(name) as Progress
       },
     },
     queries: {
       progress: ({ state }, name: string) => ({
-        doneUntil: state.doneUntil.get(name),
+        progress: state.progress.get(name),
         isTaken: state.queues.has(name),
       }),
     },
@@ -133,15 +138,20 @@ export function scheduler(): Machine<SchedulerClient> {
 }
 
 /**
- * Returns whether a job must start from the present, because it is new or its progress lies in the future. A restore sets back
- * a timestamp that wrong clocks have advanced, and the job would otherwise not run until that date.
+ * Returns whether a job must start from the present, because it is new or the clocks were set back. It would otherwise not
+ * run until the date that wrong clocks have shown.
  */
-function needsStart(doneUntil: number | undefined, timestamp: number): boolean {
-  return doneUntil === undefined || doneUntil > timestamp + maxSkewMs
+function needsStart(progress: Progress | undefined, timestamp: number): boolean {
+  return progress === undefined || progress[0] > timestamp + maxSkewMs
 }
 
-/** A member starts a slot by its own estimate of the time, which may be ahead of the leader's. */
+/**
+ * A job waits out a backward step of up to this size, and repeats no slot. Such steps are normal: a member starts a slot by
+ * its own estimate of the time, a new leader has another clock, and NTP corrects clocks.
+ */
 const maxSkewMs = 5000
+/** The number of earlier positions that a job keeps. Forgetting one can only repeat slots. */
+const maxRewinds = 16
 /** The longest sleep, because the cluster's timestamp jumps with the wall clocks. */
 const pollMs = 1000
 const maxRetryDelayMs = 60_000
@@ -222,21 +232,19 @@ class Job {
     const { signal } = this.#controller
     const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
     for (;;) {
-      const progress = await retry(context, signal, () => machine.progress(this.#name))
-      const doneUntil = needsStart(progress.doneUntil, context.time().timestamp)
+      const stored = await retry(context, signal, () => machine.progress(this.#name))
+      const now = (): number => context.time().timestamp
+      const progress = needsStart(stored.progress, now())
         ? await retry(context, signal, () => machine.register(this.#name))
-        : (progress.doneUntil as number)
-      if (doneUntil < (progress.doneUntil ?? doneUntil))
-        context.log(
-          'warn',
-          `the job ${this.#name} has run slots that are in the future; it continues from the present`,
-        )
-      const slot = this.#slotAfter(doneUntil)
-      const remainingMs = (): number => slot - context.time().timestamp
-      if (remainingMs() <= 0 && !progress.isTaken) return
-      if (remainingMs() <= 0) await sleep(context, pollMs, signal)
-      while (remainingMs() > 0 && !signal.aborted)
-        await sleep(context, Math.min(remainingMs(), pollMs), signal)
+        : (stored.progress as Progress)
+      if (progress[0] < (stored.progress ?? progress)[0])
+        context.log('warn', `the time was set back; the job ${this.#name} continues from the present`)
+      const slot = this.#nextSlot(progress, now())
+      if (slot <= now() && !stored.isTaken) return
+      // `register` has no effect until the leader has also seen the clocks go back.
+      if (slot <= now() || needsStart(progress, now())) await sleep(context, pollMs, signal)
+      while (slot > now() && !needsStart(progress, now()) && !signal.aborted)
+        await sleep(context, Math.min(slot - now(), pollMs), signal)
     }
   }
 
@@ -269,12 +277,12 @@ class Job {
       if (sources.some((source) => source.aborted)) return
       const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
       // This member has applied its own claim, and therefore every slot that earlier holders have recorded.
-      let doneUntil = (await retry(context, signal, () => machine.progress(this.#name))).doneUntil as number
-      for (let slot = this.#dueSlot(doneUntil); slot !== null; slot = this.#dueSlot(doneUntil)) {
+      let progress = (await retry(context, signal, () => machine.progress(this.#name))).progress as Progress
+      for (let slot = this.#dueSlot(progress); slot !== null; slot = this.#dueSlot(progress)) {
         signal.throwIfAborted()
         await this.#run({ slot, token: lock.token, signal })
         // After an abort, `retry` records nothing. The job may have returned early, without having done its work.
-        doneUntil = await retry(context, signal, () => machine.complete(this.#name, slot))
+        progress = await retry(context, signal, () => machine.complete(this.#name, slot))
         this.#failures = 0
       }
     } catch (error) {
@@ -284,9 +292,9 @@ class Job {
     }
   }
 
-  #dueSlot(doneUntil: number): number | null {
+  #dueSlot(progress: Progress): number | null {
     const now = this.#context.time().timestamp
-    let slot = this.#slotAfter(doneUntil)
+    let slot = this.#nextSlot(progress, now)
     if (slot > now) return null
     if (this.#options.missed !== 'latest') return slot
     // A binary search, because a long outage may have left millions of slots. There is none after `end` up to now.
@@ -297,6 +305,17 @@ class Job {
       else end = middle
     }
     return slot
+  }
+
+  /**
+   * Returns the first slot that is not done. If the time has jumped past a position from which the job was rewound, it was
+   * the backward step that was wrong, and the job returns to that position. Otherwise, clocks that were a month behind for a
+   * few seconds would make it repeat the slots of that month.
+   */
+  #nextSlot([doneUntil, ...rewoundFrom]: Progress, now: number): number {
+    const slot = this.#slotAfter(doneUntil)
+    const reached = rewoundFrom.findLast((time) => time <= now)
+    return reached !== undefined && reached > slot + maxSkewMs ? this.#slotAfter(reached) : slot
   }
 
   /** Returns `Infinity` if there is no later slot. */

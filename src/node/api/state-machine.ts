@@ -9,16 +9,17 @@ export interface VersionContext {
   readonly version: number
 }
 
-/** The time of a cluster, in whole milliseconds. Neither value ever decreases from one command to the next. */
+/** The time of a cluster, in whole milliseconds. */
 export interface ClusterTime {
   /**
    * The time since the epoch, for dates. It follows the majority of the voters' clocks: a minority of wrong clocks changes
-   * it by at most one second. It jumps ahead when that majority does, and only a restore sets it back.
+   * it by at most one second. It may decrease: slightly at a leader change, and by any amount when that majority is set
+   * back. Order commands by their `revision`, and measure durations with `elapsed`.
    */
   readonly timestamp: number
   /**
    * The time for which the cluster has run, for leases and timeouts. It is measured with monotonic clocks, so no wall clock
-   * affects it. It never advances faster than real time, and stands still while all members are down.
+   * affects it. It never decreases, never advances faster than real time, and stands still while all members are down.
    */
   readonly elapsed: number
 }

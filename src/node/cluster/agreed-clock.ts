@@ -1,5 +1,6 @@
 /**
- * The wall time on which a majority of the voters' clocks agree. It also reports when this node's clock is wrong.
+ * The wall time on which a majority of the voters' clocks agree. It also reports a large step of that time, and when this
+ * node's clock is wrong.
  *
  * Each member's report carries its wall time. It is stored as an offset from this node's monotonic clock, so it remains
  * valid if this node's wall clock jumps before the next exchange.
@@ -28,6 +29,8 @@ interface Sample {
 
 /** The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can change it. */
 export const maxClockErrorMs = 1000
+/** A larger change of the agreed time is logged. A minority of wrong clocks cannot cause one. */
+const largeStepMs = 5000
 /** A sample outlasts a few lost exchanges. The clock of a member that stays silent no longer counts. */
 const sampleLifetimeTimeouts = 4
 
@@ -48,6 +51,7 @@ export class AgreedClock implements AgreedTime {
   /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
   #firstAskedAt: number | null = null
   #lastAskedAt = -Infinity
+  #hasLoggedStep = false
 
   constructor(options: Options, parts: Parts) {
     const { clock, electionTimeoutMs } = options
@@ -103,10 +107,10 @@ export class AgreedClock implements AgreedTime {
     return this.#offsetMs === 0 ? wallTime : now + this.#agreed
   }
 
-  earliest(): number {
-    const { clock } = this.#options
-    const now = clock.now()
-    return Math.min(clock.wallTime(), ...Array.from(this.#samples.values(), ({ low }) => now + low))
+  checkLastCommand(timestamp: number): void {
+    const now = this.now()
+    // An old timestamp only shows that there was no command. All groups of a host share one warning.
+    if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
   }
 
   /** Updates the agreed time and this node's condition. `own` is the offset of this node's wall clock. */
@@ -123,6 +127,7 @@ export class AgreedClock implements AgreedTime {
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
     if (isReplaying) this.#compared = null
     const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
+    if (agreed !== null && this.#agreed !== null) this.#logStep(now + this.#agreed, now + agreed)
     if (agreed !== null || quorum > this.#quorum) {
       this.#agreed = agreed
       this.#quorum = quorum
@@ -138,6 +143,15 @@ export class AgreedClock implements AgreedTime {
       samples.some(({ low, high }) => Math.max(low - own, own - high) > maxClockErrorMs)
     )
       this.#setCondition('disputed')
+  }
+
+  #logStep(from: number, to: number): void {
+    const stepMs = Math.round(to - from)
+    if (Math.abs(stepMs) <= largeStepMs) return
+    this.#hasLoggedStep = true
+    const step = `${stepMs > 0 ? 'forward' : 'back'} from ${new Date(from).toJSON()} to ${new Date(to).toJSON()}`
+    const message = `the clocks of a majority of the voters have stepped ${step}; timestamps and jobs follow them`
+    this.#options.log('warn', message, { stepMs })
   }
 
   #setCondition(condition: 'right' | 'wrong' | 'disputed'): void {

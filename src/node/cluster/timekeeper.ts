@@ -3,7 +3,7 @@
  *
  * Elapsed time continues from the last applied command by this node's monotonic clock. That command was stamped before
  * this node applied it, so elapsed time can fall behind real time, but never runs ahead of it. The timestamp follows the
- * agreed wall time.
+ * agreed wall time, also backward. Without one, it continues from the last command as elapsed time does.
  */
 
 import type { LogIndex, Term } from '../../core/types.ts'
@@ -17,9 +17,6 @@ interface Parts {
   readonly agreedTime: AgreedTime
   readonly reports: Pick<Reports, 'provide' | 'onReceived'>
 }
-
-/** The speed of a timestamp that is ahead of the agreed time. If it stood still, nothing that is based on it would expire. */
-const slewRate = 0.99
 
 export class Timekeeper {
   readonly #options: Config<'clock'>
@@ -59,6 +56,7 @@ export class Timekeeper {
 
   /** Returns the time for entries that this node appends now. It must have applied an entry of `term`, which it leads. */
   stamp(term: Term): ClusterTime {
+    if (term !== this.#stampedTerm) this.#parts.agreedTime.checkLastCommand(this.#currentBase().timestamp)
     this.#base = this.#read()
     this.#stampedTerm = term
     return this.#base
@@ -78,15 +76,13 @@ export class Timekeeper {
   }
 
   #read(): ClusterTime & { readonly at: number } {
-    const { agreedTime } = this.#parts
+    const { clock } = this.#options
     const base = this.#currentBase()
-    const agreed = agreedTime.now()
-    const at = this.#options.clock.now()
+    const agreed = this.#parts.agreedTime.now()
+    const at = clock.now()
     const passedMs = at - base.at
-    let timestamp = base.timestamp + passedMs
-    if (agreed !== null) timestamp = Math.max(agreed, base.timestamp + slewRate * passedMs)
-    // The first command has nothing to continue from. An early timestamp is corrected at once, and a late one is not.
-    else if (base.timestamp === 0) timestamp = agreedTime.earliest()
+    // The first command has nothing to continue from.
+    const timestamp = agreed ?? (base.timestamp === 0 ? clock.wallTime() : base.timestamp + passedMs)
     return { timestamp, elapsed: base.elapsed + passedMs, at }
   }
 

@@ -85,8 +85,6 @@ export async function restoreBackup(
     revoked,
     voterCount: state.membership.voterCount,
   }
-  // This is the only way back for a timestamp that a majority of wrong clocks has moved into the future.
-  state.timestamp = 0
   async function* snapshot(): AsyncGenerator<Uint8Array> {
     yield* encodeHeader(state)
     yield* reader.rest()

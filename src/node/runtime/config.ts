@@ -83,8 +83,8 @@ export interface AgreedTime {
   now(): number | null
   /** Returns whether there has been an agreement, or callers have waited long enough for one. Asks the voters if not. */
   isReady(): boolean
-  /** Returns the earliest time that any known clock shows. */
-  earliest(): number
+  /** Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before this process started. */
+  checkLastCommand(timestamp: number): void
 }
 
 /** The parts of log and error messages that depend on what the node is used for. */

@@ -551,7 +551,7 @@ export class Applier {
       )
     }
     if (envelopes.some(({ operation }) => hasTime(operation))) {
-      state.timestamp = Math.max(state.timestamp, timestampOf(data))
+      state.timestamp = timestampOf(data)
       state.elapsed = Math.max(state.elapsed, elapsedOf(data))
       this.#hasUnpublishedTime = true
     }

@@ -19,7 +19,7 @@ export class SystemState {
   term: Term = 0
   /** Each command takes the next revision, even if it is not executed. So do migrations, and opening or closing a session. */
   revision: Revision = 0
-  /** The time of the last applied command. The timestamp is 0 before the first one, and after a restore. */
+  /** The time of the last applied command. The timestamp is 0 before the first one. */
   timestamp = 0
   elapsed = 0
   membership: Membership = emptyMembership

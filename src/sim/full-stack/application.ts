@@ -48,6 +48,8 @@ export interface Application {
     | null
   /** In the previous release, throws RefusedError for a command that only the next one would propose. */
   readonly assertKnown?: (command: Uint8Array) => void
+  /** Checks the liveness of the application after the faults, on one member of a healed cluster or group. */
+  readonly checkRecovery?: (machine: Machine) => Promise<void>
 }
 
 /** Applies a command. A negative id stands for a migration, which the checkers treat like any other change of the state. */

@@ -1,6 +1,6 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
-import type { ConfState, EntryId, Term } from '../../core/types.ts'
+import type { ConfState, EntryId, LogIndex, Term } from '../../core/types.ts'
 import type { ApplyContext } from '../../node/api/state-machine.ts'
 import { maxClockErrorMs } from '../../node/cluster/agreed-clock.ts'
 import type { Clock } from '../../node/util/clock.ts'
@@ -46,9 +46,22 @@ export class Clocks {
   #smallestQuorum = Infinity
   #hasUncheckedStart = false
   #faultsEndedAt = Infinity
+  #hasSteppedBack = false
 
   constructor(world: World) {
     this.#world = world
+  }
+
+  /** Whether a timestamp has decreased by more than the clocks of a correct majority differ. */
+  get hasSteppedBack(): boolean {
+    return this.#hasSteppedBack
+  }
+
+  /** The time from which every timestamp must be current. It never comes with skewed clocks, which need not agree. */
+  get correctFrom(): number {
+    const { faults, node } = this.#world.config
+    // The readings of the wrong clocks must have expired.
+    return faults.skew > 0 ? Infinity : this.#faultsEndedAt + 4 * node.electionTimeoutMs
   }
 
   offsetOf(computer: number): number {
@@ -81,21 +94,30 @@ export class Clocks {
     if (voters.length > 0) this.#smallestQuorum = Math.min(this.#smallestQuorum, (voters.length >> 1) + 1)
   }
 
-  /** As documented, a leader that has no earlier command and cannot reach any correct clock has to trust its own. */
-  firstCommand(timestamp: number): void {
-    const { faults, time } = this.#world
-    if (faults.isActive && this.#everWrong.size > 0 && timestamp - wallEpoch > time.now)
-      this.#hasUncheckedStart = true
+  /** Checks the timestamp of a new command against that of the previous one, if there is one. */
+  stamped(index: LogIndex, timestamp: number, previous: number | undefined): void {
+    const world = this.#world
+    const { now } = world.time
+    if (previous === undefined) {
+      // As documented, a leader that has no earlier command and no agreement has to trust its own clock.
+      this.#hasUncheckedStart ||= this.#everWrong.size > 0 && timestamp - wallEpoch > now
+    } else if (previous - timestamp > 2 * this.#errorMs(now)) {
+      if (this.#isMajorityCorrect)
+        world.violated(
+          'Timestamps',
+          `the timestamp decreased by ${previous - timestamp} ms at index ${index}`,
+        )
+      this.#hasSteppedBack = true
+      world.cover('timestamp followed the clocks backward')
+    }
   }
 
   /** Checks the time of a command whose call began at `startedAt` and has just completed. `log` identifies its cluster. */
   check(log: object, { index, term, timestamp, elapsed }: ApplyContext & EntryId, startedAt: number): void {
     const world = this.#world
-    const { skew, slowApply } = world.config.faults
     const endedAt = world.time.now
-    const drift = skew / 100
-    // Times are rounded, and a process that is blocked in `apply` is ahead of the simulated time.
-    const slackMs = 2 + (slowApply > 0 ? 4 * (slowApply + 4) : 0)
+    const drift = world.config.faults.skew / 100
+    const slackMs = this.#slackMs
     const fail = (invariant: 'Timestamps' | 'ElapsedTime', problem: string): never =>
       world.violated(
         invariant,
@@ -103,16 +125,14 @@ export class Clocks {
       )
 
     const time = timestamp - wallEpoch
-    const isWrong = this.#everWrong.size > 0
-    const errorMs =
-      slackMs + (isWrong ? maxClockErrorMs : 0) + (skew > 0 ? maxSkewMs + 2 * drift * endedAt : 0)
-    if (this.#everWrong.size < this.#smallestQuorum && !this.#hasUncheckedStart) {
-      if (time > endedAt + errorMs) fail('Timestamps', `has the timestamp ${time} ms`)
+    if (this.#isMajorityCorrect) {
+      if (time > endedAt + this.#errorMs(endedAt)) fail('Timestamps', `has the timestamp ${time} ms`)
       if (this.#offsets.size > 0) world.cover('timestamp checked despite a wrong clock')
-    } else if (time > endedAt + yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
-    // Without an agreement the timestamp may be behind. Skewed clocks need not ever agree.
-    if (skew === 0 && startedAt > this.#faultsEndedAt + 4 * world.config.node.electionTimeoutMs) {
-      if (time < startedAt - slackMs) fail('Timestamps', `has the timestamp ${time} ms`)
+    } else if (Math.abs(time) > yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
+    // Until then, there may be no agreement, and the timestamp may continue from an old command.
+    if (startedAt > this.correctFrom) {
+      if (time < startedAt - slackMs || time > endedAt + slackMs)
+        fail('Timestamps', `has the timestamp ${time} ms`)
       world.cover('timestamp is current after the faults')
     }
 
@@ -127,6 +147,23 @@ export class Clocks {
       if (lostMs > slackMs) fail('ElapsedTime', `has lost ${lostMs} ms since an earlier command of its term`)
     }
     progress.latest.set(term, { elapsed, endedAt })
+  }
+
+  get #isMajorityCorrect(): boolean {
+    return this.#everWrong.size < this.#smallestQuorum && !this.#hasUncheckedStart
+  }
+
+  /** Times are rounded, and a process that is blocked in `apply` is ahead of the simulated time. */
+  get #slackMs(): number {
+    const { slowApply } = this.#world.config.faults
+    return 2 + (slowApply > 0 ? 4 * (slowApply + 4) : 0)
+  }
+
+  /** Returns the most by which the time of a correct majority can differ from the true time `now`. */
+  #errorMs(now: number): number {
+    const drift = this.#world.config.faults.skew / 100
+    const wrongMs = this.#everWrong.size > 0 ? maxClockErrorMs : 0
+    return this.#slackMs + wrongMs + (drift > 0 ? maxSkewMs + 2 * drift * now : 0)
   }
 
   #set({ number, process }: Computer, offsetMs: number): void {

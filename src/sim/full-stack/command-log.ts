@@ -69,8 +69,6 @@ export class CommandLog {
   readonly #queries = new Map<number, ServedQuery[]>()
   #nextComparedPosition = 0
   #checkedPosition = 0
-  /** The position of the backup from which the cluster was restored. The timestamp may decrease there. */
-  #timeResetAt = 0
   /** The highest position that a completed call has observed. */
   observed = 0
 
@@ -85,9 +83,8 @@ export class CommandLog {
   }
 
   /** Starts this log with the commands of `parent` whose entries it contains. */
-  inherit(parent: CommandLog, contains: (entry: EntryId) => boolean, resetsTime = false): void {
+  inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
     this.#commands = parent.#commands.filter(contains)
-    if (resetsTime) this.#timeResetAt = this.#commands.length
     for (const [i, { id }] of this.#commands.entries())
       if (!this.#positions.has(id)) this.#positions.set(id, i + 1)
     for (const id of parent.keyed) this.keyed.add(id)
@@ -107,7 +104,6 @@ export class CommandLog {
   /** Checks that a replica at `position` may apply a command next. */
   willApply(node: number, position: number, { id }: TaggedCommand, context: EntryContext): void {
     const { index, revision, timestamp } = context
-    if (position === 0) this.#world.clocks.firstCommand(timestamp)
     const known = this.#commands[position]
     if (known !== undefined) {
       if (known.id === id && known.index === index) {
@@ -130,11 +126,7 @@ export class CommandLog {
         `command #${id} has the revision ${revision}, after ${previous?.revision}`,
       )
     this.#world.identifiers.applied(revision, index)
-    if (previous !== undefined && position !== this.#timeResetAt && !(timestamp >= previous.timestamp))
-      this.#world.violated(
-        'Timestamps',
-        `the timestamp decreased from ${previous.timestamp} at index ${previous.index} to ${timestamp} at index ${index}`,
-      )
+    this.#world.clocks.stamped(index, timestamp, previous?.timestamp)
     const earlier = this.#commands[(this.#positions.get(id) ?? 0) - 1]
     if (earlier !== undefined && !this.keyed.has(id))
       this.#world.violated(

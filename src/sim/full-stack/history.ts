@@ -104,7 +104,7 @@ export class History {
   restore(parent: History, index: LogIndex, position: EntryId): void {
     this.#ledger.skipTo(position.index, position.term)
     const contains = (entry: EntryId): boolean => entry.index <= index
-    this.commands.inherit(parent.commands, contains, true)
+    this.commands.inherit(parent.commands, contains)
     this.system.inherit(parent.system, contains)
     this.#world.cover('group created from a backup')
   }

@@ -140,6 +140,10 @@ export class ObservedMachine {
     }
   }
 
+  async checkRecovery(): Promise<void> {
+    await this.#app.checkRecovery?.(this.#machine)
+  }
+
   /** The number of applied commands, without those of an open transaction. */
   get committedPosition(): number {
     return this.#begunAt ?? this.#position

@@ -43,6 +43,8 @@ export const commonCoverage: readonly string[] = [
   'snapshot installed',
   'system state reloaded',
   'timestamp checked despite a wrong clock',
+  'timestamp followed a majority of wrong clocks',
+  'timestamp followed the clocks backward',
   'timestamp is current after the faults',
   'torn write dropped',
 ]

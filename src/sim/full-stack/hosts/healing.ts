@@ -59,6 +59,7 @@ export class Healing {
     await this.#ensureGroup()
     await this.#checkSilence()
     await this.#serveAll()
+    await Promise.all(groups.active.map(async ({ running }) => running[0]?.machine.checkRecovery()))
     await this.#delayFollower()
     await this.#replaceLeader()
     // These steps take several seconds each.

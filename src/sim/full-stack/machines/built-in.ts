@@ -9,14 +9,15 @@ import { defineMachine } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { mix } from '../../env/rng.ts'
-import type { VirtualClock } from '../../env/virtual-clock.ts'
-import type { Application } from '../application.ts'
+import { type VirtualClock, wallEpoch } from '../../env/virtual-clock.ts'
+import type { Application, Machine } from '../application.ts'
 import type { World } from '../world.ts'
 import { toStateMachineOptions } from './options.ts'
-import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
+import type { MemberProcess, SimulatedMachines, SimulatedMember } from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
+  'job resumed after the time was set back',
   'lock granted after a holder was lost',
   'slot repeated',
   'watcher fell behind the history',
@@ -83,6 +84,7 @@ export function machinesApplication(seed: number): Application {
     ...application,
     check: null,
     model: null,
+    checkRecovery: checkJobResumes,
     codecs,
     previous: { stateMachine, state, codecs, isOptional: true },
   }
@@ -199,7 +201,9 @@ async function runJob(
     const last = await machines.slots.record(run.slot)
     if (last !== null && run.slot <= last) world.cover('slot repeated')
     const next = last === null ? first : last + slotMs
-    if (run.slot > next) world.violated('NoLostSlot', `the slot ${run.slot} ran before the slot ${next}`)
+    // A job that was rewound may return to the time at which it was first scheduled, which no recorded slot shows.
+    if (run.slot > next && !world.clocks.hasSteppedBack)
+      world.violated('NoLostSlot', `the slot ${run.slot} ran before the slot ${next}`)
   }
   while (!signal.aborted) {
     const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, job)
@@ -208,4 +212,34 @@ async function runJob(
     signal.removeEventListener('abort', cancel)
     cancel()
   }
+}
+
+/** Once the clocks are correct again, the job must neither wait for a wrong date nor repeat the slots since one. */
+async function checkJobResumes(machine: Machine): Promise<void> {
+  const { attached, machines } = machine as unknown as SimulatedMachines
+  if (attached === null) throw new Error('Cannot check the job on a node that has not started')
+  const { world, fireTimers } = attached
+  const { time, clocks } = world
+  if (world.config.faults.clockJump === 0 || clocks.correctFrom === Infinity) return
+  await world.sleep(Math.max(0, clocks.correctFrom - time.now))
+  const { jobs, slots } = machines as Member['machines']
+  const isInRun = (slot: number | null): boolean =>
+    slot !== null && slot >= wallEpoch && slot <= wallEpoch + time.now + slotMs
+  let hasResumed = false
+  const cancel = jobs.schedule('job', { everyMs: slotMs, ttlMs }, async ({ slot }) => {
+    const last = await slots.record(slot)
+    // A job that has never run at the true time cannot tell the slots since a wrong date from those of an outage.
+    hasResumed ||= isInRun(slot) || (slot < wallEpoch && !isInRun(last))
+  })
+  const resumes = async (): Promise<boolean> => {
+    // The lease of a holder that has crashed must expire.
+    await fireTimers().catch((error: unknown) => {
+      if (!isTemporary(error)) throw error
+    })
+    return hasResumed
+  }
+  if (!(await world.retry(resumes)))
+    world.violated('Liveness', 'the job does not resume at the true time after the faults')
+  cancel()
+  if (clocks.hasSteppedBack) world.cover('job resumed after the time was set back')
 }

@@ -1,7 +1,7 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
 import { argumentError } from '../../../core/errors.ts'
-import type { MachineCall, MachineHandle } from '../../../machines/call.ts'
+import { fireTimers, type MachineCall, type MachineHandle } from '../../../machines/call.ts'
 import { createClient } from '../../../machines/client.ts'
 import type { MachineClients, Machines } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
@@ -74,6 +74,8 @@ const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 export class SimulatedMachines extends MachineSet {
   readonly #machines: Machines
   readonly #onNodeStarted: OnNodeStarted | undefined
+  /** Set once the node has started. After the faults, timers fire only through `fireTimers`. */
+  attached: { readonly world: World; readonly fireTimers: () => Promise<unknown> } | null = null
 
   constructor(machines: Machines, onNodeStarted?: OnNodeStarted) {
     super(machines)
@@ -133,6 +135,7 @@ export class SimulatedMachines extends MachineSet {
       lifecycle,
       stopHooks,
     })
+    this.attached = { world, fireTimers: () => handle.propose(fireTimers) }
     if (signal.aborted) return
     const member = {
       machines: this.machines as MachineClients<Machines>,

@@ -45,6 +45,7 @@ export class Healing {
     await this.#awaitAutopilot(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
+    await this.#membersOf(history)[0]?.running?.machine.checkRecovery()
     await this.#replaceVoters(history)
     await this.#growAndEvict(history)
     await this.#checkLeaderTask(history)

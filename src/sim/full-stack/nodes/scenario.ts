@@ -46,7 +46,6 @@ export const requiredCoverage: readonly string[] = [
   'separate cluster bootstrapped',
   'switched off after its removal',
   'three voters became five',
-  'timestamp followed a majority of wrong clocks',
   'voter exchanged',
   'voters replaced without the operator',
   'wiped node is a member under its name',
