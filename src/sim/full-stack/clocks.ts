@@ -46,6 +46,8 @@ export class Clocks {
   #smallestQuorum = Infinity
   #hasUncheckedStart = false
   #faultsEndedAt = Infinity
+  /** When the first command after the faults was applied. */
+  #resumedAt = Infinity
   #hasSteppedBack = false
 
   constructor(world: World) {
@@ -57,11 +59,12 @@ export class Clocks {
     return this.#hasSteppedBack
   }
 
-  /** The time from which every timestamp must be current. It never comes with skewed clocks, which need not agree. */
-  get correctFrom(): number {
+  /** Whether a command that is proposed at `time` must have a current timestamp. Skewed clocks need not ever agree. */
+  isCorrectAt(time: number): boolean {
     const { faults, node } = this.#world.config
-    // The readings of the wrong clocks must have expired.
-    return faults.skew > 0 ? Infinity : this.#faultsEndedAt + 4 * node.electionTimeoutMs
+    // The voters replace an agreement on a wrong time only once a quorum of them is in contact again.
+    const since = this.#everWrong.size > 0 ? this.#resumedAt : this.#faultsEndedAt
+    return faults.skew === 0 && time > since + 4 * node.electionTimeoutMs
   }
 
   offsetOf(computer: number): number {
@@ -98,6 +101,7 @@ export class Clocks {
   stamped(index: LogIndex, timestamp: number, previous: number | undefined): void {
     const world = this.#world
     const { now } = world.time
+    if (now > this.#faultsEndedAt) this.#resumedAt = Math.min(this.#resumedAt, now)
     if (previous === undefined) {
       // As documented, a leader that has no earlier command and no agreement has to trust its own clock.
       this.#hasUncheckedStart ||= this.#everWrong.size > 0 && timestamp - wallEpoch > now
@@ -130,7 +134,7 @@ export class Clocks {
       if (this.#offsets.size > 0) world.cover('timestamp checked despite a wrong clock')
     } else if (Math.abs(time) > yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
     // Until then, there may be no agreement, and the timestamp may continue from an old command.
-    if (startedAt > this.correctFrom) {
+    if (this.isCorrectAt(startedAt)) {
       if (time < startedAt - slackMs || time > endedAt + slackMs)
         fail('Timestamps', `has the timestamp ${time} ms`)
       world.cover('timestamp is current after the faults')

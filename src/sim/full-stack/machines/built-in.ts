@@ -220,14 +220,14 @@ async function checkJobResumes(machine: Machine): Promise<void> {
   if (attached === null) throw new Error('Cannot check the job on a node that has not started')
   const { world, fireTimers } = attached
   const { time, clocks } = world
-  if (world.config.faults.clockJump === 0 || clocks.correctFrom === Infinity) return
-  await world.sleep(Math.max(0, clocks.correctFrom - time.now))
+  if (world.config.faults.clockJump === 0 || world.config.faults.skew > 0) return
   const { jobs, slots } = machines as Member['machines']
   const isInRun = (slot: number | null): boolean =>
     slot !== null && slot >= wallEpoch && slot <= wallEpoch + time.now + slotMs
   let hasResumed = false
   const cancel = jobs.schedule('job', { everyMs: slotMs, ttlMs }, async ({ slot }) => {
     const last = await slots.record(slot)
+    if (!clocks.isCorrectAt(time.now)) return
     // A job that has never run at the true time cannot tell the slots since a wrong date from those of an outage.
     hasResumed ||= isInRun(slot) || (slot < wallEpoch && !isInRun(last))
   })
