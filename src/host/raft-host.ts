@@ -315,9 +315,14 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     return this.#lifecycle.isStopping ? 'stopped' : this.#parts.member.view.health
   }
 
-  /** Describes all hosts, like {@link RaftNode.clusterStatus}. `failureTolerance` is that of the catalog. */
+  /**
+   * Describes all hosts, like {@link RaftNode.clusterStatus}. `failureTolerance` and `voterCount` are those of the catalog.
+   * `toleratesZoneLoss` is true only if it holds for the catalog and for every group.
+   */
   clusterStatus(): ClusterStatus {
-    return this.#parts.member.clusterStatus()
+    const { member, health } = this.#parts
+    const status = member.clusterStatus()
+    return { ...status, toleratesZoneLoss: status.toleratesZoneLoss && health.toleratesZoneLoss() }
   }
 
   /**
