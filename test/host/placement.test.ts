@@ -124,7 +124,7 @@ describe('leave', () => {
 
   hostTest('the last copy is reported at the deadline', async (cluster) => {
     const [a, b, c] = await cluster.bootstrap(groupNames(2))
-    for (const host of [b, c]) track(host.leave({ timeoutMs: 20_000 }))
+    for (const host of [b, c]) track(host.leave())
     await expect(a.leave({ timeoutMs: 20_000 })).rejects.toMatchObject({
       reason: 'no-spare-host',
       message: expect.stringContaining(
