@@ -211,7 +211,8 @@ export class Client {
             !views.some(({ name }) => name === member.name),
         )
         .map(({ name }) => name)
-      if (unconfirmed.length === 0 || elapsedMs >= confirmTimeoutMs) return { ...survey, unconfirmed }
+      if (unconfirmed.length === 0 || elapsedMs >= Math.min(confirmTimeoutMs, this.#timeoutMs ?? Infinity))
+        return { ...survey, unconfirmed }
       await sleep(500, null, { signal: this.#signal })
     }
   }

@@ -24,6 +24,13 @@ export interface Diagnosis {
   readonly findings: readonly Finding[]
 }
 
+/** A member that has created the cluster alone has no peers in its options, and would create another. */
+const startEmpty = 'with an empty directory, and with a running member in `join`'
+const addAgain = `Stop it. To add it again, start it ${startEmpty}.`
+/** A local backup asks only the first endpoint, which may be down or have no replica of the group. */
+const saveGroups =
+  'save each group with `quorate group backup GROUP FILE --local --endpoints ADDRESS`, where ADDRESS is that of a host with a replica'
+
 const healthFindings: Readonly<Partial<Record<Health, Finding>>> = {
   starting: {
     problem: 'is starting or catching up',
@@ -50,8 +57,7 @@ const healthFindings: Readonly<Partial<Record<Health, Finding>>> = {
 const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated']>, Finding>> = {
   'no-quorum': {
     problem: 'without a quorum',
-    nextStep:
-      'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local`, and then run `quorate group delete` and `quorate group restore`.',
+    nextStep: `Start their hosts again. If those are lost, ${saveGroups}. Then run \`quorate group delete GROUP\` and \`quorate group restore GROUP FILE\`.`,
   },
   'no-spare-host': {
     problem: 'with a missing replica and no host for another',
@@ -93,8 +99,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   if (diverged.length > 0)
     findings.unshift({
       problem: `The replicas' states have diverged, according to ${diverged.join(', ')}.`,
-      nextStep:
-        'Their logs name the member that differs. Make `apply` deterministic, and start that member with an empty directory. A restart clears this report.',
+      nextStep: `Their logs name the member that differs. Make \`apply\` deterministic, and start that member ${startEmpty}. Then restart the others one at a time, which clears this report.`,
     })
   const failing = own.filter(({ snapshotFailures }) => snapshotFailures > 0).map(({ name }) => name)
   if (failing.length > 0)
@@ -106,7 +111,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     if (health === 'removed')
       findings.push({
         problem: `${name} has been removed, but is still running.`,
-        nextStep: 'Stop it. To add it again, start it with an empty directory.',
+        nextStep: addAgain,
       })
   if (conflicts.length > 0) return { verdict: 'split', members, findings }
   if (best.leader === null) return { verdict: 'unavailable', members, findings }
@@ -146,7 +151,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
     const recovery =
       best.groups === null
         ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
-        : 'save each group with `quorate group backup GROUP FILE --local`, stop all hosts, start them with empty directories, and run `quorate group restore GROUP FILE`'
+        : `${saveGroups}. Then stop all hosts, start them with empty directories, and run \`quorate group restore GROUP FILE\``
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,
@@ -262,7 +267,7 @@ function ofVersions({ version, blockedBy, members }: Reached): Finding[] {
   return [
     {
       problem: `Version ${newest} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
-      nextStep: 'Upgrade them one at a time. Remove any that is gone for good.',
+      nextStep: 'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
     },
   ]
 }

@@ -1,0 +1,175 @@
+/** Members with faults that a test can switch, and an operator who follows the advice of `quorate status`. */
+
+import { rmSync } from 'node:fs'
+import type { Transport, TransportMessage } from 'quorate'
+import { expect, onTestFinished, vi } from 'vitest'
+import { systemClock } from '../../src/node/util/clock.ts'
+import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
+import {
+  counter,
+  freeAddress,
+  type Host,
+  interceptInput,
+  Member,
+  type Node,
+  type Options,
+} from '../server/nodes.ts'
+import { runCommand } from '../support/command.ts'
+
+type Instance<Kind> = Kind extends 'host' ? Host : Node
+
+/** Holds up operations while it is closed. */
+class Gate {
+  #opened: Promise<void> | null = null
+  open = (): void => {}
+
+  close(): void {
+    this.#opened = new Promise((resolve) => {
+      this.open = () => {
+        this.#opened = null
+        resolve()
+      }
+    })
+    onTestFinished(() => this.open())
+  }
+
+  pass<Result>(operation: () => Result): Result | Promise<Result> {
+    return this.#opened === null ? operation() : this.#opened.then(operation)
+  }
+}
+
+/** The machine of one member. Its faults outlive restarts. */
+class Machine<Kind extends 'node' | 'host'> {
+  instance!: Instance<Kind>
+  readonly disk = new Gate()
+  readonly apply = new Gate()
+  readonly restore = new Gate()
+  drops = (_: TransportMessage): boolean => false
+  canSendRequests = true
+  clockErrorMs = 0
+  readonly member: Member
+  readonly #kind: Kind
+
+  constructor(kind: Kind, member: Member) {
+    this.#kind = kind
+    this.member = member
+  }
+
+  async start(options: object = {}): Promise<Instance<Kind>> {
+    const stateMachine = () => {
+      const machine = counter()
+      return {
+        ...machine,
+        apply: (...args: Parameters<typeof machine.apply>) => this.apply.pass(() => machine.apply(...args)),
+        restore: (...args: [never, never]) => this.restore.pass(() => machine.restore(...args)),
+      }
+    }
+    const call: typeof nodeFileSystem.call = (...args) =>
+      void this.disk.pass(() => nodeFileSystem.call(...args))
+    const all = {
+      stateMachine: this.#kind === 'host' ? stateMachine : stateMachine(),
+      clock: { ...systemClock, wallTime: () => Date.now() + this.clockErrorMs },
+      wal: { segmentSize: 65_536, fileSystem: { ...nodeFileSystem, call } },
+      transport: (tcp: Transport) => this.#intercept(tcp),
+      ...options,
+    } as never
+    this.instance = (await (this.#kind === 'host'
+      ? this.member.openHost(all)
+      : this.member.open(all))) as never
+    return this.instance
+  }
+
+  stop(): Promise<void> {
+    return this.instance.stop({ transfer: false, timeoutMs: 0 })
+  }
+
+  async restart(options: object = {}): Promise<void> {
+    await this.stop()
+    await this.start(options)
+  }
+
+  emptyDirectory(): void {
+    rmSync(this.member.directory, { recursive: true })
+  }
+
+  #intercept(tcp: Transport): Transport {
+    const request = tcp.request!.bind(tcp)
+    tcp.request = (...args) =>
+      this.canSendRequests ? request(...args) : Promise.reject(new Error('blocked'))
+    return interceptInput(tcp, (message) => this.drops(message))
+  }
+}
+
+export class Deployment<Kind extends 'node' | 'host'> {
+  /** The operator's `QUORATE_ENDPOINTS`. */
+  endpoints: string[] = []
+  readonly #kind: Kind
+  readonly #options: Partial<Options>
+  #advice = ''
+
+  constructor(kind: Kind, options: Partial<Options> = {}) {
+    this.#kind = kind
+    this.#options = { electionTimeoutMs: 250, ...options }
+  }
+
+  /** Creates initial members without starting them. */
+  async plan<const Names extends readonly string[]>(...names: Names) {
+    const members: Record<string, string> = {}
+    for (const name of names) members[name] = await freeAddress()
+    this.endpoints = Object.values(members)
+    const machines = await Promise.all(names.map((name) => this.#create(name, { members })))
+    return machines as { [Index in keyof Names]: Machine<Kind> }
+  }
+
+  /** Starts initial members, and waits until the cluster is healthy. */
+  async bootstrap<const Names extends readonly string[]>(...names: Names) {
+    const machines = await this.plan(...names)
+    await Promise.all(machines.map((machine) => machine.start()))
+    await this.untilHealthy()
+    return machines
+  }
+
+  async join(name: string, options: Partial<Options> = {}): Promise<Machine<Kind>> {
+    const machine = await this.#create(name, { join: this.endpoints, ...options })
+    await machine.start()
+    return machine
+  }
+
+  async #create(name: string, options: Partial<Options>): Promise<Machine<Kind>> {
+    return new Machine(this.#kind, await Member.create(name, { ...this.#options, ...options }))
+  }
+
+  /** Returns the output of a command, which must succeed unless it is `status`, in one line. */
+  async run(line: string, timeout = '30'): Promise<string> {
+    const env = { QUORATE_ENDPOINTS: this.endpoints.join(), QUORATE_TIMEOUT: timeout }
+    const { code, out, error } = await runCommand(line.split(' '), { env, typed: 'y\n' })
+    if (line !== 'status') expect(code, `${line}: ${error}`).toBe(0)
+    return (out + error).replaceAll(/\u001B\[\d*[mK]/g, '').replaceAll(/\s+/g, ' ') // oxlint-disable-line no-control-regex -- The output has colors.
+  }
+
+  /** Waits until `status` reports a problem with exactly this advice. */
+  async untilAdvice(problem: string, advice: string, timeout?: string): Promise<void> {
+    await vi.waitFor(async () => {
+      const out = await this.run('status', timeout)
+      expect(out).toContain(problem)
+      const printed = out.slice(out.indexOf(problem)).split(' Next: ')[1] ?? ''
+      expect(printed.slice(0, advice.length)).toBe(advice)
+      this.#advice = printed.slice(0, advice.length)
+    }, 30_000)
+  }
+
+  /** Runs the command in the latest advice that starts with `name`, with values for its uppercase placeholders. */
+  follow(name: string, values: Readonly<Record<string, string | string[]>> = {}): Promise<string> {
+    const line = new RegExp(`\`quorate (${name}[^\`]*)\``).exec(this.#advice)?.[1] ?? expect.unreachable(name)
+    return this.run(
+      line.replaceAll(/\b[A-Z]{2,}\b/g, (word) => {
+        const value = values[word]
+        return (Array.isArray(value) ? value.shift() : value) ?? expect.unreachable(word)
+      }),
+    )
+  }
+
+  untilHealthy(): Promise<void> {
+    return vi.waitFor(async () => expect(await this.run('status')).toMatch(/^HEALTHY/), 30_000)
+  }
+}

@@ -1,0 +1,256 @@
+/** Brings nodes into each situation that `quorate status` has advice for, and follows that advice. */
+
+import { join } from 'node:path'
+import { describe, expect, test, vi } from 'vitest'
+import { counter } from '../server/nodes.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+import { Deployment } from './deployment.ts'
+
+const checkAgain = 'Check again in a few seconds.'
+
+describe('a member that is not ready', () => {
+  async function withLearner() {
+    const cluster = new Deployment('node')
+    const [a] = await cluster.bootstrap('a')
+    const b = await cluster.join('b', { role: 'learner' })
+    await cluster.untilHealthy()
+    return { cluster, a, b }
+  }
+
+  test('becomes ready once it has caught up', async () => {
+    const { cluster, a, b } = await withLearner()
+    await b.stop()
+    await a.instance.propose(1)
+    b.drops = ({ type }) => type === 'MsgApp'
+    await b.start()
+    await cluster.untilAdvice('b is starting', 'Wait until it is ready. If that takes long, check its log.')
+    b.drops = () => false
+    await cluster.untilHealthy()
+  })
+
+  test('recovers with its network', async () => {
+    const { cluster, a, b } = await withLearner()
+    b.drops = () => true
+    await cluster.untilAdvice('b has just lost contact', checkAgain)
+    await cluster.untilAdvice('b cannot reach the leader', 'Check its network and its log.')
+    await vi.waitFor(() => expect(b.member.logs.warn.join()).toContain('cannot reach a majority'))
+    b.drops = () => false
+    await cluster.untilHealthy()
+
+    b.canSendRequests = false
+    await cluster.untilAdvice('b hears the leader', 'Check its outbound connections.')
+    b.canSendRequests = true
+    await cluster.untilHealthy()
+
+    b.drops = ({ type }) => type === 'MsgApp'
+    await a.instance.propose(1)
+    await cluster.untilAdvice('b is far behind', 'Check its CPU, disk and network.')
+    b.drops = () => false
+    await cluster.untilHealthy()
+  })
+
+  test('recovers with its disk, its state machine and its clock', async () => {
+    const { cluster, a, b } = await withLearner()
+    b.disk.close()
+    await a.instance.propose(1)
+    await cluster.untilAdvice('b is waiting for a write', 'Check that disk, or replace the machine.')
+    b.disk.open()
+    await cluster.untilHealthy()
+
+    b.apply.close()
+    await a.instance.propose(1)
+    await cluster.untilAdvice('b is waiting for its state', 'Check what `apply` waits for, or restart it.')
+    b.apply.open()
+    await cluster.untilHealthy()
+
+    b.clockErrorMs = 3_600_000
+    await cluster.untilAdvice('The clock of b', 'Correct it. The cluster follows the majority of the clocks.')
+    b.clockErrorMs = 0
+    await cluster.untilHealthy()
+  })
+
+  test('is started again, or removed, and added again', async () => {
+    const { cluster, a, b } = await withLearner()
+    // It takes four election timeouts until a stopped member counts as down.
+    await vi.waitFor(async () => {
+      await b.restart()
+      await cluster.untilHealthy()
+      await b.instance.stop()
+      const out = await cluster.run('status', '0.1')
+      expect(out).toContain('b has been stopped. Next: Start it again.')
+      expect(out).toContain(`have not heard from it recently. Next: ${checkAgain}`)
+    }, 30_000)
+    const advice = 'Start it again. If it is gone for good, run `quorate member remove b`.'
+    await cluster.untilAdvice('b has been down', advice)
+    await b.start()
+    await cluster.untilHealthy()
+
+    await b.stop()
+    await cluster.untilAdvice('b has been down', advice)
+    await cluster.follow('member remove')
+    await cluster.untilHealthy()
+
+    cluster.endpoints.push(b.member.address)
+    await b.start()
+    await cluster.untilAdvice(
+      'b has been removed',
+      'Stop it. To add it again, start it with an empty directory, and with a running member in `join`.',
+    )
+    await b.stop()
+    await cluster.untilHealthy()
+    b.emptyDirectory()
+    await b.start({ join: [a.member.address] })
+    await cluster.untilHealthy()
+    expect(a.instance.members()).toHaveLength(2)
+  })
+})
+
+test('a voter that is gone for good is replaced', async () => {
+  const cluster = new Deployment('node')
+  const [, , c] = await cluster.bootstrap('a', 'b', 'c')
+  await c.stop()
+  await cluster.untilAdvice(
+    'c has been down',
+    'Start it again. If it is gone for good, start a new member, and then run `quorate member remove c`.',
+  )
+  await cluster.join('d')
+  await cluster.follow('member remove')
+  await vi.waitFor(async () => expect(await cluster.run('status')).toMatch(/^HEALTHY.* of 1 voter/), 30_000)
+})
+
+test('a cluster gets a leader once its members run and reach each other', async () => {
+  const cluster = new Deployment('node')
+  const [a, b] = await cluster.plan('a', 'b')
+  await a.start()
+  await cluster.untilAdvice(
+    'a has not bootstrapped',
+    'Start the other members. If they are running, its log says what it waits for.',
+  )
+  await vi.waitFor(() => expect(a.member.logs.warn.join()).toContain('waiting for a majority'), 30_000)
+  await b.start()
+  await cluster.untilHealthy()
+
+  for (const machine of [a, b]) machine.drops = () => true
+  await cluster.untilAdvice('The members have no leader yet.', checkAgain)
+  await cluster.untilAdvice('have not elected', 'Check the network between them, their disks and their logs.')
+  for (const machine of [a, b]) machine.drops = () => false
+  await cluster.untilHealthy()
+})
+
+test('a lost quorum returns with its voters, or is recovered from a survivor', async () => {
+  const cluster = new Deployment('node')
+  const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
+  await a.instance.propose(7)
+  const advice =
+    'Start them again or restore their network; nothing is lost then. If their disks are gone for good, stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log.'
+  await Promise.all([b.stop(), c.stop()])
+  await cluster.untilAdvice('The quorum is lost', advice)
+  await Promise.all([b.start(), c.start()])
+  await cluster.untilHealthy()
+
+  await Promise.all([b.stop(), c.stop()])
+  await cluster.untilAdvice('The quorum is lost', advice)
+  await a.stop()
+  for (const command of ['inspect', 'recover'])
+    await cluster.follow(command, { DIRECTORY: a.member.directory })
+  expect(await (await a.start()).read(null)).toBe(7)
+  await cluster.untilHealthy()
+})
+
+test('of two clusters, the one that was not restored is stopped', async () => {
+  const cluster = new Deployment('node')
+  const [a] = await cluster.bootstrap('a')
+  const file = join(temporaryDirectory(), 'backup')
+  await cluster.run(`backup ${file}`)
+  const [z] = await cluster.plan('z')
+  await cluster.run(`restore ${file} ${z.member.directory} --name z`)
+  await z.start()
+  cluster.endpoints.push(a.member.address)
+  await cluster.untilAdvice(
+    'belong to different clusters',
+    'Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of z.',
+  )
+  await a.stop()
+  await cluster.untilHealthy()
+})
+
+test('a member whose state has diverged is replaced', async () => {
+  const cluster = new Deployment('node', { checksumIntervalMs: 100 })
+  const withChecksum = (error = 0) => {
+    const machine = counter()
+    const checksum = () => String(Number(machine.query?.(null, { version: 1 })) + error)
+    return { stateMachine: { ...machine, checksum } }
+  }
+  const [a, b, c] = await cluster.plan('a', 'b', 'c')
+  await Promise.all([a.start(withChecksum()), b.start(withChecksum()), c.start(withChecksum())])
+  await cluster.untilHealthy()
+  await c.restart(withChecksum(1))
+  await c.instance.propose(1)
+  await cluster.untilAdvice(
+    'have diverged, according to',
+    'Their logs name the member that differs. Make `apply` deterministic, and start that member with an empty directory, and with a running member in `join`. Then restart the others one at a time, which clears this report.',
+  )
+  await vi.waitFor(() => expect(a.member.logs.error.join()).toContain('differs from that of node c'), 30_000)
+  await c.stop()
+  c.emptyDirectory()
+  await c.start({ ...withChecksum(), join: [a.member.address] })
+  for (const machine of [a, b]) {
+    await vi.waitFor(() => expect(c.instance.clusterStatus().failureTolerance).toBe(1), 30_000)
+    await machine.restart(withChecksum())
+    await machine.instance.barrier()
+  }
+  await cluster.untilHealthy()
+})
+
+test('the report of failing snapshots ends with a backup', async () => {
+  const cluster = new Deployment('node')
+  const [a] = await cluster.plan('a')
+  const stateMachine = counter()
+  await (await a.start({ stateMachine })).propose(1)
+  const failure = vi.spyOn(stateMachine, 'snapshot').mockRejectedValue(new Error('not serializable'))
+  await expect(a.instance.backup().next()).rejects.toThrow('not serializable')
+  await cluster.untilAdvice(
+    'Snapshots fail on a',
+    'Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.',
+  )
+  expect(a.member.logs.warn.join()).toMatch(/could not take a snapshot.*not serializable/)
+  failure.mockRestore()
+  await cluster.run(`backup ${join(temporaryDirectory(), 'backup')}`)
+  await cluster.untilHealthy()
+})
+
+test('an upgrade is completed and activated', async () => {
+  const cluster = new Deployment('node')
+  const [a] = await cluster.bootstrap('a')
+  const b = await cluster.join('b', { role: 'learner' })
+  const c = await cluster.join('c', { role: 'learner' })
+  const upgraded = () => ({ stateMachine: { ...counter(), version: 2 }, holdVersion: 1 })
+  await c.stop()
+  await a.restart(upgraded())
+  await cluster.untilAdvice(
+    'until these members run it',
+    'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
+  )
+  await b.restart(upgraded())
+  await cluster.follow('member remove', { NAME: 'c' })
+  await cluster.untilAdvice(
+    'All members run version 2',
+    'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
+  )
+  await cluster.follow('activate')
+  await cluster.untilHealthy()
+  expect(a.instance.status().version).toBe(2)
+})
+
+test('a voter leaves once another member has taken over', async () => {
+  const cluster = new Deployment('node')
+  const [a] = await cluster.bootstrap('a')
+  await a.instance.propose(7)
+  const left = a.instance.leave()
+  await cluster.untilAdvice('no member that stays has a vote', 'Start another member before it stops.')
+  const b = await cluster.join('b')
+  await left
+  cluster.endpoints = [b.member.address]
+  await cluster.untilHealthy()
+  expect(await b.instance.read(null)).toBe(7)
+})
