@@ -299,7 +299,11 @@ export class GroupAdmin {
     for (const host of hosts.values()) host.load += this.#pendingLoad.get(host.name) ?? 0
     const target = isRestored || (self.state === 'serving' && !self.isLeaving) ? [self.name] : []
     const plan = planReplicas({ ...policy, target, replicas: [], failedOn: [], mayRetry: false }, hosts)
-    return plan.type === 'place' ? plan.hosts : [self.name]
+    if (plan.type !== 'place') return [self.name]
+    // The other replicas of a restored group are added by a move, which a host that is down would make fail.
+    return plan.hosts.filter(
+      (name) => !isRestored || name === self.name || hosts.get(name)?.state === 'serving',
+    )
   }
 
   #observe(): ObservedHosts {

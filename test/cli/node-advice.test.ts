@@ -254,3 +254,16 @@ test('a voter leaves once another member has taken over', async () => {
   await cluster.untilHealthy()
   expect(await b.instance.read(null)).toBe(7)
 })
+
+test('a member that is leaving stops once the leader has cleared it', async () => {
+  const cluster = new Deployment('node')
+  const [a] = await cluster.bootstrap('a')
+  const b = await cluster.join('b', { role: 'learner' })
+  await cluster.untilHealthy()
+  a.disk.close()
+  const left = b.instance.leave()
+  await cluster.untilAdvice('b is leaving.', 'Wait until that is complete.')
+  a.disk.open()
+  await left
+  await cluster.untilHealthy()
+})

@@ -3,6 +3,7 @@
  * entry and appends the result, and each node compares those results with its own.
  */
 
+import { isMember } from '../../core/conf-state.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
@@ -23,7 +24,7 @@ interface Parts {
   readonly events: EventQueue
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader'>
-  readonly applier: Pick<Applier, 'index' | 'revision' | 'checksum'>
+  readonly applier: Pick<Applier, 'index' | 'revision' | 'membership' | 'checksum'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly proposals: Pick<Proposals, 'propose'>
   readonly snapshots: { request(): void }
@@ -62,11 +63,13 @@ export class Checksums {
 
   /** Compares the reports in the batch that was just applied, and answers a request at its end. */
   applied({ checksumReports, needsChecksum }: AppliedBatch): void {
-    const { clock, checksumIntervalMs, stateMachine } = this.#options
+    const { id, clock, checksumIntervalMs, stateMachine } = this.#options
     const { tasks, applier } = this.#parts
     for (const report of checksumReports) this.#compare(report)
     if (needsChecksum) this.#checkedRevision = applier.revision
     if (!needsChecksum || applier.index <= this.#startIndex || stateMachine.checksum === undefined) return
+    // A new member replays the requests from before it joined. It would report the divergence of the member that it replaces.
+    if (!isMember(applier.membership.confState, id)) return
     this.#dueAt = clock.now() + checksumIntervalMs
     void tasks.spawn(this.#report(applier.index))
   }
