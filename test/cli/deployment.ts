@@ -61,7 +61,7 @@ class Machine<Kind extends 'node' | 'host'> {
       return {
         ...machine,
         apply: (...args: Parameters<typeof machine.apply>) => this.apply.pass(() => machine.apply(...args)),
-        restore: (...args: [never, never]) => this.restore.pass(() => machine.restore(...args)),
+        restore: (...args: [never, never]) => this.restore.pass(() => machine.restore?.(...args)),
       }
     }
     const call: typeof nodeFileSystem.call = (...args) =>
@@ -148,14 +148,24 @@ export class Deployment<Kind extends 'node' | 'host'> {
   }
 
   /** Waits until `status` reports a problem with exactly this advice. */
-  async untilAdvice(problem: string, advice: string, timeout?: string): Promise<void> {
+  async untilAdvice(problem: string, advice: string, waitMs = 30_000): Promise<void> {
     await vi.waitFor(async () => {
-      const out = await this.run('status', timeout)
+      const out = await this.run('status')
       expect(out).toContain(problem)
       const printed = out.slice(out.indexOf(problem)).split(' Next: ')[1] ?? ''
       expect(printed.slice(0, advice.length)).toBe(advice)
       this.#advice = printed.slice(0, advice.length)
-    }, 30_000)
+    }, waitMs)
+  }
+
+  /** Like `untilAdvice`, for a problem that lasts only briefly after `cause`. A busy machine may miss it, and need another try. */
+  async untilBriefAdvice(problem: string, advice: string, cause: (isOn: boolean) => void): Promise<void> {
+    await vi.waitFor(async () => {
+      cause(false)
+      await this.untilHealthy()
+      cause(true)
+      await this.untilAdvice(problem, advice, 5000)
+    }, 60_000)
   }
 
   /** Runs the command in the latest advice that starts with `name`, with values for its uppercase placeholders. */

@@ -30,8 +30,7 @@ describe('a member that is not ready', () => {
 
   test('recovers with its network', async () => {
     const { cluster, a, b } = await withLearner()
-    b.drops = () => true
-    await cluster.untilAdvice('b has just lost contact', checkAgain)
+    await cluster.untilBriefAdvice('b has just lost contact', checkAgain, (isOn) => (b.drops = () => isOn))
     await cluster.untilAdvice('b cannot reach the leader', 'Check its network and its log.')
     await vi.waitFor(() => expect(b.member.logs.warn.join()).toContain('cannot reach a majority'))
     b.drops = () => false
@@ -130,8 +129,9 @@ test('a cluster gets a leader once its members run and reach each other', async 
   await b.start()
   await cluster.untilHealthy()
 
-  for (const machine of [a, b]) machine.drops = () => true
-  await cluster.untilAdvice('The members have no leader yet.', checkAgain)
+  await cluster.untilBriefAdvice('The members have no leader yet.', checkAgain, (isOn) => {
+    for (const machine of [a, b]) machine.drops = () => isOn
+  })
   await cluster.untilAdvice('have not elected', 'Check the network between them, their disks and their logs.')
   for (const machine of [a, b]) machine.drops = () => false
   await cluster.untilHealthy()
