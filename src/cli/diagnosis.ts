@@ -31,7 +31,7 @@ const addAgain = `Stop it. To add it again, start it ${startEmpty}.`
 const saveGroups =
   'save each group with `quorate group backup GROUP FILE --local --endpoints ADDRESS`, where ADDRESS is that of a host with a replica'
 
-const healthFindings: Readonly<Partial<Record<Health, Finding>>> = {
+const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shut-out'>, Finding>> = {
   starting: {
     problem: 'is starting or catching up',
     nextStep: 'Wait until it is ready. If that takes long, check its log.',
@@ -189,11 +189,8 @@ function ofMember(
     ]
   }
   const findings: Finding[] = []
-  if (health !== 'ready' && health !== 'removed') {
-    const { problem, nextStep } = healthFindings[health] ?? {
-      problem: `is ${health}`,
-      nextStep: 'Check its log.',
-    }
+  if (health !== 'ready' && health !== 'removed' && health !== 'shut-out') {
+    const { problem, nextStep } = healthFindings[health]
     findings.push({ problem: `${name} ${problem}.`, nextStep })
   }
   if (isLeaving) {
