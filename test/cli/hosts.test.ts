@@ -33,7 +33,7 @@ test('lists, moves, saves, restores, drains and balances groups, through a host 
   const run = (line: string) => quorate(...line.split(' '), '--endpoints', members.c, '--timeout', '30')
   for (const name of ['g', 'h']) await a.createGroup(name, { hosts: ['a', 'b'] })
   await (await a.group('g')).propose(5)
-  await vi.waitFor(async () => expect((await run('status')).out).toMatch(/^HEALTHY[^]*2 groups/), 30_000)
+  await vi.waitFor(async () => expect((await run('status')).out).toMatch(/^HEALTHY[^]*2\sgroups/), 30_000)
 
   const file = join(temporaryDirectory(), 'g.backup')
   expect((await run(`backup ${file}`)).error).toContain('quorate group backup')
