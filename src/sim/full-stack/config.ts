@@ -55,6 +55,10 @@ export type FaultKind =
   | 'snapshot'
   | 'backup'
   | 'newAddress'
+  | 'scale'
+  | 'redeploy'
+  | 'deleteAll'
+  | 'zoneOutage'
   | 'machineDeath'
   | 'leave'
   | 'lateInitialMember'
@@ -149,6 +153,10 @@ const nodeSpecs = {
   failedMachine: occasional,
   machineDeath: occasional,
   leave: frequent,
+  scale: frequent,
+  redeploy: occasional,
+  deleteAll: occasional,
+  zoneOutage: occasional,
 
   /** Mean milliseconds by which some initial members start late. */
   lateInitialMember: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -216,6 +224,24 @@ const disruptiveKinds: readonly FaultKind[] = [
   'wrongBootstrap',
 ]
 
+/** The actions of the orchestrator that change many replicas. Only the runs that are dedicated to it have them. */
+const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
+
+/** The kinds despite which the recipes must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
+export const harmlessKinds: readonly FaultKind[] = [
+  ...orchestratorKinds,
+  'machineDeath',
+  'duplicate',
+  'replay',
+  'shortWrite',
+  'burst',
+  'readProbe',
+  'transfer',
+  'snapshot',
+  'backup',
+  'forgery',
+]
+
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
 const combinations: readonly (readonly FaultKind[])[] = [
   ['corruptLog', 'powerLossInRepair', 'wipeHost'],
@@ -244,6 +270,16 @@ type NodeSettings = Omit<
   'id' | 'stateMachine' | 'storage' | 'transport' | 'codecs'
 > & { readonly electionTimeoutMs: number }
 
+export interface OrchestratorSettings {
+  /** Whether a replica keeps its disk and calls `stop()` on SIGTERM. Otherwise it calls `leave()`. */
+  readonly isPersistent: boolean
+  /** The time from SIGTERM until the process is killed. */
+  readonly graceMs: number
+  readonly zones: readonly string[]
+  /** The number of times that the orchestrator acts after the healing. */
+  readonly rounds: number
+}
+
 /** Plain data that, together with the application, determines a run. */
 export interface Config extends NetworkConfig {
   readonly voters: number
@@ -269,6 +305,7 @@ export interface Config extends NetworkConfig {
   /** The limit of the transport. */
   readonly maxMessageBytes: number
   readonly limits: HostLimits
+  readonly orchestrator: OrchestratorSettings
   readonly node: NodeSettings
   readonly host: Pick<
     RaftHostOptions<never, never>,
@@ -298,10 +335,17 @@ export function randomConfig(
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
   const isBusy = sizes.below(40) === 0 && isBuiltIn
   const combination = combinations[sizes.fork('combination').below(3 * combinations.length)]
-  const isCalm = isBusy || combination !== undefined
+  const service = rng.fork('orchestrator')
+  const isOrchestrated =
+    service.below(3) === 0 && groups === 0 && !isBusy && !isLoadRun && combination === undefined
+  const isCalm = isBusy || isOrchestrated || combination !== undefined
   for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
   if (isBusy) faults.readProbe = 0
+  if (isOrchestrated && service.below(2) === 0)
+    for (const kind of faultKinds) if (!harmlessKinds.includes(kind)) faults[kind] = 0
+  for (const kind of orchestratorKinds)
+    faults[kind] = isOrchestrated && service.below(3) > 0 ? service.pick(faultSpecs[kind].rates) : 0
   // Hosts are lost only in runs without small groups, which should not be most runs.
   if (groups > 0 && faults.wipeHost === 0) faults.revocation = 0
   for (const kind of combination ?? []) faults[kind] = specs[kind]?.rates.at(-1) ?? 0
@@ -309,13 +353,15 @@ export function randomConfig(
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = rng.below(2) === 0 && faults.skew === 0
-  const heartbeatIntervalMs = rng.pick([50, 100, 100, 100, 100])
-  const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
+  // The replicas are in different regions.
+  const isDistant = isOrchestrated && service.below(2) === 0
+  const heartbeatIntervalMs = rng.pick(isDistant ? [100] : [50, 100, 100, 100, 100])
+  const electionTimeoutMs = heartbeatIntervalMs * rng.pick(isDistant ? [5] : [3, 3, 5])
   const fifo = rng.below(3) > 0 || isBusy
   const policy = rng.fork('autopilot')
-  const isNamed = policy.below(3) > 0 || combination === combinations[0]
-  const autopilot = policy.below(4) > 0 && {
-    voterTimeoutMs: electionTimeoutMs * policy.pick([1, 3, 10]),
+  const isNamed = policy.below(3) > 0 || isOrchestrated || combination === combinations[0]
+  const autopilot = (policy.below(4) > 0 || isOrchestrated) && {
+    voterTimeoutMs: electionTimeoutMs * policy.pick(isOrchestrated ? [3, 10, 40] : [1, 3, 10]),
     removalTimeoutMs: electionTimeoutMs * policy.pick([1, 4, 15, Infinity]),
   }
   const maxSizePerMsg = sizes.pick([isBusy ? 2_000 : 200, 2 ** 20])
@@ -340,14 +386,21 @@ export function randomConfig(
     segmentSize:
       (isBusy ? 8 : 1) * rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
     cacheSize: rng.pick([0, 3_000, 2 ** 25]),
-    minDelayMs: rng.pick([0, 1, 5]),
-    meanDelayMs: rng.pick([1, 2, 5, 10]),
+    minDelayMs: rng.pick(isDistant ? [15, 33] : [0, 1, 5]),
+    meanDelayMs: rng.pick(isDistant ? [2] : [1, 2, 5, 10]),
     fifo,
     linkCapacity: 1_000,
     maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
     limits: {
       ...randomLimits(rng.fork('limits'), isBuiltIn),
       ...(isBusy && { maxWindow: 64, maxBacklogCommands: 64 }),
+    },
+    orchestrator: {
+      isPersistent: service.below(5) < 2,
+      // The ratio of the defaults of Kubernetes and of a node.
+      graceMs: 30 * electionTimeoutMs,
+      zones: ['a', 'b', 'c'].slice(0, service.pick([0, 2, 3, 3, 3])),
+      rounds: isOrchestrated ? 4 : service.pick([0, 0, 2]),
     },
     node: {
       heartbeatIntervalMs,

@@ -61,18 +61,27 @@ export class History {
   }
 
   /** The latest configuration that any member has applied. */
+  get confState(): ConfState {
+    const initial = (): NodeId[] => this.cluster.initialMembers.map(({ id }) => id)
+    return (
+      this.#confState ?? {
+        voters: initial(),
+        votersOutgoing: [],
+        learners: [],
+        learnersNext: [],
+        autoLeave: false,
+      }
+    )
+  }
+
   get members(): readonly NodeId[] {
-    return this.#confState === null
-      ? this.cluster.initialMembers.map(({ id }) => id)
-      : memberIds(this.#confState)
+    return memberIds(this.confState)
   }
 
   /** Returns whether a node is a voter in the latest configuration. */
   isVoter(id: NodeId): boolean {
-    const confState = this.#confState
-    return (confState === null ? this.members : [...confState.voters, ...confState.votersOutgoing]).includes(
-      id,
-    )
+    const { voters, votersOutgoing } = this.confState
+    return voters.includes(id) || votersOutgoing.includes(id)
   }
 
   get committed(): LogIndex {

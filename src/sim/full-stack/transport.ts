@@ -35,6 +35,8 @@ interface Throttle {
 }
 
 export const firstPort = 7000
+/** The DNS name that the orchestrator maintains. */
+export const serviceName = 'service:7000'
 
 export function formatAddress(computer: number, port: number = firstPort): string {
   return `host-${computer}:${port}`
@@ -55,6 +57,8 @@ export class Wire {
   readonly revoked: Set<string> = new Set()
   readonly throttles: Map<number, Throttle> = new Map()
   dns: Dns | null = null
+  /** Returns the addresses of `serviceName`. */
+  service: () => readonly string[] = () => []
 
   constructor({ time, config, faults }: World) {
     this.network = new Network<Packet>(
@@ -147,6 +151,7 @@ export class SimulatedTransport implements Transport {
   }
 
   resolve(address: string): Promise<readonly string[]> {
+    if (address === serviceName) return Promise.resolve(this.#wire.service())
     return Promise.resolve(
       (address === dnsName && this.#wire.dns?.resolve(this.#endpoint.number)) || [address],
     )

@@ -35,6 +35,7 @@ export type Invariant =
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
   | 'SafeRemoval'
+  | 'Availability'
   | 'OneProcess'
   | 'GroupLifecycle'
   | 'Quiescence'

@@ -17,6 +17,7 @@ import type { Application } from '../application.ts'
 import type { SimulatedNode } from '../clients.ts'
 import { CommandLog } from '../command-log.ts'
 import { Computer } from '../computer.ts'
+import { describeStatus } from '../describe.ts'
 import { Dns } from '../dns.ts'
 import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
@@ -24,8 +25,8 @@ import { injectedFailure, ObservedMachine, taggedCodec } from '../observed-machi
 import { isJoinExcused, Process } from '../process.ts'
 import { Rollout } from '../rollout.ts'
 import { observeState } from '../system-log.ts'
-import { type MessageObserver, Wire } from '../transport.ts'
-import { type Invariant, toRandom, type World } from '../world.ts'
+import { type MessageObserver, serviceName, Wire } from '../transport.ts'
+import { type Invariant, limitMs, toRandom, type World } from '../world.ts'
 import { NodeDisk } from './disk.ts'
 
 /** A process whose node has started. */
@@ -48,6 +49,7 @@ export class NodeDeployment {
     this.wire = new Wire(world)
     this.rollout = new Rollout(world, app)
     if (world.config.isNamed) this.wire.dns = new Dns(world, this.all, () => this.histories.length > 0, 2)
+    this.wire.service = () => this.all.filter(({ isListed }) => isListed).map(({ address }) => address)
     this.initialStates = new CommandLog(world, app)
   }
 
@@ -84,6 +86,21 @@ export class NodeDeployment {
     return history
   }
 
+  /** Fails the run, and describes all nodes. */
+  failLiveness(problem: string): never {
+    const { all, histories } = this
+    const lines = all.map(({ number, running, history }) => {
+      if (running === null) return `node ${number}: down`
+      const status = running.node.status()
+      const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
+      return `node ${number}: id ${status.id}, ${status.state}, ${cluster}, ${describeStatus(status)}`
+    })
+    this.world.violated(
+      'Liveness',
+      [`${problem} within ${limitMs / 1000} s without faults`, ...lines].join('\n  '),
+    )
+  }
+
   /** Checks that a computer was entitled to be the first one with this identity. */
   #checkBootstrap({ initialMembers }: Cluster, { number, knowsMismatch }: NodeComputer): void {
     const { world, wire, histories } = this
@@ -111,6 +128,11 @@ export class NodeComputer extends Computer<NodeProcess> {
   /** The id that the node had at its latest start. A named node has none before its first one. */
   id: NodeId | null
   role: 'voter' | 'learner' = 'voter'
+  zone: string | undefined
+  /** Whether the orchestrator has created the computer, with the options of the recipe. */
+  isReplica = false
+  /** Whether the DNS name of the service lists the computer. */
+  isListed = true
   /** The computers in the `bootstrap` or `members` option. */
   initialMembers: readonly number[] | null
   /** The computers in the `join` option, or `null` for all. */
@@ -133,6 +155,8 @@ export class NodeComputer extends Computer<NodeProcess> {
     super(world, number, isNamed ? `node-${number}` : undefined)
     this.id = isNamed ? null : number
     this.initialMembers = initialMembers
+    const { zones } = world.config.orchestrator
+    this.zone = isNamed ? zones[number % zones.length] : undefined
     this.disk = new NodeDisk(world, number)
     world.observers.add(this.disk.checkCompaction)
     this.disk.onSetAside = () => {
@@ -162,6 +186,7 @@ export class NodeComputer extends Computer<NodeProcess> {
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
     // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
+    if (this.isReplica && contacts === null) return { name, join: [serviceName], expectedSize: 3 }
     const byDns = contacts === null && this.#deployment.wire.dns?.placement(this.number)
     if (byDns) return { name, ...byDns }
     const members = all.filter(({ number }) => initialMembers?.includes(number))
@@ -261,6 +286,7 @@ export class NodeProcess extends Process implements MessageObserver {
       const kind = nodeKind({
         ...world.config.node,
         ...computer.placement,
+        zone: computer.zone,
         ...withInternals({
           limits: world.config.limits,
           observe: () =>

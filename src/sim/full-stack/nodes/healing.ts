@@ -5,7 +5,6 @@ import type { NodeId } from '../../../core/types.ts'
 import type { Member } from '../../../node/api/members.ts'
 import type { MembershipChange } from '../../../node/state/membership.ts'
 import type { Clients } from '../clients.ts'
-import { describeStatus } from '../describe.ts'
 import { haveSameOrigin, type History } from '../history.ts'
 import { Copies } from '../copies.ts'
 import { endFaults } from '../nemesis.ts'
@@ -13,6 +12,7 @@ import { firstPort } from '../transport.ts'
 import { limitMs, type World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
+import type { Orchestrator } from './orchestrator.ts'
 import { awaitRepairs, missVolume } from './repair.ts'
 
 const timeoutMs = 2_000
@@ -21,18 +21,21 @@ export class Healing {
   readonly #deployment: NodeDeployment
   readonly #world: World
   readonly #operator: Operator
+  readonly #orchestrator: Orchestrator
   readonly #clients: Clients
 
-  constructor(deployment: NodeDeployment, operator: Operator, clients: Clients) {
+  constructor(deployment: NodeDeployment, operator: Operator, orchestrator: Orchestrator, clients: Clients) {
     this.#deployment = deployment
     this.#world = deployment.world
     this.#operator = operator
+    this.#orchestrator = orchestrator
     this.#clients = clients
   }
 
   async run(): Promise<void> {
     const world = this.#world
     this.#stopFaults()
+    await this.#orchestrator.finish()
     await world.waitFor(() => this.#operator.pendingCalls === 0)
     await awaitRepairs(this.#deployment)
     const history = await this.#findWorkingCluster()
@@ -46,8 +49,8 @@ export class Healing {
     await this.#replaceLostMembers(history)
     await this.#converge(history)
     await this.#membersOf(history)[0]?.running?.machine.checkRecovery()
-    await this.#replaceVoters(history)
-    await this.#growAndEvict(history)
+    await this.#orchestrate(history)
+    await this.#cutOffMember(history)
     await this.#checkLeaderTask(history)
     await this.#checkRemovedNodes(history)
     if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
@@ -81,7 +84,7 @@ export class Healing {
     computer.isOff = false
     computer.start()
     if (!(await this.#world.waitFor(() => computer.running !== null)))
-      this.#failLiveness(`node ${computer.number} does not start`)
+      this.#deployment.failLiveness(`node ${computer.number} does not start`)
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(computer)
     await this.#stopAll()
@@ -126,13 +129,13 @@ export class Healing {
     if (await this.#world.retry(commits, 3_000)) return working
     if (await this.#world.retry(async () => !expectsQuorum() || commits())) {
       if (await commits()) return working
-    } else this.#failLiveness('no leader commits entries')
+    } else this.#deployment.failLiveness('no leader commits entries')
     const lastIndex = ({ disk }: NodeComputer): number => disk.image?.last.index ?? 0
     for (const computer of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
       if (!(await this.#operator.recover(computer))) continue
       computer.start()
       if (await this.#world.retry(commits)) return working
-      this.#failLiveness('the recovered cluster commits no entries')
+      this.#deployment.failLiveness('the recovered cluster commits no entries')
     }
     return null
   }
@@ -179,7 +182,7 @@ export class Healing {
       return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
     }
     if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isSilent))))
-      this.#failLiveness('a node of another cluster does not report the mismatch')
+      this.#deployment.failLiveness('a node of another cluster does not report the mismatch')
     const owners = new Map<string | null, History>()
     for (const { node, history: own } of this.#deployment.running) {
       if (own === null) continue
@@ -193,43 +196,40 @@ export class Healing {
   async #awaitAutopilot(history: History, cutOff: NodeId | null = null): Promise<void> {
     const isLost = (id: NodeId): boolean =>
       id === cutOff || (this.#isLost(id, history) && !this.#isFollowing(id, history))
-    const pendingWork = (): string | null => this.#operator.turnover.pendingWork(history, isLost)
+    const pendingWork = (): string | null => this.#operator.voters.pendingWork(history, isLost)
     for (const process of this.#deployment.running) {
       if (!history.evicted.includes(process.id) || this.#canFindMember(process, history)) continue
       this.#world.note(`the operator restarts node ${process.number} with the current addresses`)
       Object.assign(process.computer, { contacts: null }).kill('crash')
     }
     if (!(await this.#world.waitFor(() => pendingWork() === null)))
-      this.#failLiveness(pendingWork() as string)
+      this.#deployment.failLiveness(pendingWork() as string)
   }
 
-  /** Kills one voter after another, each as soon as the replacement of the previous one is ready. */
-  async #replaceVoters(history: History): Promise<void> {
-    const rng = this.#world.rng.fork('rolling replacement')
-    const voters = () =>
-      this.#membersOf(history).filter(({ id, isOff }) => !isOff && history.isVoter(id ?? 0))
-    if (this.#world.config.node.autopilot === false || voters().length < 3 || rng.below(3) > 0) return
-    for (let round = 0; round < 3; round++) {
-      const contacts = this.#membersOf(history)
-      const computer = Object.assign(this.#operator.turnover.replace(rng.pick(voters())), { contacts })
-      if (!(await this.#world.waitFor(() => computer.running?.node.health() === 'ready')))
-        this.#failLiveness(`the replacement, node ${computer.number}, does not become ready`)
+  /** Lets the orchestrator act while the clients call. Every member must serve afterwards. */
+  async #orchestrate(history: History): Promise<void> {
+    const { node, orchestrator } = this.#world.config
+    const rng = this.#world.rng.fork('orchestrated calls')
+    if (node.autopilot !== false && orchestrator.rounds > 0) {
+      this.#operator.voters.working = history
+      await this.#orchestrator.exercise(this.#membersOf(history), orchestrator.rounds, async () => {
+        await this.#awaitAutopilot(history)
+        this.#clients.burst(4, rng.fork('burst', rng.next()))
+      })
+      await this.#clients.stop()
+      await this.#replaceLostMembers(history)
+      await this.#converge(history)
     }
-    await this.#awaitAutopilot(history)
-    this.#world.cover('voters replaced without the operator')
-    await this.#replaceLostMembers(history)
+    this.#orchestrator.release()
   }
 
-  /** Adds two members, and cuts off one until the autopilot has done what it can. That member must then return. */
-  async #growAndEvict(history: History): Promise<void> {
-    const rng = this.#world.rng.fork('growth')
+  /** Cuts off one member until the autopilot has done what it can. That member must then return. */
+  async #cutOffMember(history: History): Promise<void> {
+    const rng = this.#world.rng.fork('cut off')
     const { network } = this.#deployment.wire
     if (this.#world.config.node.autopilot === false || rng.below(3) > 0) return
-    for (let count = 0; count < 2; count++) await this.#addNode(history)
-    await this.#awaitAutopilot(history)
-    await this.#converge(history)
     const members = this.#membersOf(history)
-    if (members.length < 3) return
+    if (history.confState.voters.length < 3) return
     const { id, number } = rng.pick(members)
     this.#world.note(`node ${number} is cut off`)
     // The end of a fault from before the healing would otherwise reconnect the node.
@@ -285,7 +285,9 @@ export class Healing {
       computer.disk.wipe()
     }
     if (!(await this.#world.waitFor(() => joining.every(hasJoined))))
-      this.#failLiveness(`node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`)
+      this.#deployment.failLiveness(
+        `node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`,
+      )
   }
 
   /** A named node must record its address, and without the autopilot promote itself unless it is meant to stay a learner. */
@@ -297,7 +299,9 @@ export class Healing {
     }
     const members = this.#membersOf(history)
     if (!(await this.#world.waitFor(() => !members.some(isPending))))
-      this.#failLiveness(`node ${members.find(isPending)?.number} does not record its address and role`)
+      this.#deployment.failLiveness(
+        `node ${members.find(isPending)?.number} does not record its address and role`,
+      )
     if (members.some(({ wasWiped }) => wasWiped)) this.#world.cover('wiped node is a member under its name')
   }
 
@@ -313,7 +317,7 @@ export class Healing {
     const isRefused = (): boolean => computer.joinError?.reason === 'name-in-use'
     const hasJoined = (): boolean => history.removedAt.has(id as NodeId) || computer.disk.cluster !== null
     if (!(await this.#world.waitFor(() => isRefused() || hasJoined())))
-      this.#failLiveness('a node with the name of a running member is not refused')
+      this.#deployment.failLiveness('a node with the name of a running member is not refused')
     if (hasJoined())
       this.#world.violated(
         'ConfigAgreement',
@@ -350,7 +354,7 @@ export class Healing {
       )
     }
     if (!(await this.#world.retry(attempt)))
-      this.#failLiveness(`the change ${JSON.stringify(change)} does not succeed`)
+      this.#deployment.failLiveness(`the change ${JSON.stringify(change)} does not succeed`)
   }
 
   /** Waits until every member serves a write and a read. */
@@ -364,7 +368,8 @@ export class Healing {
     }
     for (const id of history.members) {
       const isDone = async (): Promise<boolean> => !history.members.includes(id) || serves(id)
-      if (!(await this.#world.retry(isDone))) this.#failLiveness(`node ${id} does not serve writes and reads`)
+      if (!(await this.#world.retry(isDone)))
+        this.#deployment.failLiveness(`node ${id} does not serve writes and reads`)
     }
   }
 
@@ -372,7 +377,7 @@ export class Healing {
     const runsTask = (leader: RunningProcess): boolean =>
       leader.history === history && leader.task?.isRunning === true
     if (!(await this.#world.waitFor(() => this.#deployment.leaders.some(runsTask))))
-      this.#failLiveness('the leader does not start its whileLeader task')
+      this.#deployment.failLiveness('the leader does not start its whileLeader task')
   }
 
   /** A removed node must learn of its removal, provided that it knows a current member. */
@@ -389,7 +394,7 @@ export class Healing {
       return node.status().state !== 'removed' && this.#canFindMember(process, history)
     }
     if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware))))
-      this.#failLiveness('a removed node does not learn of its removal')
+      this.#deployment.failLiveness('a removed node does not learn of its removal')
   }
 
   /** Returns whether a node knows a live member at its current address. */
@@ -424,19 +429,5 @@ export class Healing {
   /** Makes a call, and returns whether it succeeded. */
   #try(process: RunningProcess, method: string, start: () => Promise<unknown>): Promise<boolean> {
     return this.#operator.attempt(process.call(method, timeoutMs, start))
-  }
-
-  #failLiveness(problem: string): never {
-    const { all, histories } = this.#deployment
-    const lines = all.map(({ number, running, history }) => {
-      if (running === null) return `node ${number}: down`
-      const status = running.node.status()
-      const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
-      return `node ${number}: id ${status.id}, ${status.state}, ${cluster}, ${describeStatus(status)}`
-    })
-    this.#world.violated(
-      'Liveness',
-      [`${problem} within ${limitMs / 1000} s without faults`, ...lines].join('\n  '),
-    )
   }
 }

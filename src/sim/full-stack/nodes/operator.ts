@@ -23,7 +23,7 @@ import { formatAddress } from '../transport.ts'
 import { toRandom, type World } from '../world.ts'
 import { checkBackup } from './backups.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
-import { Turnover } from './turnover.ts'
+import { VoterChecks } from './voters.ts'
 
 /** The operator adds no further computers during the fault phase. */
 const maxComputers = 8
@@ -37,14 +37,14 @@ export class Operator {
   readonly #refusedIds = new Map<NodeId, History>()
   /** The initial members as the operator intends them. */
   readonly initialMembers: readonly number[]
-  readonly turnover: Turnover
+  readonly voters: VoterChecks
   /** The number of calls that have not settled. */
   pendingCalls = 0
 
   constructor(deployment: NodeDeployment) {
     this.#deployment = deployment
     this.#world = deployment.world
-    this.turnover = new Turnover(deployment)
+    this.voters = new VoterChecks(deployment)
     this.initialMembers = Array.from({ length: deployment.world.config.voters }, (_, i) => i + 1)
   }
 
@@ -61,8 +61,7 @@ export class Operator {
           this.#world.note(`the state machine of node ${number} fails`)
           return Promise.resolve(machine.fail())
         }),
-      machineDeath: (rng) => this.turnover.replaceMachine(rng),
-      leave: (rng) => this.#onAnyNode(rng, (process) => this.turnover.leave(process, rng)),
+      leave: (rng) => this.#onAnyNode(rng, (process) => this.#leave(process, rng)),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
@@ -208,12 +207,33 @@ export class Operator {
     try {
       await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
       this.#world.cover(`membership changed: ${Object.keys(change)[0]}`)
-      if ('remove' in change && history.removedAt.has(member.id))
-        this.turnover.switchOff(member.id, history, rng)
+      if ('remove' in change && history.removedAt.has(member.id)) {
+        this.voters.checkRemoval(member.id, history)
+        this.#switchOff(member.id, history, rng)
+      }
     } catch (error) {
       if (added !== null && error instanceof RefusedError) this.#refusedIds.set(added.number, history)
       throw error
     }
+  }
+
+  /** Makes a node leave. Unless it is then switched off, its supervisor restarts it. */
+  async #leave(process: RunningProcess, rng: Rng): Promise<void> {
+    this.#world.note(`node ${process.number} leaves`)
+    await this.voters.leave(process, timeoutMs)
+    this.#switchOff(process.id, process.history as History, rng)
+    if (process.computer.process === process) process.computer.kill('crash')
+  }
+
+  /** May cut the power of all nodes just after a removal, and never restore that of the removed one. */
+  #switchOff(id: NodeId, history: History, rng: Rng): void {
+    const { all } = this.#deployment
+    const computer = all.find((candidate) => candidate.id === id && candidate.history === history)
+    if (computer === undefined || history.members.includes(id) || rng.below(2) === 0) return
+    this.#world.note(`node ${computer.number} is switched off, and the others lose power`)
+    this.#world.cover('switched off after its removal')
+    computer.isOff = true
+    for (const other of all) other.kill('powerLoss')
   }
 
   /** Revokes the name of a member, of a former one, or of one that is joining. Its node keeps running. */

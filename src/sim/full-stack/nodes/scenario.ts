@@ -10,14 +10,18 @@ import type { World } from '../world.ts'
 import { NodeDeployment } from './deployment.ts'
 import { Healing } from './healing.ts'
 import { Operator } from './operator.ts'
+import { Orchestrator } from './orchestrator.ts'
 import { startCorruption } from './repair.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
   ...commonCoverage,
+  'all replicas deleted',
   'bootstrapped by expected size',
   'checksum computed',
   'cluster mismatch reported',
+  'concurrent scale-in with leave()',
+  'concurrent scale-in with stop()',
   'conflict truncated',
   'corrupt member replaced',
   'evicted member rejoined',
@@ -43,12 +47,15 @@ export const requiredCoverage: readonly string[] = [
   'power loss during a repair',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
+  'rollout completed: surge',
+  'rollout completed: switch off',
+  'rollout completed: terminate',
   'separate cluster bootstrapped',
   'switched off after its removal',
   'three voters became five',
   'voter exchanged',
-  'voters replaced without the operator',
   'wiped node is a member under its name',
+  'zone outage tolerated',
 ]
 
 export function nodeScenario(world: World, app: Application): Scenario {
@@ -70,6 +77,8 @@ export function nodeScenario(world: World, app: Application): Scenario {
       }
       if (load !== null) return new Load(deployment).run(load, () => [cluster])
       const copies = new Copies(deployment)
+      const orchestrator = new Orchestrator(deployment, operator)
+      orchestrator.start()
       copies.start()
       clients.start()
       startCorruption(deployment)
@@ -78,9 +87,9 @@ export function nodeScenario(world: World, app: Application): Scenario {
       await world.sleep(world.config.faultPhaseMs)
       await copies.stop()
       deployment.rollout.finish(deployment.all)
-      await new Healing(deployment, operator, clients).run()
+      await new Healing(deployment, operator, orchestrator, clients).run()
       operator.checkRefusals()
-      operator.turnover.checkVoters()
+      operator.voters.checkVoters()
     },
     histories: () => deployment.histories,
     discard() {

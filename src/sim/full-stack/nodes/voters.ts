@@ -1,70 +1,51 @@
-/** Machines that die, leave or are switched off, and the checks of how the cluster replaces them. */
+/** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
 import { isJoint, isMember } from '../../../core/conf-state.ts'
 import type { ConfState, NodeId } from '../../../core/types.ts'
 import { ShutdownTimeoutError } from '../../../node/api/errors.ts'
-import type { Rng } from '../../env/rng.ts'
 import type { History } from '../history.ts'
 import type { World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 
-/** No further machines die or leave for good once a run has this many. */
-const maxComputers = 10
-
-export class Turnover {
+export class VoterChecks {
   readonly #deployment: NodeDeployment
   readonly #world: World
-  readonly #leavers = new Set<NodeId>()
+  /** The cluster that works after the faults, once that is known. */
+  working: History | null = null
+  readonly #leavers = new Set<NodeComputer | undefined>()
 
   constructor(deployment: NodeDeployment) {
     this.#deployment = deployment
     this.#world = deployment.world
   }
 
-  /** Lets a named machine die, unless a voter is dead already, and starts another under a new name. */
-  replaceMachine(rng: Rng): void {
-    const { all } = this.#deployment
-    const victim = rng.pick(all)
-    const { history } = victim
-    if (victim.name === undefined || victim.isOff || history === null || all.length >= maxComputers) return
-    const voters = all.filter((computer) => computer.history === history && history.isVoter(computer.id ?? 0))
-    if (voters.includes(victim) && (voters.length < 3 || voters.some(({ isOff }) => isOff))) return
-    const { membership, leave } = this.#world.config.faults
-    // A concurrent change of the membership may still make the quorum depend on dead machines.
-    if (voters.length < 3 || membership + leave > 0 || all.some(({ isOff }) => isOff))
-      this.#deployment.hasOperatorMistake = true
-    this.replace(victim)
+  /** The number of voters that the operator has declared. */
+  get declaredCount(): number {
+    return Math.max(3, this.#world.config.voters)
   }
 
-  /** Switches a machine off for good, and returns its replacement. */
-  replace(victim: NodeComputer): NodeComputer {
-    victim.isOff = true
-    victim.kill('powerLoss')
-    const computer = this.#deployment.add(null)
-    this.#world.note(`node ${victim.number} dies, and node ${computer.number} starts in its place`)
-    computer.start()
-    return computer
-  }
-
-  async leave(process: RunningProcess, rng: Rng): Promise<void> {
-    const { id, node, computer } = process
-    const history = process.history as History
-    this.#world.note(`node ${process.number} leaves`)
-    this.#leavers.add(id)
+  /** Calls `leave()`, and checks that the cluster no longer needs the node if that resolves. */
+  async leave(process: RunningProcess, timeoutMs: number): Promise<void> {
+    const { node } = process
+    this.#leavers.add(process.computer)
     try {
       // The limit includes the wait for the storage when the node stops.
-      await process.call('stop() by leave()', 15_000, () => node.leave({ timeoutMs: 3_000 }))
+      await process.call('stop() by leave()', timeoutMs + 12_000, () => node.leave({ timeoutMs }))
     } catch (error) {
       if (!(error instanceof ShutdownTimeoutError)) throw error
     }
     this.#world.cover('node left')
-    this.switchOff(id, history, rng)
-    if (computer.process === process) computer.kill('crash')
+    const { id, history } = process
+    if (history?.isVoter(id) === true)
+      this.#world.violated(
+        'SafeRemoval',
+        `leave() has resolved on node ${process.number}, which is still a voter`,
+      )
+    if (history !== null) this.checkRemoval(id, history)
   }
 
-  /** Checks that a removal that has just resolved is safe. It may then cut the power of all nodes, and never restore that of `id`. */
-  switchOff(id: NodeId, history: History, rng: Rng): void {
-    const { all } = this.#deployment
+  /** Checks that a removal that has just resolved is safe. */
+  checkRemoval(id: NodeId, history: History): void {
     const index = history.departedAt.get(id)
     const confState = history.configurations.get(index ?? 0)
     if (index === undefined || confState === undefined) return
@@ -81,12 +62,46 @@ export class Turnover {
         'SafeRemoval',
         `the removal of node ${id} at index ${index} has resolved, but no quorum has stored that it is committed`,
       )
-    const computer = all.find((candidate) => candidate.id === id && candidate.history === history)
-    if (computer === undefined || history.members.includes(id) || rng.below(2) === 0) return
-    this.#world.note(`node ${computer.number} is switched off, and the others lose power`)
-    this.#world.cover('switched off after its removal')
-    computer.isOff = true
-    for (const other of all) other.kill('powerLoss')
+  }
+
+  /** Checks that the latest configuration of the replicas' cluster has a quorum. */
+  checkQuorum(replicas: readonly NodeComputer[], isDown: (computer: NodeComputer) => boolean): void {
+    const history = this.working ?? this.#deployment.histories[0]
+    if (history === undefined || this.#hasQuorum(history, history.confState, isDown)) return
+    const numbers = (computers: readonly (NodeComputer | undefined)[]): string =>
+      computers.map((one) => one?.number).join()
+    const voters = history.members
+      .filter((id) => history.isVoter(id))
+      .map((id) => this.#deployment.find(id, history))
+    this.#world.violated(
+      'Availability',
+      `the quorum has ended although the recipe was followed: the voters are the nodes [${numbers(voters)}], of which [${numbers(voters.filter((one) => one && isDown(one)))}] are off. The replicas are [${numbers(replicas)}]`,
+    )
+  }
+
+  /** Returns whether any node has a configuration without a quorum. It need not be committed to block the cluster. */
+  mayLackQuorum(isDown: (computer: NodeComputer) => boolean): boolean {
+    const { histories, running } = this.#deployment
+    return (
+      histories.some((history) => !this.#hasQuorum(history, history.confState, isDown)) ||
+      running.some(
+        ({ history, node }) => history !== null && !this.#hasQuorum(history, node.status().confState, isDown),
+      )
+    )
+  }
+
+  #hasQuorum(
+    history: History,
+    { voters, votersOutgoing }: Pick<ConfState, 'voters' | 'votersOutgoing'>,
+    isDown: (computer: NodeComputer) => boolean,
+  ): boolean {
+    const isLost = (id: NodeId): boolean => {
+      const computer = this.#deployment.find(id, history)
+      return computer !== undefined && isDown(computer)
+    }
+    return [voters, votersOutgoing].every(
+      (ids) => ids.length === 0 || 2 * ids.filter(isLost).length < ids.length,
+    )
   }
 
   /** Returns what the autopilot has yet to do for a cluster without faults, or `null`. */
@@ -118,7 +133,9 @@ export class Turnover {
         const growth = after.voters.length - (before?.voters.length ?? after.voters.length)
         const isRequested =
           this.#world.config.faults.membership > 0 ||
-          dropped.some((id) => this.#leavers.has(id) || history.removedAt.has(id))
+          dropped.some(
+            (id) => this.#leavers.has(this.#deployment.find(id, history)) || history.removedAt.has(id),
+          )
         if (growth < 0 && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
         if (!isRequested && dropped.some((id) => isMember(after, id))) this.#world.cover('voter exchanged')
@@ -128,4 +145,12 @@ export class Turnover {
       }
     }
   }
+}
+
+/** Returns the most voters in one zone if `count` of the computers vote and are spread evenly, or `Infinity` if they are too few. */
+export function fewestPerZone(computers: readonly NodeComputer[], count: number): number {
+  const ranks = computers.map(
+    ({ zone }, i) => computers.slice(0, i + 1).filter((other) => other.zone === zone).length,
+  )
+  return ranks.sort((a, b) => a - b)[count - 1] ?? Infinity
 }
