@@ -407,6 +407,7 @@ export function randomConfig(
       electionTimeoutMs,
       leases,
       autopilot: groups === 0 && isNamed && autopilot,
+      ...(isOrchestrated && service.below(3) === 0 && { voterCount: service.pick([3, 5]) }),
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
       maxPendingBytes: sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26]),

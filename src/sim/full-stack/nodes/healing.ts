@@ -43,6 +43,7 @@ export class Healing {
     await world.sleep(300)
     await this.#clients.stop()
     if (history === null) return world.cover('no cluster is left')
+    this.#operator.voters.working = history
     await this.#checkOtherClusters(history)
     if (world.config.isNamed) await this.#awaitJoins(history)
     await this.#awaitAutopilot(history)
@@ -211,7 +212,6 @@ export class Healing {
     const { node, orchestrator } = this.#world.config
     const rng = this.#world.rng.fork('orchestrated calls')
     if (node.autopilot !== false && orchestrator.rounds > 0) {
-      this.#operator.voters.working = history
       await this.#orchestrator.exercise(this.#membersOf(history), orchestrator.rounds, async () => {
         await this.#awaitAutopilot(history)
         this.#clients.burst(4, rng.fork('burst', rng.next()))

@@ -198,6 +198,8 @@ export class Operator {
       change = { promote: rng.pick(confState.learners) }
     else if (choice === 4 && history.removedAt.size > 0)
       change = { add: rng.pick([...history.removedAt.keys()]) }
+    else if (choice === 7 && this.#world.config.node.autopilot !== false)
+      change = { voterCount: rng.between(1, 5) }
     else if (choice === 5) {
       const voters = rng.subset(members)
       if (voters.length > 0)

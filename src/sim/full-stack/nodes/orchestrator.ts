@@ -8,7 +8,7 @@ import type { Rng } from '../../env/rng.ts'
 import { type OrchestratorSettings, harmlessKinds, nodeFaultKinds } from '../config.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import { limitMs, type World } from '../world.ts'
-import type { NodeComputer, NodeDeployment } from './deployment.ts'
+import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
 import { fewestPerZone } from './voters.ts'
 
@@ -317,15 +317,25 @@ export class Orchestrator {
       const process = replica.running
       world.note(`node ${replica.number} receives SIGTERM`)
       if (process !== null) {
-        const handler = isPersistent
-          ? process.stop(true)
-          : this.#operator.attempt(this.#operator.voters.leave(process, 0.9 * graceMs))
+        const handler = isPersistent ? process.stop(true) : this.#leave(process)
         await Promise.race([handler, world.sleep(graceMs)])
       }
       this.#terminating.delete(replica)
       this.#turnOff(replica, 'crash')
     }
     world.spawn(run())
+  }
+
+  async #leave(process: RunningProcess): Promise<void> {
+    if (await this.#operator.attempt(this.#operator.voters.leave(process, 0.9 * this.#settings.graceMs)))
+      return
+    this.#world.note(`node ${process.number} exits with an error, because it could not leave`)
+    this.#world.cover('leave() refused')
+    if (this.#isGuaranteed && process.history?.isVoter(process.id) === true)
+      this.#world.violated(
+        'Availability',
+        `node ${process.number} could not hand over its vote within the grace period`,
+      )
   }
 
   #turnOff(replica: NodeComputer, how: 'crash' | 'powerLoss'): void {

@@ -34,11 +34,13 @@ export const requiredCoverage: readonly string[] = [
   'identifiers skipped past an earlier restore or recovery',
   'leader task started',
   'leadership transferred',
+  'leave() refused',
   'lost member replaced',
   'membership changed: add',
   'membership changed: promote',
   'membership changed: remove',
   'membership changed: replace',
+  'membership changed: voterCount',
   'mismatch with an unreachable initial member',
   'name in use',
   'name revoked',
@@ -52,7 +54,6 @@ export const requiredCoverage: readonly string[] = [
   'rollout completed: terminate',
   'separate cluster bootstrapped',
   'switched off after its removal',
-  'three voters became five',
   'voter exchanged',
   'wiped node is a member under its name',
   'zone outage tolerated',
@@ -89,7 +90,7 @@ export function nodeScenario(world: World, app: Application): Scenario {
       deployment.rollout.finish(deployment.all)
       await new Healing(deployment, operator, orchestrator, clients).run()
       operator.checkRefusals()
-      operator.voters.checkVoters()
+      operator.voters.checkCounts()
     },
     histories: () => deployment.histories,
     discard() {

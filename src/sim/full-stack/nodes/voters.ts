@@ -21,7 +21,12 @@ export class VoterChecks {
 
   /** The number of voters that the operator has declared. */
   get declaredCount(): number {
-    return Math.max(3, this.#world.config.voters)
+    const { node, voters, faults } = this.#world.config
+    const { leaders, running, hasOperatorMistake } = this.#deployment
+    const atBootstrap = node.voterCount ?? Math.max(3, faults.dnsChange > 0 ? 0 : voters)
+    if (faults.membership === 0 && !hasOperatorMistake) return atBootstrap
+    const member = [...leaders, ...running].find(({ history }) => history === (this.working ?? history))
+    return member?.node.clusterStatus().voterCount ?? atBootstrap
   }
 
   /** Calls `leave()`, and checks that the cluster no longer needs the node if that resolves. */
@@ -109,38 +114,52 @@ export class VoterChecks {
     const { autopilot = {} } = this.#world.config.node
     const absent = history.evicted.find((id) => !isLost(id))
     if (absent !== undefined) return `the evicted node ${absent} does not rejoin`
-    const confState = [...history.configurations.values()].at(-1)
     if (autopilot === false) return null
-    const voters = confState?.voters ?? history.members
-    const learners = confState?.learners ?? []
-    if (confState !== undefined && isJoint(confState)) return 'the joint configuration does not end'
+    const { confState } = history
+    const { voters, learners } = confState
+    if (isJoint(confState)) return 'the joint configuration does not end'
     if (autopilot.removalTimeoutMs !== Infinity && learners.some(isLost))
       return 'a dead learner is not evicted'
     const spares = learners.filter(
       (id) => !isLost(id) && this.#deployment.find(id, history)?.role === 'voter',
     )
     if (spares.length > 0 && voters.some(isLost)) return 'a dead voter is not exchanged'
-    const target = [5, 3, 2, 1].find((count) => count <= voters.length + spares.length) as number
-    return voters.length < target ? `the cluster does not reach ${target} voters` : null
+    const count = this.declaredCount
+    if (voters.length > count) return `the cluster keeps more than ${count} voters`
+    const computersOf = (ids: readonly NodeId[]): NodeComputer[] =>
+      ids.flatMap((id) => (isLost(id) ? [] : (this.#deployment.find(id, history) ?? [])))
+    const eligible = computersOf([...voters, ...spares])
+    // A second or fourth voter adds no fault tolerance.
+    const target = eligible.length >= count ? count : eligible.length - 1 + (eligible.length % 2)
+    if (voters.length < target) return `the cluster does not reach ${target} voters`
+    return voters.some(isLost) ||
+      fewestPerZone(computersOf(voters), voters.length) <= fewestPerZone(eligible, voters.length)
+      ? null
+      : 'the voters are not spread over the zones'
   }
 
-  /** Checks that only the operator, a leaving node or the loss of a storage has lowered the number of voters. */
-  checkVoters(): void {
+  /** Checks that the number of voters has moved away from the declared one only because a voter left or lost its storage. */
+  checkCounts(): void {
+    const { node, faults } = this.#world.config
+    if (faults.membership > 0) return
     for (const history of this.#deployment.histories) {
+      const count = node.autopilot === false ? Infinity : history.cluster.voterCount
       let before: ConfState | null = null
       for (const [index, after] of history.configurations) {
-        const dropped = before?.voters.filter((id) => !after.voters.includes(id)) ?? []
-        const growth = after.voters.length - (before?.voters.length ?? after.voters.length)
+        const { voters } = before ?? after
+        const dropped = voters.filter((id) => !after.voters.includes(id))
         const isRequested =
-          this.#world.config.faults.membership > 0 ||
-          dropped.some(
-            (id) => this.#leavers.has(this.#deployment.find(id, history)) || history.removedAt.has(id),
-          )
-        if (growth < 0 && !isRequested)
+          voters.some((id) => this.#leavers.has(this.#deployment.find(id, history))) ||
+          dropped.some((id) => history.removedAt.has(id))
+        if (after.voters.length < Math.min(count, voters.length) && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
+        // A leader that gives up its vote keeps it beside that of its successor, until it has transferred leadership.
+        if (after.voters.length > Math.max(count + 1, voters.length))
+          this.#world.violated(
+            'ConfigAgreement',
+            `the cluster has ${after.voters.length} voters at index ${index}`,
+          )
         if (!isRequested && dropped.some((id) => isMember(after, id))) this.#world.cover('voter exchanged')
-        if (!isRequested && growth === 2 && after.voters.length === 5)
-          this.#world.cover('three voters became five')
         before = after
       }
     }
