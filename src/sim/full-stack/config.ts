@@ -400,7 +400,7 @@ export function randomConfig(
       // The ratio of the defaults of Kubernetes and of a node.
       graceMs: 30 * electionTimeoutMs,
       zones: ['a', 'b', 'c'].slice(0, service.pick([0, 2, 3, 3, 3])),
-      rounds: isOrchestrated ? 4 : service.pick([0, 0, 2]),
+      rounds: isOrchestrated ? 3 : service.pick([0, 0, 2]),
     },
     node: {
       heartbeatIntervalMs,

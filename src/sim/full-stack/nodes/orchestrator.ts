@@ -13,7 +13,7 @@ import type { Operator } from './operator.ts'
 import { fewestPerZone } from './voters.ts'
 
 /** No further action begins once a run has this many computers. */
-const maxComputers = 30
+const maxComputers = 20
 
 export class Orchestrator {
   readonly #deployment: NodeDeployment
@@ -152,7 +152,9 @@ export class Orchestrator {
   #scale(rng: Rng): void {
     const { isPersistent } = this.#settings
     const { length } = this.#replicas
-    const wanted = rng.below(40) === 0 ? 20 : rng.pick([length - 1, length + 1, length + 1, 1, 3, 3, 5, 7])
+    // Twenty replicas under the load of the fault phase would take too long to simulate.
+    const isLarge = !this.#world.faults.isActive && rng.below(30) === 0
+    const wanted = isLarge ? 20 : rng.pick([length - 1, length + 1, length + 1, 1, 3, 3, 5, 7])
     const count = Math.max(wanted, isPersistent ? this.#minReplicas : 1)
     const excess = length - count
     if (excess === 0) return

@@ -1,7 +1,7 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
 import { isJoint, isMember } from '../../../core/conf-state.ts'
-import type { ConfState, NodeId } from '../../../core/types.ts'
+import type { ConfState, LogIndex, NodeId } from '../../../core/types.ts'
 import { ShutdownTimeoutError } from '../../../node/api/errors.ts'
 import type { History } from '../history.ts'
 import type { World } from '../world.ts'
@@ -46,12 +46,17 @@ export class VoterChecks {
         'SafeRemoval',
         `leave() has resolved on node ${process.number}, which is still a voter`,
       )
-    if (history !== null) this.checkRemoval(id, history)
+    if (history === null) return
+    // The node may stop as a learner, so what must be durable is the end of its vote.
+    const configurations = [...history.configurations]
+    const last = configurations.findLastIndex(([, conf]) =>
+      [...conf.voters, ...conf.votersOutgoing].includes(id),
+    )
+    if (last >= 0) this.checkRemoval(id, history, configurations[last + 1]?.[0])
   }
 
   /** Checks that a removal that has just resolved is safe. */
-  checkRemoval(id: NodeId, history: History): void {
-    const index = history.departedAt.get(id)
+  checkRemoval(id: NodeId, history: History, index: LogIndex | undefined = history.departedAt.get(id)): void {
     const confState = history.configurations.get(index ?? 0)
     if (index === undefined || confState === undefined) return
     // A quorum of any later configuration will do, since another change may have followed.
