@@ -865,9 +865,30 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N61',
     description: 'a replacement is ready before it has taken over the vote of a dead member',
-    file: 'src/node/operations/autopilot.ts',
-    find: 'await tasks.when(isDecided)',
-    replace: 'isDecided()',
+    file: 'src/node/operations/voter-plan.ts',
+    find: 'isAwaitingVote && !awaited.includes(id)',
+    replace: 'isAwaitingVote',
+  },
+  {
+    id: 'N160',
+    description: 'a voter may leave before its vote has moved',
+    file: 'src/node/operations/voter-plan.ts',
+    find: "one.departure === 'leaving' && !one.isVoter",
+    replace: "one.departure === 'leaving'",
+  },
+  {
+    id: 'N161',
+    description: 'the voters are chosen without regard to their zones',
+    file: 'src/node/operations/voter-plan.ts',
+    find: 'chosen.filter(({ zone }) => zone === member.zone).length',
+    replace: '0',
+  },
+  {
+    id: 'N162',
+    description: 'a voter stops without handing over a vote that the quorum needs',
+    file: 'src/node/operations/voter-plan.ts',
+    find: '!(one.isVoter && needsVoters)',
+    replace: 'true',
   },
   // Leader tasks, backups and named nodes.
   {

@@ -61,7 +61,7 @@ export class Healing {
     world.note('all nodes lose power')
     for (const computer of this.#deployment.all) computer.kill('powerLoss')
     await this.#converge(history)
-    if (world.config.isNamed) await this.#checkRolesAndAddresses(history)
+    if (world.config.isNamed) await this.#checkAddresses(history)
     // These calls reveal state that the snapshots have lost, even if it is in private fields.
     this.#clients.burst(4, world.rng.fork('after the power loss'))
     await this.#clients.stop()
@@ -290,18 +290,13 @@ export class Healing {
       )
   }
 
-  /** A named node must record its address, and without the autopilot promote itself unless it is meant to stay a learner. */
-  async #checkRolesAndAddresses(history: History): Promise<void> {
-    const promotesItself = this.#world.config.node.autopilot === false
-    const isPending = ({ id, running, address, role }: NodeComputer): boolean => {
-      const member = running?.node.members().find((candidate) => candidate.id === id)
-      return member?.address !== address || (promotesItself && role === 'voter' && member.role !== role)
-    }
+  /** A named node must record its address. */
+  async #checkAddresses(history: History): Promise<void> {
+    const isPending = ({ id, running, address }: NodeComputer): boolean =>
+      running?.node.members().find((member) => member.id === id)?.address !== address
     const members = this.#membersOf(history)
     if (!(await this.#world.waitFor(() => !members.some(isPending))))
-      this.#deployment.failLiveness(
-        `node ${members.find(isPending)?.number} does not record its address and role`,
-      )
+      this.#deployment.failLiveness(`node ${members.find(isPending)?.number} does not record its address`)
     if (members.some(({ wasWiped }) => wasWiped)) this.#world.cover('wiped node is a member under its name')
   }
 

@@ -159,7 +159,11 @@ export class VoterChecks {
         if (after.voters.length < Math.min(count, voters.length) && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
         // A leader that gives up its vote keeps it beside that of its successor, until it has transferred leadership.
-        if (after.voters.length > Math.max(count + 1, voters.length))
+        // The record of a recovered cluster does not have the count, which it inherits.
+        if (
+          history === this.#deployment.histories[0] &&
+          after.voters.length > Math.max(count + 1, voters.length)
+        )
           this.#world.violated(
             'ConfigAgreement',
             `the cluster has ${after.voters.length} voters at index ${index}`,
