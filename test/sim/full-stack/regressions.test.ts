@@ -66,7 +66,7 @@ test('a node that has moved finds a leader that joined while it was down', () =>
     const joiner = deployment.add(null)
     joiner.start()
     await ready(joiner)
-    await until(() => nodeOf(other).status().confState.voters.length === 4)
+    await nodeOf(other).changeMembership({ promote: joiner.name as string })
     await nodeOf(other).transferLeadership(joiner.name)
 
     moved.port++
@@ -105,10 +105,11 @@ test('a cluster is recovered from a node that was added after the latest snapsho
   }))
 
 test('a leader that has joined and restarted admits another node', () =>
-  runScript(async ({ deployment, until, ready }, initialMember) => {
+  runScript(async ({ deployment, ready }, initialMember) => {
     const leader = deployment.add(null)
     leader.start()
-    await until(() => nodeOf(initialMember).status().confState.voters.length === 4)
+    await ready(leader)
+    await nodeOf(initialMember).changeMembership({ promote: leader.name as string })
     leader.kill('crash')
     await ready(leader)
     await nodeOf(initialMember).transferLeadership(leader.name)
