@@ -34,7 +34,7 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
   /** Starts the voter `a`, and prepares a learner `b` that loses the messages which `network.drops` selects. */
   async function setUp() {
     const a = await Member.create('a', { tls: await issue('quorate://quorate/a') })
-    const network = { drops: (_: TransportMessage): boolean => false }
+    const network: { drops: (message: TransportMessage) => boolean } = { drops: () => false }
     const b = await Member.create('b', {
       tls: await issue('quorate://quorate/b'),
       join: [a.address],

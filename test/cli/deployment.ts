@@ -44,7 +44,7 @@ class Machine<Kind extends 'node' | 'host'> {
   readonly disk = new Gate()
   readonly apply = new Gate()
   readonly restore = new Gate()
-  drops = (_: TransportMessage): boolean => false
+  drops: (message: TransportMessage) => boolean = () => false
   canSendRequests = true
   clockErrorMs = 0
   readonly member: Member
@@ -122,7 +122,9 @@ export class Deployment<Kind extends 'node' | 'host'> {
   }
 
   /** Starts initial members, and waits until the cluster is healthy. */
-  async bootstrap<const Names extends readonly string[]>(...names: Names) {
+  async bootstrap<const Names extends readonly string[]>(
+    ...names: Names
+  ): Promise<{ [Index in keyof Names]: Machine<Kind> }> {
     const machines = await this.plan(...names)
     await Promise.all(machines.map((machine) => machine.start()))
     await this.untilHealthy()
