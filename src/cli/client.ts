@@ -168,8 +168,8 @@ export class Client {
             if (this.endpoints.includes(endpoint)) failures.push({ endpoint, error: view })
             return
           }
-          // A member may respond at several addresses.
-          const key = `${view.clusterId} ${view.name}`
+          // A member may respond at several addresses, and a copy of it at another.
+          const key = `${view.clusterId} ${view.name} ${view.health === 'shut-out'}`
           if (!views.has(key)) views.set(key, view)
           await visit(
             view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))),
@@ -208,7 +208,8 @@ export class Client {
           (member) =>
             member.isAlive &&
             member.silenceMs >= elapsedMs &&
-            !views.some(({ name }) => name === member.name),
+            !views.some(({ name }) => name === member.name) &&
+            views[0].health !== 'shut-out',
         )
         .map(({ name }) => name)
       if (unconfirmed.length === 0 || elapsedMs >= Math.min(confirmTimeoutMs, this.#timeoutMs ?? Infinity))
@@ -218,10 +219,10 @@ export class Client {
   }
 }
 
-/** Sorts leaders first, then followers, then members without a leader, and last those that are removed or have no cluster. */
+/** Sorts leaders first, then followers, then members without a leader, and last those that take no part in a cluster. */
 function byReliability(a: Reached, b: Reached): number {
   const rank = ({ name, health, leader, members }: Reached): number => {
-    if (health === 'removed' || members.length === 0) return 3
+    if (health === 'removed' || health === 'shut-out' || members.length === 0) return 3
     return leader === null ? 2 : Number(leader !== name)
   }
   return rank(a) - rank(b) || b.term - a.term || a.name.localeCompare(b.name)

@@ -23,7 +23,12 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
       `${conflict.problem} Check --endpoints`,
       exitCodes.cannotRun,
     )
-  return { client, views: views.filter(({ clusterId }) => clusterId === given.clusterId) as unknown as Views }
+  // A copy lists the addresses of the originals. A command that was meant for a restore drill must not change those.
+  const isCopy = given.health === 'shut-out'
+  const meant = views.filter(
+    ({ clusterId, health }) => clusterId === given.clusterId && (health === 'shut-out') === isCopy,
+  )
+  return { client, views: meant as unknown as Views }
 }
 
 /** @throws CommandError if no member has the name */

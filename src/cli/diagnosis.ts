@@ -74,10 +74,17 @@ const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated'
 
 export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Diagnosis {
   const [best] = views
-  const own = views.filter(({ clusterId }) => clusterId === best.clusterId)
+  const ofCluster = views.filter(({ clusterId }) => clusterId === best.clusterId)
+  const own = ofCluster.filter(({ health }) => health !== 'shut-out')
+  const copies = ofCluster.filter(({ health }) => health === 'shut-out')
   const members = best.members.map((member) => {
     const view = own.find(({ name }) => name === member.name)
     const self = view?.members.find(({ id }) => id === member.id)
+    // The others may still remember the last report of a member that is shut out.
+    const isInItsPlace = (copy: Reached): boolean =>
+      copy.name === member.name && (!member.isAlive || copy === best || copy.endpoint === member.address)
+    if (view === undefined && copies.some(isInItsPlace))
+      return { ...member, isAlive: false, health: 'shut-out' as const }
     return view === undefined || self === undefined
       ? member
       : { ...self, role: member.role, health: view.health }
@@ -85,6 +92,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const conflicts = otherClusters(views)
   const findings = [
     ...conflicts,
+    ...copies.map((copy) => ofCopy(copy, members, best)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
       nextStep: 'Check again in a few seconds.',
@@ -135,6 +143,21 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
       nextStep: `Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of ${latest.name}.`,
     },
   ]
+}
+
+function ofCopy(copy: Reached, members: readonly MemberStatus[], best: Reached): Finding {
+  const { name, endpoint } = copy
+  const member = members.find((candidate) => candidate.name === name)
+  const problem = `The process of ${name} at ${endpoint} is shut out, because its data was cloned or rolled back.`
+  if (member === undefined)
+    return { problem, nextStep: 'Stop it. To add it again, start it with an empty directory.' }
+  if (member.isAlive)
+    return { problem, nextStep: `Stop that process. The original is running at ${member.address}.` }
+  const when = best.leader === null ? ' once the others have a leader' : ''
+  return {
+    problem,
+    nextStep: `If it runs at ${member.address}, restart it${when}; it then sets its data aside and rejoins. Otherwise, stop it and start the original. If that is gone for good, start this one with an empty directory.`,
+  }
 }
 
 function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding[] {

@@ -1,5 +1,5 @@
 /**
- * Starts a node or a host on its directory, and replaces it with a new member if the data is corrupt
+ * Starts a node or a host on its directory, and replaces it with a new member if the data is corrupt or old
  * (docs/guide/operations.md#corrupt-data).
  *
  * A member that has lost part of its log may have forgotten a vote or an entry that it has acknowledged, so it must not
@@ -17,6 +17,7 @@ import type { Log } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import { type Cluster, isSameCluster } from '../node/cluster/cluster-record.ts'
 import { readMetadata } from '../node/cluster/metadata.ts'
+import { OldDataError } from '../node/operations/old-data.ts'
 import type { Embedding, Rejoin } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import type { FileSystem } from '../storage/fs/file-system.ts'
@@ -98,9 +99,10 @@ export class MemberDirectory<Storage extends Closable> {
   async start<Member>(kind: MemberKind<Storage, Member>): Promise<Member> {
     const { path, name, log, open } = this.#settings
     let hasListened = false as boolean
-    const start = (rejoin: Rejoin | null): Promise<Member> =>
+    const start = (rejoin: Rejoin | null, peers?: readonly string[]): Promise<Member> =>
       kind.start(() => this.#storage as Storage, {
         rejoin,
+        peers,
         onStarted: (node) => {
           hasListened = true
           keepRecordCurrent(
@@ -116,10 +118,10 @@ export class MemberDirectory<Storage extends Closable> {
       this.#storage = storage
       const hasCluster = (readMetadata(kind.membershipLog(storage), { name })?.cluster ?? null) !== null
       // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty log.
-      if (!(await this.#run(this.#load())) || hasCluster) return await start(null)
+      if (!(await this.#run(this.#load())) || hasCluster) return await start(null, this.#record?.peers ?? [])
     } catch (error) {
       // A transport starts only once. The next start finds the same damage before it listens.
-      if (!isCorruption(error) || hasListened) throw error
+      if (!(isCorruption(error) || error instanceof OldDataError) || hasListened) throw error
       damage = error
       await this.#run(this.#load())
     }
@@ -129,10 +131,13 @@ export class MemberDirectory<Storage extends Closable> {
         file: path,
       })
     const problem = damage === null ? 'the log is empty after a repair or a loss' : withoutFix(damage)
+    const replaces = damage instanceof OldDataError ? damage.id : undefined
+    const state = damage === null ? 'empty' : replaces === undefined ? 'corrupt' : 'old'
     log('warn', `rejoining the cluster under a new id: ${problem}`, { err: damage })
     try {
       return await start({
-        storage: pendingLog((cluster) => (this.#replacing = this.#replace(kind, cluster, damage !== null))),
+        storage: pendingLog((cluster) => (this.#replacing = this.#replace(kind, cluster, state))),
+        replaces,
         seeds: record?.peers ?? [],
         isOwnCluster: ({ cluster, members }) =>
           record === null
@@ -142,6 +147,10 @@ export class MemberDirectory<Storage extends Closable> {
     } catch (error) {
       if (damage === null || !(error instanceof JoinError)) throw error
       const message = `${problem}. This member cannot be replaced with a new one. ${withoutFix(error)}`
+      if (state === 'old') {
+        log('warn', message, { err: error })
+        return start(null)
+      }
       const fix =
         'Its data is kept. Start it again while a majority of the voters is running without it. If no such majority is left, call `recoverCluster` on an intact member or restore a backup, and then start this one with an empty directory'
       throw new WalError('ERR_WAL_CORRUPT', message, { file: path }, error, fix)
@@ -157,22 +166,24 @@ export class MemberDirectory<Storage extends Closable> {
   async #replace(
     kind: MemberKind<Storage, unknown>,
     cluster: Cluster,
-    isDamaged: boolean,
+    state: 'empty' | 'corrupt' | 'old',
   ): Promise<AsyncStorage> {
     const { name, log, open } = this.#settings
     const record = { name, cluster, peers: this.#record?.peers ?? [], index: 0 }
     let storage = this.#storage
-    if (isDamaged && storage !== null && kind.nextMembershipLog !== undefined)
+    // A corrupt catalog leaves the groups of a host intact, but those beside an old one are old too.
+    if (state === 'corrupt' && storage !== null && kind.nextMembershipLog !== undefined)
       return kind.nextMembershipLog(storage)
-    if (isDamaged || storage === null) {
+    if (state !== 'empty' || storage === null) {
       await storage?.close()
-      const path = await this.#run(this.#setAside(record))
+      const label = state === 'old' ? state : 'corrupt'
+      const path = await this.#run(this.#setAside(record, label))
       // A shared WAL fails to open only if the damage may belong to any group, so none of them can be read from it.
       const advice =
         kind.nextMembershipLog === undefined
           ? 'it is no longer used, and can be deleted'
           : 'keep it until no group is under-replicated, because it may hold the only copy of one'
-      log('warn', `moved the corrupt data to ${path}; ${advice}`, { path })
+      log('warn', `moved the ${label} data to ${path}; ${advice}`, { path })
       storage = await open()
       this.#storage = storage
     }
@@ -198,12 +209,12 @@ export class MemberDirectory<Storage extends Closable> {
   }
 
   /** Renames the directory of the WAL, and returns its new path. */
-  *#setAside(record: MemberRecord): FileSteps<string> {
+  *#setAside(record: MemberRecord, label: string): FileSteps<string> {
     const { path, fileSystem } = this.#settings
     const names = yield* listDirectory(dirname(path))
     let number = 1
-    while (names.includes(`${basename(path)}.corrupt-${number}`)) number++
-    const to = `${path}.corrupt-${number}`
+    while (names.includes(`${basename(path)}.${label}-${number}`)) number++
+    const to = `${path}.${label}-${number}`
     // The marker comes first. After a crash that follows the rename, the next start would otherwise find an empty
     // directory, and could bootstrap a second cluster.
     yield* writeRecord(this.#marker, record)

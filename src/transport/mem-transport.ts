@@ -41,7 +41,7 @@ export interface MemTransportOptions {
  * ```
  */
 export class MemNetwork {
-  /** The running transports of each node. The last one receives. */
+  /** The running transports of each node. The last one receives, unless the sender knows the address of another. */
   readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
   readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
@@ -103,8 +103,10 @@ export class MemNetwork {
   }
 
   /** @internal */
-  find(node: NodeId | string): MemTransport | undefined {
-    return typeof node === 'string' ? this.#addresses.get(node) : this.#running.get(node)?.at(-1)
+  find(node: NodeId | string, address?: string): MemTransport | undefined {
+    if (typeof node === 'string') return this.#addresses.get(node)
+    const running = this.#running.get(node)
+    return running?.findLast(({ advertisedAddress }) => advertisedAddress === address) ?? running?.at(-1)
   }
 
   /** @internal */
@@ -148,6 +150,7 @@ export class MemTransport implements Transport {
   /** See {@link MemTransportOptions.address}. */
   readonly advertisedAddress: string | null
   readonly #network: MemNetwork
+  readonly #peers = new Map<NodeId, string>()
   readonly #queued = new Map<NodeId, number>()
   /** Reject functions of the requests in flight. */
   readonly #pendingRequests = new Set<(error: Error) => void>()
@@ -168,7 +171,8 @@ export class MemTransport implements Transport {
   }
 
   /**
-   * Joins the network, in place of any earlier transport of node `self` until this one stops.
+   * Joins the network. Until it stops, it takes the place of any earlier transport of node `self`, except for the peers that
+   * know that one under another address.
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
    * running with it
    */
@@ -248,8 +252,10 @@ export class MemTransport implements Transport {
     return Promise.resolve(this.#network.resolve(address))
   }
 
-  /** Does nothing, because the network routes messages by id. */
-  setPeer(): void {}
+  /** The network routes messages by id. The address decides only if several transports are running with that id. */
+  setPeer(id: NodeId, address: string): void {
+    this.#peers.set(id, address)
+  }
 
   stop(): Promise<void> {
     this.#network.unregister(this.#self, this)
@@ -278,7 +284,7 @@ export class MemTransport implements Transport {
       if (message.type === 'MsgSnap') this.#handler.snapshotSent(message.to, 'failure')
       return
     }
-    const target = this.#network.find(message.to)
+    const target = this.#network.find(message.to, this.#peers.get(message.to))
     if (target === undefined) return this.#report(message, false)
     target.#receive(message)
     this.#report(message, true)
@@ -295,7 +301,7 @@ export class MemTransport implements Transport {
   #deliverRequest(to: NodeId, request: Uint8Array, settle: (response: Uint8Array | Error) => void): void {
     const network = this.#network
     if (network.isCut(this.#self, to)) return
-    const target = network.find(to)
+    const target = network.find(to, this.#peers.get(to))
     const handler = target === undefined ? null : target.#handler
     if (target === undefined || handler?.handleRequest === undefined)
       return settle(requestError(`Node ${to} is not running or does not handle requests`, false))

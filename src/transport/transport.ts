@@ -46,8 +46,8 @@ export interface Transport {
   /** The address at which peers reach this node. Read it after `start`. Required by named nodes. */
   readonly advertisedAddress?: string | null
   /**
-   * Starts sending and receiving messages as node `self`. A named node that has lost its storage may call it again with
-   * another id. The transport then keeps its address, and no longer sends or receives anything under the earlier id.
+   * Starts sending and receiving messages as node `self`. A named node that has lost its storage or is shut out may call it
+   * again with another id. The transport then keeps its address, and no longer sends or receives anything under the earlier id.
    */
   start(self: NodeId, handler: TransportHandler): Promise<void>
   /**

@@ -19,7 +19,12 @@ test.each(['before', 'after'])(
     })
     const identity = await Identity.open(standalone(options))
     const handshake = new Handshake(standalone(options), identity)
-    const { storageId, bootstrap } = handshake.hello(1, emptyMembership, [])
+    const { storageId, bootstrap } = handshake.hello(1, emptyMembership, {
+      lineage: [],
+      accepted: [],
+      hasLeader: false,
+      challenger: null,
+    })
     const initialMembers = (bootstrap ?? []).map((initialMember) =>
       Object.assign({ storageId }, initialMember),
     )
@@ -32,7 +37,7 @@ test.each(['before', 'after'])(
       initialState: null,
       voterCount: 3,
       lastTerm: 2,
-      incarnations: [],
+      incarnations: { lineage: [], accepted: [], hasLeader: false, challenger: null },
       recipient,
     }
 

@@ -63,7 +63,12 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       initialState: null,
       voterCount: 3,
       lastTerm: 1,
-      incarnations: [[to, { progress: 1e6, generation: 1, startedAt: 0, token: 0 }]],
+      incarnations: {
+        lineage: [],
+        accepted: [[to, { progress: 1e6, generation: 1, startedAt: 0, token: 0 }]],
+        hasLeader: true,
+        challenger: null,
+      },
       recipient,
     }
     expect(await respond(cluster, to, { type: 'hello', kind: 'RaftNode', hello })).toContain('"value"')

@@ -12,15 +12,16 @@ import type { TestHost } from '../support/host-cluster.ts'
 import { bootstrapCluster } from './nodes.ts'
 
 type Options = Partial<
-  Pick<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'members' | 'join' | 'stateMachine'>
+  Pick<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'members' | 'join' | 'stateMachine' | 'transport'>
 >
 
 const members = { a: 'a', b: 'b', c: 'c' }
+const memberOn = (machine: string): string => machine.replace(/\d$/, '')
 
 /** Members on simulated disks and virtual time, which start in the same way as `openNode` and `openHost`. */
 class Rig {
   readonly time = new VirtualTime()
-  readonly #network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
+  readonly network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
   readonly #disks = new Map<string, SimulatedFileSystem>()
   readonly #processes = new Map<string, () => void>()
   readonly #clock = this.time.createClock()
@@ -33,9 +34,20 @@ class Rig {
     return disk
   }
 
-  node(name: string, options: Options = { members }): Promise<TestNode> {
-    const kind = nodeKind({ stateMachine: new ListMachine(), ...this.#process(name), ...options })
-    return this.#directory(name, (wal) => WalStorage.open(wal)).start(kind)
+  /** Gives a machine a copy of a disk, and returns a function that reverts the machine to that copy. */
+  copy(from: string, to = from): () => void {
+    const copy = this.disk(from).durableCopy(() => true)
+    if (to !== from) this.#disks.set(to, copy)
+    return () => {
+      this.kill(to)
+      this.#disks.set(to, copy)
+    }
+  }
+
+  /** The machine `b2` runs a copy of the member `b`. */
+  node(machine: string, options: Options = { members }): Promise<TestNode> {
+    const kind = nodeKind({ stateMachine: new ListMachine(), ...this.#process(machine), ...options })
+    return this.#directory(machine, (wal) => WalStorage.open(wal)).start(kind)
   }
 
   host(name: string, onReplicaDeleted?: (group: string) => void): Promise<TestHost> {
@@ -88,9 +100,16 @@ class Rig {
   #process(name: string) {
     this.kill(name)
     const clock = this.time.createClock()
-    const transport = new MemTransport(this.#network, { address: name })
+    const transport = new MemTransport(this.network, { address: name })
     this.#processes.set(name, () => void (clock.crash(), transport.stop()))
-    return { name, clock, transport, random: this.#random, logger: false as const, joinTimeoutMs: 15_000 }
+    return {
+      name: memberOn(name),
+      clock,
+      transport,
+      random: this.#random,
+      logger: false as const,
+      joinTimeoutMs: 15_000,
+    }
   }
 
   #directory<Storage extends { close(): Promise<void> }>(
@@ -98,8 +117,14 @@ class Rig {
     open: (options: Parameters<typeof WalStorage.open>[0]) => Promise<Storage>,
   ): MemberDirectory<Storage> {
     const [path, fileSystem] = ['/data/raft', this.disk(name)]
-    const wal = { directory: path, cluster: 'test', node: name, fileSystem, segmentSize: 65_536 }
-    return new MemberDirectory({ path, name, fileSystem, log: () => true, open: () => open(wal) })
+    const wal = { directory: path, cluster: 'test', node: memberOn(name), fileSystem, segmentSize: 65_536 }
+    return new MemberDirectory({
+      path,
+      name: memberOn(name),
+      fileSystem,
+      log: () => true,
+      open: () => open(wal),
+    })
   }
 }
 
@@ -385,5 +410,120 @@ describe('a host', () => {
       }
       expect([c.health(), deleted]).toEqual(['removed', []])
     }
+  })
+})
+
+describe('a member with old data', () => {
+  async function writeThrough(rig: Rig, node: TestNode, command: string): Promise<void> {
+    await node.propose(command)
+    await rig.sleep(4000)
+  }
+
+  for (const role of ['leader', 'follower'])
+    rigTest(`is replaced at its recorded address if it was the ${role}, and keeps that data`, async (rig) => {
+      const [a, b, old] = await rig.grow()
+      await a.transferLeadership(role === 'leader' ? 'c' : 'a')
+      const revert = rig.copy('c')
+      await writeThrough(rig, a, 'later')
+      revert()
+      const c = await rig.node('c', {})
+      expect(await c.read(null)).toEqual(['kept', 'later'])
+      expect(ids(b)).not.toContain(old.id)
+      expect(rig.files('c', /raft\.old-1\/.*\.wal$/)).not.toEqual({})
+    })
+
+  for (const place of ['at another address', 'that advertises the address of the original'])
+    rigTest(`does not replace a silent original from a machine ${place}`, async (rig) => {
+      const [a, , original] = await rig.grow()
+      rig.copy('c', 'c2')
+      await writeThrough(rig, a, 'later')
+      rig.kill('c')
+      const transport = new MemTransport(rig.network, { address: 'c2' })
+      const start = transport.start.bind(transport)
+      // The network registers the real address, and the node sees the advertised one.
+      const advertise = (advertisedAddress: string) => Object.assign(transport, { advertisedAddress })
+      if (place !== 'at another address') {
+        advertise('c')
+        transport.start = (...args) => {
+          advertise('c2')
+          const started = start(...args)
+          advertise('c')
+          return started
+        }
+      }
+      const copy = await rig.node('c2', { transport })
+      await rig.until(() => copy.health() === 'shut-out')
+      expect(ids(a)).toContain(original.id)
+      expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+    })
+
+  rigTest('gives backups while the others have no quorum, and is replaced at a later start', async (rig) => {
+    const [a] = await rig.grow()
+    const revert = rig.copy('c')
+    await writeThrough(rig, a, 'later')
+    rig.kill('b')
+    revert()
+    const old = await rig.node('c', {})
+    await rig.until(() => old.health() === 'shut-out')
+    expect(await concatChunks(old.backup({ consistency: 'local' }))).not.toHaveLength(0)
+    await (await rig.node('b', {})).barrier()
+    expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+  })
+
+  rigTest('is replaced with all its replicas if it is a host', async (rig) => {
+    const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
+    await a.createGroup('g')
+    const group = await a.group('g')
+    await writeThrough(rig, group, 'kept')
+    const revert = rig.copy('c')
+    await writeThrough(rig, group, 'later')
+    const before = ids(group)
+    revert()
+    const c = await rig.host('c')
+    await rig.until(
+      () =>
+        c.health() === 'ready' && ids(group).length === 3 && !before.every((id) => ids(group).includes(id)),
+    )
+    expect(await (await c.group('g')).read(null)).toEqual(['kept', 'later'])
+  })
+})
+
+describe('a copy of the whole cluster', () => {
+  const join = ['a2', 'b2', 'c2']
+
+  async function startDrill(rig: Rig): Promise<TestNode[]> {
+    await rig.sleep(4000)
+    for (const name of ['a', 'b', 'c']) rig.copy(name, `${name}2`)
+    return Promise.all(join.map((machine) => rig.node(machine, { join })))
+  }
+
+  rigTest('is shut out beside an idle original', async (rig) => {
+    const production = await Promise.all([rig.node('a'), rig.node('b'), rig.node('c')])
+    await production[0].propose('kept')
+    const { term } = production[0].status()
+    const drill = await startDrill(rig)
+    await rig.until(() => drill.every((node) => node.health() === 'shut-out'))
+    for (const node of production) expect(await node.read(null)).toEqual(['kept'])
+    expect(production[0].status().term).toBe(term)
+  })
+
+  rigTest('does not displace the original after it has written more in isolation', async (rig) => {
+    const production = await rig.grow()
+    for (const copy of join)
+      for (const original of ['a', 'b', 'c']) {
+        rig.network.cut(copy, original)
+        rig.network.cut(original, copy)
+      }
+    const drill = await startDrill(rig)
+    for (let i = 0; i < 5; i++) {
+      await drill[0]?.propose('drill', { timeoutMs: 60_000 })
+      await rig.sleep(2000)
+    }
+    rig.network.heal()
+    // After a restart, the copies contact the addresses in their snapshots and options.
+    await Promise.all(join.map((machine) => rig.node(machine, { join: ['a', 'b', 'c'] })))
+    await rig.sleep(10_000)
+    for (const node of production) expect(await node.read(null)).toEqual(['kept'])
+    for (const name of ['a', 'b', 'c']) expect(await (await rig.node(name, {})).read(null)).toEqual(['kept'])
   })
 })

@@ -517,7 +517,7 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N66',
-    description: 'a restart does not outrank the previous process',
+    description: 'a restart does not succeed the previous process',
     file: 'src/node/cluster/incarnations.ts',
     find: 'generation: generation + 1',
     replace: 'generation: Math.min(generation + 1, 2)',
@@ -1284,6 +1284,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     replace: '',
     // In the simulator, a copy learns of it within a round trip.
     suites: ['test/node/clones.test.ts'],
+  },
+  {
+    id: 'N150',
+    description: 'a copy is accepted although the original still answers',
+    file: 'src/node/cluster/incarnations.ts',
+    find: 'if (isResponse) {',
+    replace: 'if (true) {',
+    suites: ['test/node/clones.test.ts', 'test/server/repair.test.ts'],
+  },
+  {
+    id: 'N151',
+    description: 'the silence of a member lets a clone with old data replace it',
+    file: 'src/node/operations/old-data.ts',
+    find: 'if (reached.length === 0)',
+    replace: 'if (false)',
+    suites: ['test/server/repair.test.ts'],
   },
   {
     id: 'N68',

@@ -278,10 +278,10 @@ export class ShutOutError extends RaftError {
     super(
       'ERR_SHUT_OUT',
       `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
-      "Its data is kept, and `backup({ consistency: 'local' })` reads it. Start this machine with an empty storage, " +
+      "Its data is kept, and `backup({ consistency: 'local' })` reads it. " +
         (typeof node === 'string'
-          ? 'and under another name if the member is running elsewhere'
-          : 'and add it under a new id'),
+          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, a restart of `openNode` or `openHost` is enough while the others have a leader'
+          : 'Start this machine with an empty storage, and add it under a new id'),
       node,
     )
   }

@@ -4,7 +4,7 @@ import type { Term } from '../../core/types.ts'
 import { isObject, isUint } from '../../core/validate.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, isCluster, isId, isInitialMembers } from './cluster-record.ts'
-import { type IncarnationList, isIncarnationList } from './incarnation.ts'
+import { type IncarnationReport, isIncarnationReport } from './incarnation.ts'
 
 /** The request and the response have the same form. */
 export interface Hello {
@@ -23,7 +23,7 @@ export interface Hello {
   readonly hasMismatch?: boolean
   /** The term of the sender's last entry. */
   readonly lastTerm: Term
-  readonly incarnations: IncarnationList
+  readonly incarnations: IncarnationReport
   /** What the sender's cluster has recorded about the recipient. */
   readonly recipient: { readonly storageId: number | null; readonly isRemoved: boolean }
 }
@@ -45,7 +45,7 @@ export function isHello(value: unknown): value is Hello {
   if (!isId(storageId) || !isUint(lastTerm) || !isUint(version) || !isObject(recipient)) return false
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
-    isIncarnationList(incarnations) &&
+    isIncarnationReport(incarnations) &&
     isUint(voterCount) &&
     (cluster === null || isCluster(cluster)) &&
     (bootstrap === null || isInitialMembers(bootstrap)) &&

@@ -8,12 +8,13 @@ import type { InitialMember } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import { randomId } from '../util/clock.ts'
 import { type Cluster, fingerprintOf, formatClusterId } from './cluster-record.ts'
-import type { Incarnation, IncarnationList } from './incarnation.ts'
+import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 import {
   type Ballot,
   creationTime,
   hasSeenCluster,
   isEmpty,
+  lineageOf,
   type Metadata,
   type Mismatch,
   readMetadata,
@@ -159,6 +160,10 @@ export class Identity {
   /** `null` for a node that does not watch its peers. */
   get incarnation(): Incarnation | null {
     return this.#metadata.incarnation ?? null
+  }
+
+  get lineage(): Lineage {
+    return lineageOf(this.#metadata)
   }
 
   get peerIncarnations(): IncarnationList {

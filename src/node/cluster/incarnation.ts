@@ -1,4 +1,4 @@
-/** One run of a member, and the order that decides between two copies of its data (docs/internals/adr/0016-cluster-identity.md). */
+/** One run of a member, and the relations between two runs (docs/internals/adr/0028-copies-of-a-member.md). */
 
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
@@ -15,16 +15,37 @@ export interface Incarnation {
   readonly token: number
 }
 
-/** The highest known incarnation of each member. */
+/** The accepted incarnation of each member. */
 export type IncarnationList = readonly (readonly [id: NodeId, incarnation: Incarnation])[]
 
+/** The latest incarnations of one storage, newest first, each with the last progress that this storage has of it. */
+export type Lineage = readonly Incarnation[]
+
+/** The part of a hello that identifies processes. */
+export interface IncarnationReport {
+  /** That of the sender. It is empty for a replica of a group. */
+  readonly lineage: Lineage
+  readonly accepted: IncarnationList
+  /** Whether the sender is in contact with a leader, or is one. */
+  readonly hasLeader: boolean
+  /** The token of a process that claims to be a restart of the recipient, and that the sender has not accepted. */
+  readonly challenger: number | null
+}
+
 /**
- * A total order that prefers newer data, then more starts, then the earlier start.
+ * Returns whether a storage has everything that was seen of an incarnation.
  *
- * Both counters are durable before any peer sees them, so a process ranks at least as high as everything that was ever seen
- * of its own past. A higher incarnation therefore proves that the storage has another copy, however late it arrives. A
- * process that is shut out keeps its rank, so it cannot in turn shut out the process that has outranked it.
+ * An incarnation and its progress are durable before any peer sees them, so this holds for the whole past of a storage, and
+ * a delayed message cannot make it look like a copy. Once it is false, no write or restart of the storage makes it true,
+ * for as long as the lineage reaches back to that generation.
  */
+export function includes(lineage: Lineage, seen: Incarnation): boolean {
+  const own = lineage.findLast(({ generation }) => generation >= seen.generation)
+  if (own === undefined || own.progress < seen.progress) return false
+  return own.generation > seen.generation || own.token === seen.token
+}
+
+/** A total order that prefers newer data, then more starts, then the earlier start. */
 export function outranks(a: Incarnation, b: Incarnation): boolean {
   return (
     (a.progress - b.progress ||
@@ -43,5 +64,16 @@ export function isIncarnationList(value: unknown): boolean {
   return (
     Array.isArray(value) &&
     value.every((item: unknown) => Array.isArray(item) && isNodeId(item[0]) && isIncarnation(item[1]))
+  )
+}
+
+export function isIncarnationReport(value: unknown): boolean {
+  const { lineage, accepted, hasLeader, challenger } = (value ?? {}) as Fields
+  return (
+    Array.isArray(lineage) &&
+    lineage.every(isIncarnation) &&
+    isIncarnationList(accepted) &&
+    typeof hasLeader === 'boolean' &&
+    (challenger === null || isUint(challenger))
   )
 }

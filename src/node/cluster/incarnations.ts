@@ -1,12 +1,13 @@
 /**
- * Keeps cloned and rolled-back storages out of the cluster (docs/guide/guarantees.md#cloned-and-old-data).
+ * Keeps cloned and rolled-back storages out of the cluster (docs/internals/adr/0028-copies-of-a-member.md).
  *
  * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could vote for two
  * leaders of one term, or complete a quorum on each side of a partition. A process on an old copy could help to elect a
  * leader that lacks committed entries.
  *
- * Each member stores the highest incarnation that it knows of every member, and accepts messages only from that one. A
- * process that learns of a higher incarnation of itself shuts itself out. Neither step needs a leader or a quorum.
+ * Each member therefore accepts one process of every other member, and ignores whatever another process with that id says.
+ * It accepts a successor only if that has all the data that was seen of the member, and answers a hello that was sent to the
+ * member. While the original runs, it gets those hellos itself.
  */
 
 import { isMember, memberIds } from '../../core/conf-state.ts'
@@ -17,7 +18,14 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Identity } from './identity.ts'
-import { type Incarnation, type IncarnationList, outranks } from './incarnation.ts'
+import {
+  includes,
+  type Incarnation,
+  type IncarnationList,
+  type IncarnationReport,
+  type Lineage,
+  outranks,
+} from './incarnation.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
@@ -27,29 +35,41 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Pick<Tasks, 'spawn'>
   readonly applier: Pick<Applier, 'membership'>
-  readonly identity: Pick<Identity, 'incarnation' | 'peerIncarnations' | 'shutOutFor' | 'setIncarnations'>
-  readonly peers: Pick<Peers, 'activeLeader'>
+  readonly identity: Pick<
+    Identity,
+    'incarnation' | 'lineage' | 'peerIncarnations' | 'shutOutFor' | 'setIncarnations'
+  >
+  readonly peers: Pick<Peers, 'activeLeader' | 'nameOf'>
   readonly reports: Reports
 }
 
-/** Keeps the metadata and the description of the cluster within their size limits. */
+/** The accepted process of a member. */
+interface Accepted {
+  incarnation: Incarnation
+  /** Its predecessors, if this node has accepted it by its own hello. */
+  readonly ancestors: Lineage
+  /** The token of the latest process that has claimed to succeed it. */
+  challenger: number | null
+}
+
+/** These keep the metadata, hellos and the description of the cluster within their size limits. */
 const maxListed = 200
+const maxAncestors = 8
 
 export class Incarnations {
   readonly #options: Options
   readonly #token: number
   readonly #parts: Parts
-  readonly #known: Map<NodeId, Incarnation>
+  readonly #accepted = new Map<NodeId, Accepted>()
   #hasUnsaved = false
   /** The value of `dataWrites.count` that the stored progress accounts for. */
   #countedWrites = 0
-  /** The progress of the latest raise, which may not be stored yet. */
-  #raisedTo = 0
-  /** Whether a peer has compared this process with what it knows of the member, or there was no earlier process. */
-  #isChecked = false
-  /** Whether a peer has accepted a report that this process sent at least an election timeout after its start. */
-  #isEstablished = false
-  #startedAt = Infinity
+  /** The progress of this process, which may not be stored yet. */
+  #progress = 0
+  /** Whether a peer has accepted this process. */
+  #isAccepted = false
+  /** The token of the latest copy that this process has left behind by raising its progress. */
+  #lastRival: number | null = null
   /** The earliest time for the next periodic write. */
   #saveAt = 0
 
@@ -58,20 +78,40 @@ export class Incarnations {
     this.#options = options
     this.#token = token
     this.#parts = parts
-    this.#known = new Map(identity.peerIncarnations)
+    for (const [id, incarnation] of identity.peerIncarnations)
+      this.#accepted.set(id, { incarnation, ancestors: [], challenger: null })
     reports.provide('incarnation', () => identity.incarnation as Incarnation)
     reports.onReceived((peer, { incarnation }, sentAt) => {
-      this.record(peer, incarnation)
-      if (sentAt === null) return
-      this.#isChecked = true
-      this.#isEstablished ||= sentAt - this.#startedAt >= options.electionTimeoutMs
+      this.#record(peer, incarnation)
+      this.#isAccepted ||= sentAt !== null
     })
   }
 
-  /** The incarnations that this node tells its peers, its own first. */
+  /** The accepted incarnations of the other members. The voters come first, so that they are never left out. */
   get list(): IncarnationList {
-    const { incarnation } = this.#parts.identity
-    return incarnation === null ? [] : [[this.#options.id, incarnation], ...this.#listPeers()]
+    const { voters } = this.#parts.applier.membership.confState
+    const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
+    return Array.from(this.#accepted, ([id, { incarnation }]) => [id, incarnation] as const)
+      .sort((a, b) => rank(a) - rank(b))
+      .slice(0, maxListed)
+  }
+
+  /** Whether the other members are in contact with a process that this node does not accept. */
+  get isInDoubt(): boolean {
+    const { reports } = this.#parts
+    return [...this.#accepted.keys()].some(
+      (id) => reports.isAlive(id) && !this.accepts(id, reports.latest(id)?.incarnation.token),
+    )
+  }
+
+  /** Returns this node's part of a hello for a peer. */
+  reportFor(peer: NodeId): IncarnationReport {
+    return {
+      lineage: this.#parts.identity.lineage,
+      accepted: this.list,
+      hasLeader: this.#leader !== null,
+      challenger: this.#accepted.get(peer)?.challenger ?? null,
+    }
   }
 
   /** Shuts the node out again if it was shut out before its restart. */
@@ -82,61 +122,81 @@ export class Incarnations {
 
   /** Durably begins a new incarnation, unless the node is shut out. The node must not have sent anything. */
   async begin(): Promise<void> {
-    const { clock } = this.#options
     const { identity } = this.#parts
     if (identity.shutOutFor !== null) return
     const { progress = 0, generation = 0 } = identity.incarnation ?? {}
-    const startedAt = Math.max(0, Math.floor(clock.wallTime()))
+    const startedAt = Math.max(0, Math.floor(this.#options.clock.wallTime()))
     const incarnation = { progress, generation: generation + 1, startedAt, token: this.#token }
-    await identity.setIncarnations({ incarnation })
-    this.#isChecked = generation === 0
-    this.#startedAt = clock.now()
+    this.#progress = progress
+    await identity.setIncarnations({ incarnation, ancestors: identity.lineage.slice(0, maxAncestors) })
   }
 
-  /** Returns false if a message or request with this token comes from another process than the highest known one. */
+  /** Returns false if a message or request with this token comes from another process than the accepted one. */
   accepts(peer: NodeId, token: unknown): boolean {
-    return token === undefined || token === (this.#known.get(peer)?.token ?? token)
+    return token === undefined || token === (this.#accepted.get(peer)?.incarnation.token ?? token)
   }
 
-  /** Returns whether a higher incarnation of the peer is known. */
-  isOutranked(peer: NodeId, incarnation: Incarnation): boolean {
-    return outranks(this.#known.get(peer) ?? incarnation, incarnation)
+  /**
+   * Decides about the sender of a hello.
+   * @param isResponse - whether the hello answers one that this node has sent to the member
+   * @returns `challenger` for the first hello of a possible successor. The caller must then greet the member
+   */
+  admit(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
+    const [incarnation, ...ancestors] = lineage
+    const known = this.#accepted.get(peer)
+    if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))
+      return 'accepted'
+    if (!includes(lineage, known.incarnation)) {
+      if (!includes([known.incarnation, ...known.ancestors], incarnation))
+        this.#options.log(
+          'warn',
+          `ignoring a process of node ${this.#parts.peers.nameOf(peer)} whose data was cloned or rolled back`,
+          { peer },
+        )
+      return 'ignored'
+    }
+    if (isResponse) {
+      this.#accept(peer, incarnation, ancestors.slice(0, maxAncestors))
+      return 'accepted'
+    }
+    if (known.challenger === incarnation.token) return 'ignored'
+    known.challenger = incarnation.token
+    return 'challenger'
   }
 
-  /** Records an incarnation of a member, unless a higher one is known. */
-  record(id: NodeId, incarnation: Incarnation): void {
-    const known = this.#known.get(id)
-    const isNew =
-      known === undefined
-        ? id !== this.#options.id && isMember(this.#parts.applier.membership.confState, id)
-        : outranks(incarnation, known)
-    if (!isNew) return
-    this.#known.set(id, incarnation)
-    this.#hasUnsaved = true
-  }
-
-  /** Handles the list in the hello of a peer of this cluster. */
-  async merge(peer: string, list: IncarnationList): Promise<void> {
-    for (const [id, incarnation] of list) this.record(id, incarnation)
-    await this.checkSelf(peer, list)
-    this.#isChecked = true
-  }
-
-  /** Shuts this node out if a peer knows a higher incarnation of it. */
-  async checkSelf(peer: string, list: IncarnationList): Promise<void> {
+  /** Handles the hello of an accepted process of this cluster. */
+  async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
     const { lifecycle, identity, peers } = this.#parts
-    const rival = list.find(([id]) => id === this.#options.id)?.[1]
+    const { lineage, accepted, hasLeader, challenger } = report
     const own = identity.incarnation
-    if (rival === undefined || own === null || !outranks(rival, own) || !lifecycle.isServing) return
-    // Several peers report one rival at once. The raise that the first has caused already accounts for the writes.
-    if (this.#raisedTo > rival.progress) return
-    // The copy of a running member looks like a restart of it, and outranks it by one generation. If the copy has no newer
-    // data and the original still takes part, the original is the one to keep.
-    const isOriginal = own.startedAt <= rival.startedAt && this.#isChecked && peers.activeLeader !== null
-    if (rival.progress === own.progress && (isOriginal || this.#hasProgressed())) return this.#save(true)
-    const what = rival.progress > own.progress ? 'with newer data' : 'with the same data'
-    const when = new Date(rival.startedAt).toJSON()
-    await this.shutOut(`node ${peer} knows another process of this member ${what}, which started at ${when}`)
+    const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
+    this.#isAccepted ||= seen?.token === this.#token
+    // Members can accept different copies during a partition. The view of the leader then decides, because a quorum
+    // works with it. Without a leader, the order of the incarnations lets all members choose the same copy.
+    const leader = this.#leader
+    const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
+      leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
+    if (lineage[0] !== undefined) this.#record(peer, lineage[0])
+    for (const [id, theirs] of accepted) {
+      this.#record(id, theirs)
+      const ours = this.#accepted.get(id)
+      if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
+      if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
+    }
+    if (own === null || !lifecycle.isServing) return
+    const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
+    if (rival !== null && prevails(rival, own)) {
+      const when = new Date(rival.startedAt).toJSON()
+      return this.shutOut(
+        `node ${peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`,
+      )
+    }
+    // The copy of an idle member looks like a restart of it, and would be accepted whenever this process is unreachable for
+    // a moment. After this step, the copy lacks something that the peers have seen.
+    const token = rival?.token ?? challenger
+    if (token === null || token === this.#token || token === this.#lastRival || !this.#isAccepted) return
+    this.#lastRival = token
+    await this.#save(true)
   }
 
   /** Durably takes this node out of the cluster. A failure to store that is fatal. */
@@ -150,56 +210,58 @@ export class Incarnations {
 
   /** Stores what has changed, at most once per election timeout. An idle cluster writes nothing. */
   onTimer(): void {
-    const { clock } = this.#options
+    const { clock, dataWrites } = this.#options
     const { tasks, applier, reports } = this.#parts
     if (clock.now() < this.#saveAt) return
     const { confState, removed } = applier.membership
     // Learners hear of each other only through the voters.
     for (const id of memberIds(confState)) {
       const report = id === this.#options.id ? null : reports.latest(id)
-      if (report !== null) this.record(id, report.incarnation)
+      if (report !== null) this.#record(id, report.incarnation)
     }
-    for (const id of this.#known.keys()) if (removed.has(id)) this.#known.delete(id)
-    const hasProgressed = this.#hasProgressed()
+    for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
+    // An old copy also writes before anyone has accepted it, and must not outrank the original because of that.
+    const hasProgressed = this.#isAccepted && dataWrites.count > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
   }
 
-  /**
-   * Returns whether the log was written since the progress was last raised. Writes do not count until this process is
-   * established. An old copy also writes, when it learns the current term, and could otherwise draw level with the incarnation
-   * that proves it to be old.
-   *
-   * The first check is not enough. The clone of a running member passes it as a restart, and the original then raises its
-   * progress to outrank the clone. If the clone counted its own writes without asking again, it would draw level, and the two
-   * would take turns until the clone was ahead.
-   */
-  #hasProgressed(): boolean {
-    return this.#isEstablished && this.#options.dataWrites.count > this.#countedWrites
+  /** The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted it. */
+  get #leader(): NodeId | null {
+    return this.#isAccepted ? this.#parts.peers.activeLeader : null
+  }
+
+  /** Records the progress of the accepted process of a member, or the first process that this node hears of. */
+  #record(id: NodeId, incarnation: Incarnation): void {
+    const known = this.#accepted.get(id)
+    if (known === undefined) {
+      if (id !== this.#options.id && isMember(this.#parts.applier.membership.confState, id))
+        this.#accept(id, incarnation)
+    } else if (incarnation.token === known.incarnation.token && outranks(incarnation, known.incarnation)) {
+      known.incarnation = incarnation
+      this.#hasUnsaved = true
+    }
+  }
+
+  #accept(id: NodeId, incarnation: Incarnation, ancestors: Lineage = []): void {
+    this.#accepted.set(id, { incarnation, ancestors, challenger: null })
+    this.#hasUnsaved = true
   }
 
   async #save(raisesProgress: boolean): Promise<void> {
     const { clock, dataWrites, electionTimeoutMs } = this.#options
     const { identity, reports } = this.#parts
-    const own = identity.incarnation as Incarnation
     if (raisesProgress) {
       this.#countedWrites = dataWrites.count
-      this.#raisedTo = own.progress + 1
+      this.#progress++
     }
     this.#hasUnsaved = false
     this.#saveAt = Infinity
     await identity.setIncarnations({
-      peerIncarnations: this.#listPeers(),
-      ...(raisesProgress && { incarnation: { ...own, progress: this.#raisedTo } }),
+      peerIncarnations: this.list,
+      incarnation: { ...(identity.incarnation as Incarnation), progress: this.#progress },
     })
     this.#saveAt = clock.now() + electionTimeoutMs
     if (raisesProgress) reports.refresh()
-  }
-
-  /** Lists the voters first, so that they are never left out. */
-  #listPeers(): IncarnationList {
-    const { voters } = this.#parts.applier.membership.confState
-    const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
-    return [...this.#known].sort((a, b) => rank(a) - rank(b)).slice(0, maxListed)
   }
 
   #enterShutOut(evidence: string): void {

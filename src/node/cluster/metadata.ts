@@ -8,11 +8,13 @@ import type { AsyncStorage } from '../../storage/storage.ts'
 import { defaultVoterCount, type InitialMember } from '../api/members.ts'
 import { type Clock, randomId } from '../util/clock.ts'
 import { type Cluster, isCluster, isId } from './cluster-record.ts'
-import type { Incarnation, IncarnationList } from './incarnation.ts'
+import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 
 /** The part of the metadata that `incarnations.ts` maintains. */
 export interface StoredIncarnations {
   readonly incarnation?: Incarnation | undefined
+  /** The incarnations before that one. */
+  readonly ancestors?: Lineage | undefined
   readonly peerIncarnations?: IncarnationList | undefined
   /** The evidence that this storage is a clone or an old copy, if there is any. */
   readonly shutOutFor?: string | undefined
@@ -139,6 +141,10 @@ export function readMetadata(
     id === metadata.node ? ['name', metadata.name, name] : ['id', metadata.node, id]
   const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
   throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
+}
+
+export function lineageOf({ incarnation, ancestors = [] }: StoredIncarnations): Lineage {
+  return incarnation === undefined ? [] : [incarnation, ...ancestors]
 }
 
 /** Returns whether a storage has been part of a cluster, or its node has learned that one exists. */

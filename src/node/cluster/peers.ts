@@ -90,6 +90,7 @@ export class Peers {
       const { id, name } = member
       const address = addressOf(member)
       this.#names.set(id, name)
+      if (this.#parts.lifecycle.shutOut !== null) continue
       try {
         if (id !== self && address !== null) transport.setPeer?.(id, address, name)
       } catch (error) {
@@ -99,6 +100,11 @@ export class Peers {
         })
       }
     }
+  }
+
+  /** Makes the transport stop dialing, once this node is shut out. */
+  releaseAll(): void {
+    for (const id of this.#names.keys()) this.#options.transport.releasePeer?.(id)
   }
 
   /** Returns the name of a node, for messages. */

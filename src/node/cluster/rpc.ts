@@ -69,6 +69,8 @@ export type RpcRequest =
       readonly kind: string
       readonly name: string
       readonly address: string
+      /** The member whose old data the sender has, if any. */
+      readonly replaces?: NodeId | undefined
       readonly timeoutMs: number
     }
   | ProposeRequest
@@ -116,8 +118,12 @@ const isUndecodable = (item: unknown): boolean =>
 export const nodeRequests: RequestTable<RpcRequest> = {
   hello: { request: ({ kind, hello }) => typeof kind === 'string' && isHello(hello), response: isHello },
   join: {
-    request: ({ kind, name, address, timeoutMs }) =>
-      typeof kind === 'string' && isMemberName(name) && typeof address === 'string' && isTimeout(timeoutMs),
+    request: ({ kind, name, address, replaces, timeoutMs }) =>
+      typeof kind === 'string' &&
+      isMemberName(name) &&
+      (replaces === undefined || isNodeId(replaces)) &&
+      typeof address === 'string' &&
+      isTimeout(timeoutMs),
     response: isNull,
   },
   propose: {
@@ -196,8 +202,9 @@ export class RpcClient {
     const { fingerprint, incarnation } = identity
     const bytes = encodeRequest({ request, fingerprint, incarnation: incarnation?.token, payloads })
     const controller = new AbortController()
-    // A report that waited behind a backlog of entries would make a busy member appear dead.
-    const isUrgent = request.type === 'report'
+    // A report that waited behind a backlog of entries would make a busy member appear dead, and a hello
+    // would delay a member that has restarted.
+    const isUrgent = request.type === 'report' || request.type === 'hello'
     // A connection that this request opens outlives the caller.
     const send = () =>
       this.#options.transport.request?.(peer, bytes, controller.signal, isUrgent) as Promise<Uint8Array>

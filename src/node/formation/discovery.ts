@@ -41,6 +41,7 @@ export interface Description {
 
 /** The response of any other node. */
 interface NonMember {
+  readonly id: NodeId
   readonly advertised: string | null
   /** Its id, if it has joined a cluster but has not received the membership yet. */
   readonly joinedAs?: NodeId | undefined
@@ -85,7 +86,8 @@ export function describeCluster(
   // The node records its address only after it has started.
   if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
   const members = membersOf({ ...membership, addresses })
-  const isRunning = lifecycle.isActive && !lifecycle.isRemoved && !lifecycle.hasStopped()
+  const isRunning =
+    lifecycle.isActive && !lifecycle.isRemoved && lifecycle.shutOut === null && !lifecycle.hasStopped()
   const description =
     isRunning && cluster !== null && members.length > 0
       ? {
@@ -96,6 +98,7 @@ export function describeCluster(
           incarnations: parts.incarnations.list,
         }
       : {
+          id,
           advertised: transport.advertisedAddress ?? null,
           joinedAs: isRunning && cluster !== null ? id : undefined,
           initialMembers: cluster === null ? initialMembers : null,

@@ -79,7 +79,7 @@ export class Formation {
   #isWaiting = true
   /** The earliest time for the next hello to each peer. At most one is in flight per peer, and a pause follows each. */
   readonly #nextHelloAt = new Map<NodeId, number>()
-  /** Without a leader, the time at which the node next contacts its peers. */
+  /** The earliest time at which the timer next greets any peers. */
   #pollPeersAt = -Infinity
   /** The latest identity conflict, which explains timeouts until a leader is known. */
   #conflict: string | null = null
@@ -94,9 +94,9 @@ export class Formation {
     reports.onReceived((_, { createdAt }) => {
       if (createdAt < (identity.createdAt ?? 0)) void tasks.spawn(identity.adoptCreatedAt(createdAt))
     })
-    // The process at the member's address may not know that it has been outranked.
+    // The process at the member's address may be a restart, or may not know that it is a copy.
     parts.reports.onReceived((peer, { incarnation }) => {
-      if (parts.incarnations.isOutranked(peer, incarnation)) this.greet(peer)
+      if (!parts.incarnations.accepts(peer, incarnation.token)) this.greet(peer)
     })
   }
 
@@ -209,8 +209,8 @@ export class Formation {
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
     const { lifecycle, tasks, applier, incarnations } = this.#parts
     if (!lifecycle.isStarted) throw new RefusedError('stopped', `Node ${this.#options.id} is not running`)
-    await tasks.spawn(this.#receiveHello(peer, hello))
-    return this.#handshake.hello(peer, applier.membership, incarnations.list)
+    await tasks.spawn(this.#receiveHello(peer, hello, false))
+    return this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer))
   }
 
   /** Reports a mismatch between the `members` option of an initial member and that of this node. */
@@ -241,15 +241,16 @@ export class Formation {
   /**
    * Greets all members while the leader is silent. Once the leader has applied a node's removal, it stops sending to that
    * node, which may not have learned of the removal yet. It would wait for a leader forever, unless a peer tells it.
+   *
+   * Otherwise, asks the leader which process of a member it accepts, if this node seems to have accepted another.
    */
   onTimer(): void {
     const { clock, electionTimeoutMs } = this.#options
-    const { lifecycle, applier, peers } = this.#parts
-    if (lifecycle.isRemoved || peers.activeLeader !== null) return
-    const now = clock.now()
-    if (now < this.#pollPeersAt) return
+    const { lifecycle, applier, peers, incarnations } = this.#parts
+    const [now, leader] = [clock.now(), peers.activeLeader]
+    if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
     this.#pollPeersAt = now + 2 * electionTimeoutMs
-    for (const peer of memberIds(applier.membership.confState)) this.greet(peer)
+    for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
   }
 
   async #exchangeHellos(peer: NodeId): Promise<void> {
@@ -259,7 +260,7 @@ export class Formation {
     const request = {
       type: 'hello',
       kind,
-      hello: this.#handshake.hello(peer, applier.membership, incarnations.list),
+      hello: this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer)),
     } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
       // The peer is of another kind. Any other failure is transient.
@@ -270,18 +271,24 @@ export class Formation {
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
     // The response is about an id that this node has given up since.
     if (id !== this.#options.id) return
-    if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello)
+    if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello, true)
     const mismatch = this.#handshake.unreachable(peer)
     if (mismatch !== null && !lifecycle.hasStopped())
       this.reportMismatch(peer, `waiting for an unreachable initial member to return and agree: ${mismatch}`)
   }
 
-  async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
+  async #receiveHello(peer: NodeId, hello: Hello, isResponse: boolean): Promise<void> {
     const { id, choosesId, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, core, applier, identity, peers, incarnations, proposals } = this.#parts
-    // A stranger could otherwise change the cluster's id, or tell this node that it has been removed.
+    // A stranger or a copy could otherwise change the cluster's id, or tell this node that it has been removed.
     const claimsCluster = identity.cluster && hello.cluster && isSameCluster(identity.cluster, hello.cluster)
-    if (claimsCluster === true && !this.#parts.strangers.accepts(peer)) return
+    if (claimsCluster === true) {
+      if (!this.#parts.strangers.accepts(peer)) return
+      const admission = incarnations.admit(peer, hello.incarnations.lineage, isResponse)
+      // A hello to the previous process may be waiting for its timeout.
+      if (admission === 'challenger') this.#nextHelloAt.delete(peer)
+      if (admission !== 'accepted') return admission === 'challenger' ? this.greet(peer) : undefined
+    }
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
     if (verdict.type === 'wiped' && !choosesId) throw wipedError(id, peer)
     if (verdict.type === 'wiped')
@@ -289,7 +296,7 @@ export class Formation {
     const haveOneCluster =
       verdict.type === 'compatible' && hello.cluster !== null && identity.cluster !== null
     if (haveOneCluster && !applier.membership.removed.has(peer))
-      await incarnations.merge(peers.nameOf(peer), hello.incarnations)
+      await incarnations.merge(peer, hello.incarnations)
     else if (verdict.type === 'removed') lifecycle.markRemoved()
     else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
     else if (verdict.type === 'peer-needs-admission' && core.leader === id) {

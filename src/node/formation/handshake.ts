@@ -18,7 +18,7 @@ import {
 } from '../cluster/cluster-record.ts'
 import type { Hello } from '../cluster/hello.ts'
 import type { Identity } from '../cluster/identity.ts'
-import type { IncarnationList } from '../cluster/incarnation.ts'
+import type { IncarnationReport } from '../cluster/incarnation.ts'
 import type { Mismatch } from '../cluster/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
@@ -68,7 +68,7 @@ export class Handshake {
     this.#initialState = checksum
   }
 
-  hello(peer: NodeId, membership: Membership, incarnations: IncarnationList): Hello {
+  hello(peer: NodeId, membership: Membership, incarnations: IncarnationReport): Hello {
     return {
       incarnations,
       storageId: this.#identity.storageId,

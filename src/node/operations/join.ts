@@ -10,7 +10,7 @@ import { memberIds } from '../../core/conf-state.ts'
 import { OptionsError } from '../../core/errors.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
-import type { ConfState } from '../../core/types.ts'
+import type { ConfState, NodeId } from '../../core/types.ts'
 import { assertVersion, JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import {
@@ -124,6 +124,7 @@ export async function joinCluster(
   options: NodeConfig,
   parts: MemberParts,
   accepts: (description: Description) => boolean = () => true,
+  replaces?: NodeId,
 ): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity, formation } = parts
   const { kind, name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
@@ -163,7 +164,7 @@ export async function joinCluster(
       )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {
-        const request = { type: 'join', kind, name, address, timeoutMs } as const
+        const request = { type: 'join', kind, name, address, replaces, timeoutMs } as const
         await rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
         // The request is repeated if the admission does not follow, because the leader may have evicted this node as silent.
         const retryAt = clock.now() + 5 * electionTimeoutMs
@@ -295,10 +296,14 @@ function handleDiscovery(
       options.log('warn', `waiting for a majority of the initial members: ${problems}`)
     return
   }
-  for (const { id, address, leader, members, cluster: theirs, incarnations } of responses) {
-    // A transport may refuse the connections of this process while another one with the same id is connected.
-    if (isSameCluster(cluster, theirs))
-      void parts.tasks.spawn(parts.incarnations.checkSelf(peers.nameOf(id), incarnations))
+  const isAtRecordedAddress = ({ id, members }: Description): boolean =>
+    members.find((member) => member.id === id)?.address === parts.applier.membership.addresses.get(id)
+  // A member that responds at its recorded address has not moved, so any other process with its id is a copy.
+  const unmoved = responses.filter((one) => isSameCluster(cluster, one.cluster) && isAtRecordedAddress(one))
+  for (const response of responses) {
+    const { id, address, leader, members, cluster: theirs } = response
+    if (isSameCluster(cluster, theirs) && !unmoved.includes(response) && unmoved.some((one) => one.id === id))
+      continue
     if (!isSameCluster(cluster, theirs))
       formation.reportMismatch(
         id,

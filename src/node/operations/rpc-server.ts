@@ -15,8 +15,9 @@ import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Admin } from './admin.ts'
 import type { Autopilot } from './autopilot.ts'
+import { assertReachesJoiner } from './old-data.ts'
 
-type Options = Config<'id' | 'kind'>
+type Options = Config<'id' | 'kind' | 'transport' | 'clock' | 'electionTimeoutMs'>
 type Parts = Pick<
   AllParts,
   | 'revocations'
@@ -31,7 +32,6 @@ type Parts = Pick<
   | 'succession'
   | 'stopHooks'
   | 'reports'
-  | 'incarnations'
 >
 
 export class RpcServer {
@@ -73,15 +73,15 @@ export class RpcServer {
       throw new RefusedError('join-rejected', `A ${request.kind} cannot join a cluster of ${kind}s`)
     if (request.type === 'hello') return formation.handleHello(peer, request.hello)
     if (request.type === 'join') {
-      const { name, address, timeoutMs } = request
+      const { name, address, replaces, timeoutMs } = request
       // Otherwise, any node with a certificate could take the place of another.
       if (name !== (peerName ?? name))
         throw new RefusedError('join-rejected', `The credentials of node ${name} are for ${peerName}`)
-      return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
+      const context = tasks.context(timeoutMs)
+      if (replaces !== undefined)
+        await assertReachesJoiner(this.#options, applier.membership, peer, { name, replaces })
+      return this.#admin.joinAsLeader(peer, name, address, context).then(() => null)
     }
-    // A report introduces a restarted member whose hello was lost.
-    if (request.type === 'report' && filter.isSameCluster(peer, fingerprint))
-      this.#parts.incarnations.record(peer, request.report.incarnation)
     filter.authorize(peer, fingerprint, incarnation)
     // A leader that has just left asks whether its successors have applied that. The request changes nothing.
     if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))

@@ -7,7 +7,7 @@ import type { Config } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { deferred, settlesWithin } from '../util/async.ts'
 
-type Options = Config<'id' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs'>
+type Options = Config<'id' | 'name' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs'>
 type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers' | 'reports'>
 
 export const defaultWriteTimeoutMs = 10_000
@@ -24,8 +24,7 @@ export class Shutdown {
     this.#options = options
     this.#parts = parts
     this.#driver = driver
-    // An open connection could keep the peers from accepting those of the member's other process.
-    parts.lifecycle.onShutOut(() => void this.#disconnect())
+    if (options.name === null) parts.lifecycle.onShutOut(() => void this.#disconnect())
     parts.lifecycle.onStopped(() => this.#onStopped())
   }
 
@@ -49,6 +48,11 @@ export class Shutdown {
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })
     await this.#release(writeTimeoutMs).finally(this.#settle)
+  }
+
+  /** Leaves the transport running when the node stops, so that another node can take it over. */
+  keepTransport(): void {
+    this.#disconnected ??= Promise.resolve()
   }
 
   /** Stops the transport, once. */

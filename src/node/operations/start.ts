@@ -1,13 +1,16 @@
 /** Assembles a node and starts it. */
 
+import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { TransportHandler } from '../../transport/transport.ts'
+import { JoinError } from '../api/errors.ts'
 import type { RaftNodeOptions } from '../api/options.ts'
 import { Identity } from '../cluster/identity.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts, type CreateTicker, type Parts, type Profile } from '../driver/parts.ts'
 import { memberProfile } from '../driver/profiles.ts'
 import { describeCluster, type Description } from '../formation/discovery.ts'
+import { randomNodeId } from '../formation/node-id.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
@@ -23,6 +26,7 @@ import {
   soleMemberCluster,
   watchPeers,
 } from './join.ts'
+import { assertCurrentData } from './old-data.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 
@@ -41,11 +45,18 @@ export interface Rejoin {
   /** Addresses to ask besides those in the options. */
   readonly seeds: readonly string[]
   readonly isOwnCluster: (description: Description) => boolean
+  /**
+   * The member's id, if its data is old and not corrupt. After a `JoinError`, the transport is then still running, so that
+   * the member can start on that data.
+   */
+  readonly replaces?: NodeId | undefined
 }
 
 /** The hooks of the code that owns a member's directory. */
 export interface Embedding {
   readonly rejoin: Rejoin | null
+  /** The addresses of the other members. If they are given, the start rejects with an `OldDataError` if the data is old. */
+  readonly peers?: readonly string[] | undefined
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: StartedNode) => void
 }
@@ -81,7 +92,14 @@ export async function startNode(
   }
   const listen = (): Promise<void> => config.transport.start(config.id, handler)
   parts.formation.onNewId = listen
-  if (parts.lifecycle.shutOut === null) await listen()
+  // A named node that is shut out keeps its port for the `quorate` command. It listens under an unused id, because it
+  // would otherwise receive the messages for the member's other process.
+  const withdraw = async (): Promise<void> => {
+    parts.peers.releaseAll()
+    if (config.name !== null) await config.transport.start(randomNodeId(config.random), handler)
+  }
+  await (parts.lifecycle.shutOut === null ? listen() : withdraw())
+  parts.lifecycle.onShutOut(() => void parts.tasks.spawn(withdraw()))
   driver.start()
   parts.formation.announce()
   return Object.assign(parts, { config, admin, autopilot, shutdown })
@@ -91,7 +109,7 @@ export async function startNode(
 export async function startMember(
   given: NodeConfig,
   { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
-  { rejoin, onStarted }: Embedding,
+  { rejoin, peers, onStarted }: Embedding,
   createTicker?: CreateTicker,
 ): Promise<StartedNode> {
   const unassigned = rejoin === null ? given : { ...given, storage: rejoin.storage, initialMembers: null }
@@ -99,6 +117,7 @@ export async function startMember(
   let hasStarted = false
   const onStopped = (): void | Promise<void> => (hasStarted ? given.onStopped() : undefined)
   const config = { ...unassigned, ...(await assignId(unassigned)), expectedSize, onStopped }
+  if (peers !== undefined) await assertCurrentData(config, peers)
   // The database of an on-disk state machine belongs to the old log. It is ignored until the leader's snapshot replaces it.
   if (rejoin !== null) await (await Identity.open(config)).setRestoring(true)
   const isNew = rejoin === null && config.storage.lastIndex() === 0
@@ -106,6 +125,9 @@ export async function startMember(
   if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
   const node = await startNode(config, memberProfile, createTicker)
   onStarted(node)
+  // A member with old data gives neither its status nor backups until this attempt has ended.
+  const joinTimeoutMs =
+    rejoin?.replaces === undefined ? config.joinTimeoutMs : Math.max(10 * config.electionTimeoutMs, 10_000)
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
@@ -114,11 +136,13 @@ export async function startMember(
     const mayBootstrap = config.initialMembers !== null || (node.candidacy?.self ?? null) !== null
     if (config.name !== null && !mayBootstrap && node.identity.cluster === null)
       await joinCluster(
-        { ...config, seeds: [...new Set([...config.seeds, ...(rejoin?.seeds ?? [])])] },
+        { ...config, joinTimeoutMs, seeds: [...new Set([...config.seeds, ...(rejoin?.seeds ?? [])])] },
         node,
         rejoin?.isOwnCluster,
+        rejoin?.replaces,
       )
   } catch (error) {
+    if (rejoin?.replaces !== undefined && error instanceof JoinError) node.shutdown.keepTransport()
     await node.shutdown.stop(0, defaultWriteTimeoutMs)
     // A fatal error is the cause of any other.
     await node.shutdown.stopped

@@ -1,5 +1,6 @@
 /**
- * Starts copies of a member's disk: a clone on another computer, or an old image in place of the member.
+ * Starts copies of a member's disk: a clone on another computer, or an old image in place of the member. A restore drill
+ * starts copies of all disks together.
  *
  * The checkers do not follow a copy. They would report a vote or an acknowledgment of it that the cluster counts, because
  * the member's real disk lacks it. To let a clone win, the two swap roles: the member continues at a new address as the clone,
@@ -29,6 +30,7 @@ export const copyCoverage: readonly string[] = [
   'shut out: a current clone',
   'shut out: a rolled-back disk',
   'shut out: a superseded original',
+  'a restore drill',
 ]
 
 type Member = RaftNode<unknown, unknown> | RaftHost<unknown, unknown>
@@ -39,7 +41,7 @@ type Kind =
   | 'a rolled-back disk'
   | 'a superseded original'
 
-/** No other computer has this number. */
+/** No other computer has this number, or one of those that a drill uses below it. */
 const cloneNumber = 99
 const opaque = { encode: () => new Uint8Array(), decode: () => null }
 const stateMachine = { apply() {}, snapshot: () => new Uint8Array(1), restore() {} }
@@ -80,6 +82,7 @@ export class Copies {
     const { config, rng: root, time } = this.#world
     if (config.faults.clone + config.faults.oldDisk === 0) return
     const rng = root.fork('copy')
+    if (config.isNamed && rng.below(2) === 0) await this.#drill(rng)
     const deadline = time.now + limitMs
     await this.#inject(
       rng.pick([
@@ -93,6 +96,22 @@ export class Copies {
       () => time.now >= deadline,
       true,
     )
+  }
+
+  /** Runs copies of all members, which may form a quorum of their own. The checkers report any effect on the originals. */
+  async #drill(rng: Rng): Promise<void> {
+    const world = this.#world
+    const members = this.#deployment.all.filter((one) => this.#peersOf(one).length > 0)
+    if (members.length === 0) return
+    world.note('copies of all members start')
+    const join = members.map((_, i) => formatAddress(cloneNumber - i))
+    const copies = members.map((computer, i) => {
+      const place = { address: join[i] as string, join }
+      return this.#starter(computer, computer.disk.files.durableCopy(), place, false, rng)()
+    })
+    await world.sleep(20 * world.config.node.electionTimeoutMs)
+    for (const copy of copies) copy.kill()
+    world.cover('a restore drill')
   }
 
   async #inject(kind: Kind, rng: Rng, isOver: () => boolean, isHealed = false): Promise<void> {
@@ -137,7 +156,8 @@ export class Copies {
     world.note(`${kind} of node ${computer.number} starts`)
     // Between equal data, the earlier start wins, and the checkers can follow only the member. Older data must lose anyway.
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
-    const start = this.#starter(computer, files, address, isClockBehind, rng)
+    const join = this.#deployment.all.filter((one) => one !== computer).map((one) => one.address)
+    const start = this.#starter(computer, files, { address, join }, isClockBehind, rng)
     if (isInPlace) {
       computer.isOff = true
       computer.kill('crash')
@@ -186,12 +206,12 @@ export class Copies {
   #starter(
     computer: Computer,
     files: SimulatedFileSystem,
-    address: string,
+    { address, join }: { readonly address: string; readonly join: readonly string[] },
     isClockBehind: boolean,
     rng: Rng,
   ) {
     const world = this.#world
-    const { wire, all } = this.#deployment
+    const { wire } = this.#deployment
     const { name, disk } = computer
     const number = computerOf(address)
     const history = computer.process?.observer?.history ?? null
@@ -207,9 +227,7 @@ export class Copies {
       const transport = new SimulatedTransport(world, wire, { number, address, name, clock, rng, observer })
       const options = {
         ...world.config.node,
-        ...(name === undefined
-          ? { id }
-          : { name, join: all.filter((one) => one !== computer).map((one) => one.address) }),
+        ...(name === undefined ? { id } : { name, join }),
         clock,
         transport,
         codecs: { command: opaque, result: opaque },

@@ -100,19 +100,18 @@ export function stateOf(holder: Holder, directory: string, env: Environment): Ho
     return 'alive'
   if (isSameKernel) return holder.hasProbe ? 'dead' : 'unknown'
   // A Unix socket on a shared volume refuses connections from other machines, even if its holder is alive.
-  return hasRebooted(holder, env) ? 'dead' : 'unknown'
+  return isKernelGone(holder, env) ? 'dead' : 'unknown'
 }
 
 /** Given that the holder ran under another kernel, returns whether that kernel can no longer be using the directory. */
-function hasRebooted(holder: Holder, env: Environment): boolean {
+function isKernelGone(holder: Holder, env: Environment): boolean {
   if (holder.bootId === null || env.bootId === null) return false
-  const hasMachineIds = holder.machineId !== null && env.machineId !== null
-  if (hasMachineIds && holder.machineId !== env.machineId) return false
+  // The volume is mounted here, so that kernel has lost it, whether the machine has rebooted or the volume has moved.
   if (holder.isLocalDisk && env.isLocalDisk) return true
   // On a shared volume, require both the machine id and the host name to match. Containers on two machines have the same
   // machine id if it comes from their image, and a container that is rescheduled to another machine keeps its host name.
   // Either match alone would mistake a live holder on another machine for this machine before a reboot.
-  return hasMachineIds && holder.host === env.host
+  return env.machineId !== null && holder.machineId === env.machineId && holder.host === env.host
 }
 
 function processState({ pid, startTime, worker, token }: Holder, directory: string): HolderState {

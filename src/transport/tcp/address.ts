@@ -38,7 +38,7 @@ export class AddressBook {
   readonly #names = new Map<NodeId, string>()
   /** The peers that have left the cluster. Their addresses and names still apply. */
   readonly #released = new Set<NodeId>()
-  /** Failed dials per peer since its membership address last changed. */
+  /** Failed dials per peer since its membership address last changed or worked. */
   readonly #dialFailures = new Map<NodeId, number>()
 
   constructor(peers: Peers) {
@@ -122,6 +122,22 @@ export class AddressBook {
     const next = this.find(id)
     if (next?.host === address.host && next.port === address.port)
       this.#dialFailures.set(id, (this.#dialFailures.get(id) ?? 0) + 1)
+  }
+
+  /** Makes the membership address the first choice again if it works, even if another source has supplied it. */
+  reportDialSuccess(id: NodeId, { host, port }: PeerAddress): void {
+    const recorded = this.#fromMembership.get(id)
+    if (recorded?.host === host && recorded.port === port) this.#dialFailures.delete(id)
+  }
+
+  /** Returns whether the peer is dialed at another address than its first choice. */
+  isOnFallback(id: NodeId): boolean {
+    return this.#dialFailures.has(id) || !this.isKnown(id)
+  }
+
+  /** Makes the next dial try the first choice. */
+  forgetFailures(id: NodeId): void {
+    this.#dialFailures.delete(id)
   }
 
   /** Records the address in a peer's handshake, if it is valid. */

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
@@ -17,6 +18,8 @@ const maxReports = 64
 /** State shared by the parts of one TcpTransport, and their access to the user's callbacks. */
 export class TransportContext {
   readonly options: ResolvedTcpOptions
+  /** Tells this process from others with the same node id. */
+  readonly incarnation: number = randomInt(2 ** 48 - 1)
   readonly addresses: AddressBook
   readonly registry: ConnectionRegistry
   /** The current credentials; `setTls` replaces them. */

@@ -61,7 +61,7 @@ export function dial(
     if (result instanceof Error) {
       socket?.destroy()
       if (address !== null && target.id !== null) addresses.reportDialFailure(target.id, address)
-    }
+    } else if (address !== null && target.id !== null) addresses.reportDialSuccess(target.id, address)
     done(result)
   }
   const fail = (error: unknown): void => settle(asTransportError(context, target, socket, error))
@@ -124,7 +124,7 @@ function clientHandshake(
   succeed: (result: DialResult) => void,
   fail: (error: unknown) => void,
 ): void {
-  const { options, credentials, listenAddress, name } = context
+  const { options, credentials, listenAddress, name, incarnation } = context
   let altNames: string | null = ''
   readHandshake(
     socket,
@@ -149,7 +149,7 @@ function clientHandshake(
     if (credentials === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
       return fail(insecureError(`connect to ${target.label}`, socket.remoteAddress ?? ''))
     altNames = peerAltNames(credentials, socket)
-    const { cluster, incarnation, advertise } = options
+    const { cluster, advertise } = options
     const { id, stream } = target
     const own = stream === 'invitation' ? (advertise ?? listenAddress) : advertise
     const { host, port } = own ?? { host: '', port: listenAddress?.port ?? 0 }
@@ -174,11 +174,9 @@ function checkReply(
     if (reply.status === 'busy' || reply.status === 'replaced') throw connectionError(problem, 'Retry later')
     throw handshakeError(
       problem,
-      reply.status === 'superseded'
-        ? 'If this persists, two processes use that id; stop the one that is a copy'
-        : reply.status === 'identity'
-          ? 'Check the names and credentials of both nodes; a revoked member needs a new name and certificate'
-          : 'Check the options of both nodes',
+      reply.status === 'identity'
+        ? 'Check the names and credentials of both nodes; a revoked member needs a new name and certificate'
+        : 'Check the options of both nodes',
     )
   }
   if (reply.version < versions.min || reply.version > versions.max)

@@ -56,7 +56,7 @@ export interface Hello extends VersionRange {
   readonly stream: StreamType
   readonly from: NodeId
   readonly to: NodeId
-  /** Increases with every restart of the node. */
+  /** Random for each process. */
   readonly incarnation: number
   readonly cluster: string
   /** The dialer's listen address. An empty host means the source address of the connection. */
@@ -87,7 +87,6 @@ const statuses = [
   'node',
   'self',
   'identity',
-  'superseded',
   'malformed',
   'busy',
   'replaced',
@@ -342,7 +341,7 @@ export function validateHello(
 }
 
 /** Checks that the dialer has reached the node that it meant to, and that this is another node. */
-function validateRoute({ options, self, name }: TransportContext, hello: Hello): Rejection | null {
+function validateRoute({ incarnation, self, name }: TransportContext, hello: Hello): Rejection | null {
   // This is routine while a wiped member returns under a new id. Its old id stays in the configuration with the same
   // address until it is replaced, so the members keep dialing that id, and so may this node itself.
   if (hello.to !== self && hello.toName === name)
@@ -352,7 +351,7 @@ function validateRoute({ options, self, name }: TransportContext, hello: Hello):
     }
   const target = isName(hello.toName) ? hello.toName : hello.to
   if (hello.from === self)
-    return hello.incarnation === options.incarnation
+    return hello.incarnation === incarnation
       ? rejection('self', `Node ${name} connected to itself`, `Correct the address of node ${target}`)
       : rejection(
           'self',

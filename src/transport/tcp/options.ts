@@ -116,12 +116,6 @@ export interface TcpOptions {
    * @defaultValue `{ min: 50, max: 1000 }`
    */
   readonly backoff?: { readonly min: number; readonly max: number } | undefined
-  /**
-   * A number that increases with every restart of this node. If two processes claim the same node id, peers
-   * accept the higher incarnation.
-   * @defaultValue `Date.now()`
-   */
-  readonly incarnation?: number | undefined
 }
 
 export interface ResolvedTcpOptions {
@@ -142,7 +136,6 @@ export interface ResolvedTcpOptions {
   readonly pingIntervalMs: number
   readonly requestTimeoutMs: number
   readonly backoff: { readonly min: number; readonly max: number }
-  readonly incarnation: number
 }
 
 /**
@@ -170,7 +163,6 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     pingIntervalMs: options.pingIntervalMs ?? 1000,
     requestTimeoutMs: options.requestTimeoutMs ?? 5000,
     backoff: options.backoff ?? { min: 50, max: 1000 },
-    incarnation: options.incarnation ?? Date.now(),
   }
   const names = Object.keys(resolved).flatMap((name) => (name === 'credentials' ? ['tls', 'secret'] : name))
   // The value is omitted because the option may be a misspelled `secret`.
@@ -232,11 +224,10 @@ function resolveCredentials({ tls, secret }: TcpOptions): Credentials | null {
 }
 
 function checkNumbers(options: ResolvedTcpOptions): void {
-  const { maxMessageBytes, maxQueueBytes, maxSnapshotBytes, incarnation, backoff } = options
+  const { maxMessageBytes, maxQueueBytes, maxSnapshotBytes, backoff } = options
   checkRange('maxMessageBytes', maxMessageBytes, 1024, 2 ** 30)
   checkRange('maxQueueBytes', maxQueueBytes, maxMessageBytes, Number.MAX_SAFE_INTEGER)
   checkRange('maxSnapshotBytes', maxSnapshotBytes, 0, 2 ** 30)
-  checkRange('incarnation', incarnation, 0, Number.MAX_SAFE_INTEGER)
   for (const name of ['connectTimeoutMs', 'frameTimeoutMs', 'pingIntervalMs', 'requestTimeoutMs'] as const)
     checkRange(name, options[name], 1, 2 ** 31 - 1)
   checkRange('backoff.min', backoff.min, 1, 2 ** 31 - 1)

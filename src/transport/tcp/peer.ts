@@ -57,13 +57,21 @@ export class Peer {
     return this.#isReleased && !this.#control.isOpen && !this.#bulk.isOpen
   }
 
-  /** Drops connections to earlier incarnations and skips any backoff, since the peer is evidently up. */
+  /**
+   * Skips any backoff, since the peer is evidently up.
+   *
+   * A connection to another process of the peer stays open, because the new process may be a copy. That does not apply to a
+   * fallback address. This node may have reached a copy there while the member was restarting, and would never return.
+   */
   onInboundConnection(incarnation: number): void {
-    for (const stream of this.#streams) {
-      if (stream.incarnation < incarnation)
+    const { addresses } = this.#context
+    const others = this.#streams.filter((stream) => (stream.incarnation ?? incarnation) !== incarnation)
+    if (others.length > 0 && addresses.isOnFallback(this.id)) {
+      addresses.forgetFailures(this.id)
+      for (const stream of others)
         stream.reset(connectionError(`Node ${this.id} restarted`, 'No action is needed'))
-      stream.skipBackoff()
     }
+    for (const stream of this.#streams) stream.skipBackoff()
   }
 
   /** Drops the connections that were established under another name. */

@@ -235,8 +235,8 @@ export class Listener {
     const result = validateHello(context, decoded, altNames)
     if (result.status !== 'accepted') return this.#reject(socket, result)
     const { hello, version } = result
-    const { cluster, incarnation } = context.options
-    const { self: from, name } = context
+    const { cluster } = context.options
+    const { self: from, name, incarnation } = context
     const reply = encodeReply({ status: 'accepted', version, from, incarnation, cluster, name })
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
     if (context.isAdminOnly) {
@@ -249,8 +249,6 @@ export class Listener {
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
     if (hello.stream === 'invitation')
       return this.#describe(socket, reply, isAddress(hello, false) ? formatAddress(hello) : undefined)
-    const denied = this.#inbound.checkAdmission(hello)
-    if (denied !== null) return this.#reject(socket, denied)
     socket.write(reply)
     this.#onAccept(hello, socket)
     this.#inbound.add(hello, socket, head)
@@ -343,7 +341,13 @@ interface InboundConnection {
   readonly connection: Connection
 }
 
-/** The accepted connections: one per peer and stream type, from the peer's latest incarnation only. */
+/** The limit for the processes that claim one id, including those whose connections are half-open. */
+const maxIncarnations = 3
+
+/**
+ * The accepted connections: one per process and stream type. If several processes claim one id, the node decides which of
+ * them is the member. The transport cannot tell a restart from a copy.
+ */
 export class InboundConnections {
   readonly #context: TransportContext
   readonly #statsFor: (peer: NodeId) => PeerStats
@@ -355,24 +359,13 @@ export class InboundConnections {
     this.#statsFor = statsFor
   }
 
-  /** Returns a rejection if the dialer has been superseded. */
-  checkAdmission({ from, incarnation }: Hello): Rejection | null {
-    for (const inbound of this.#connections)
-      if (inbound.peer === from && inbound.incarnation > incarnation)
-        return rejection(
-          'superseded',
-          `A newer incarnation of node ${from} is connected`,
-          'If this persists, two processes use that id; stop the one that is a copy',
-        )
-    return null
-  }
-
-  /** Adds a connection, closing the peer's previous one of that type and any from earlier incarnations. */
+  /** Adds a connection, and closes the previous one of that process and type. */
   add(hello: Hello, socket: Socket, head: Buffer): void {
     const { from: peer, name, stream, incarnation } = hello
-    for (const other of this.#connections)
-      if (other.peer === peer && (other.stream === stream || other.incarnation < incarnation))
-        this.#remove(other)
+    const rivals = [...this.#connections].filter((other) => other.peer === peer && other.stream === stream)
+    // At the limit, the latest process makes room, so that copies cannot disconnect the one that was there first.
+    const replaced = rivals.find((other) => other.incarnation === incarnation) ?? rivals[maxIncarnations - 1]
+    if (replaced !== undefined) this.#remove(replaced)
     const { maxMessageBytes, maxSnapshotBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const isSnapshot = stream === 'snapshot'
     const connectionOptions = {

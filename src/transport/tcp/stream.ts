@@ -78,9 +78,9 @@ export class Stream {
     return state.name === 'dialing' ? state.batch.bytes : 0
   }
 
-  /** The incarnation of the connected peer, or `Infinity` while disconnected. */
-  get incarnation(): number {
-    return this.#state.name === 'open' ? this.#state.incarnation : Infinity
+  /** The incarnation of the connected peer, or `null` while disconnected. */
+  get incarnation(): number | null {
+    return this.#state.name === 'open' ? this.#state.incarnation : null
   }
 
   /** The name of the connected peer, or `null` while disconnected. */

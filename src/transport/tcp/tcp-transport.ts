@@ -109,7 +109,8 @@ export class TcpTransport implements Transport {
     this.#listener = listener
     // If `stop` was called during the await, it could not close this listener.
     if (!this.#isRunning()) return listener.close()
-    for (const id of context.addresses.ids()) if (id !== self) this.#peerFor(id).keepConnected()
+    for (const id of context.addresses.ids())
+      if (id !== self && context.addresses.isCurrent(id)) this.#peerFor(id).keepConnected()
   }
 
   /**

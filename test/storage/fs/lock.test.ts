@@ -35,6 +35,7 @@ const thisProcess = {
 const reusedThread = { threadId: process.pid, startTime: '0' }
 const container = { host: 'b', pid: 1, pidNamespace: 'pid:[2]' }
 const otherBoot = { bootId: 'boot-2' }
+const otherMachine = { ...otherBoot, machineId: 'machine-2' }
 const shared = { isLocalDisk: false }
 const noId = { machineId: null }
 const noProc = { machineId: null, bootId: null, pidNamespace: null, isLocalDisk: false }
@@ -52,7 +53,9 @@ describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () =>
     ['a process before a reboot', {}, { ...otherBoot, pid: process.pid }, 'acquired'],
     ['a process before a reboot, on a shared volume', shared, otherBoot, 'acquired'],
     ['a container before a reboot', noId, { ...container, ...otherBoot }, 'acquired'],
-    ['another machine with the same host name', {}, { ...otherBoot, machineId: 'machine-2' }, 'unknown'],
+    ['the machine from which the volume was moved', {}, { ...otherMachine, host: 'b' }, 'acquired'],
+    ['another machine with the same host name, on a shared volume', shared, otherMachine, 'unknown'],
+    ['the file server of this machine', shared, { ...otherMachine, isLocalDisk: true }, 'unknown'],
     ['the same image on another machine', shared, { ...container, ...otherBoot }, 'unknown'],
     ['a rescheduled container, on a shared volume', { ...shared, ...noId }, otherBoot, 'unknown'],
     ['a client of this file server', noId, { ...container, ...otherBoot, ...shared }, 'unknown'],
@@ -69,6 +72,7 @@ describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () =>
   test.each([
     ['another host name', container],
     ['its own boot id', { ...container, ...otherBoot }],
+    ['its own machine id', { ...container, ...otherMachine }],
   ])('respects a live container with %s, even if its event loop is blocked', (_, holder) => {
     const directory = temporaryDirectory()
     const lock = lockDirectory(directory, { ...here, ...holder })

@@ -55,8 +55,8 @@ describe('handshake validation', () => {
   })
 
   test('rejects another process with the same node id', async () => {
-    const first = await startNode(1, { incarnation: 1 })
-    const second = await dialUntilError(first.port, { incarnation: 2 })
+    const first = await startNode(1)
+    const second = await dialUntilError(first.port)
     expect(second.errors[0]?.message).toMatch(/Another process claims to be node 1/)
   })
 
@@ -94,31 +94,6 @@ describe('handshake validation', () => {
     expect(node.transport.status()).toMatchObject([
       { id: 2, isConnected: false, lastError: node.errors[0]?.message },
     ])
-  })
-})
-
-describe('incarnations', () => {
-  test('rejects an earlier incarnation while a later one is connected', async () => {
-    const node = await startNode(1)
-    const peers = new Map([[1, local(node.port)]])
-    const earlier = await startNode(2, { peers, incarnation: 1 })
-    await until(() => earlier.transport.status()[0]?.isConnected === true, 'a connection')
-    const later = await startNode(2, { peers, incarnation: 2 })
-    await until(() => earlier.errors.length > 0, 'the earlier incarnation to be rejected')
-    expect(earlier.errors[0]?.message).toMatch(/superseded.*newer incarnation of node 2/)
-    later.transport.send([heartbeat(2, 1, 9)])
-    await until(() => node.recorder.heartbeatTerms.includes(9), 'a message from the later incarnation')
-  })
-
-  test('accepts a lower incarnation after the higher one has disconnected', async () => {
-    const node = await startNode(1)
-    const peers = new Map([[1, local(node.port)]])
-    const first = await startNode(2, { peers, incarnation: 2 })
-    await until(() => first.transport.status()[0]?.isConnected === true, 'a connection')
-    await first.transport.stop()
-    const second = await startNode(2, { peers, incarnation: 1 })
-    second.transport.send([heartbeat(2, 1, 9)])
-    await until(() => second.transport.status()[0]?.isConnected === true, 'a connection')
   })
 })
 

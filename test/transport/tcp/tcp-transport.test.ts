@@ -132,25 +132,42 @@ test('times out an idle client that reconnects from the same source port', async
   await until(() => silent.every(({ destroyed }) => destroyed), 'all connections to close')
 })
 
-test('sends to a later incarnation as soon as it connects', async () => {
-  const receivers: string[] = []
-  const recordingHandler = (name: string): TransportHandler => ({
-    ...noopHandler,
-    receive: () => void receivers.push(name),
-  })
-  const earlier = await startTransport(3, recordingHandler('earlier'), { incarnation: 100 })
-  let address = earlier.address as PeerAddress
-  const node1 = await startTransport(1, noopHandler, { peers: () => address })
-  node1.send([heartbeat(1, 3, 1)])
-  await until(() => receivers.includes('earlier'), 'a message')
-
+/** Starts a process of node 3, which responds with its label and dials node 1. */
+function startLabeled(label: string, node1: TcpTransport, port = 0): Promise<TcpTransport> {
+  const handleRequest = (): Promise<Uint8Array> => Promise.resolve(Buffer.from(label))
   const peers = new Map([[1, node1.address as PeerAddress]])
-  const later = await startTransport(3, recordingHandler('later'), { incarnation: 200, peers })
-  address = later.address as PeerAddress
-  await until(() => {
-    node1.send([heartbeat(1, 3, 2)])
-    return receivers.at(-1) === 'later'
-  }, 'a message at the later incarnation')
+  return startTransport(3, { ...noopHandler, handleRequest }, { peers, listen: { port } })
+}
+
+const labelAt = async (node1: TcpTransport): Promise<string> =>
+  Buffer.from(await node1.request(3, Uint8Array.of(0))).toString()
+
+test('keeps the connections of a process when others claim its id', async () => {
+  let finish = (): void => {}
+  const finished = new Promise<void>((resolve) => (finish = resolve))
+  const handleRequest = (_: number, request: Uint8Array): Promise<Uint8Array> =>
+    (request[0] === 1 ? finished : Promise.resolve()).then(() => request)
+  const node1 = await startTransport(1, { ...noopHandler, handleRequest }, { peers: new Map() })
+  const original = await startLabeled('original', node1)
+  node1.setPeer(3, original.address as PeerAddress)
+  const pending = original.request(1, Uint8Array.of(1))
+  await original.request(1, Uint8Array.of(0))
+  for (let i = 0; i < 4; i++) await (await startLabeled('copy', node1)).request(1, Uint8Array.of(0))
+  finish()
+  expect(await pending).toEqual(Buffer.of(1))
+  expect(await labelAt(node1)).toBe('original')
+})
+
+test('returns to the recorded address from a copy that it has reached during a restart', async () => {
+  const node1 = await startTransport(1, noopHandler, { peers: new Map() })
+  const original = await startLabeled('original', node1)
+  const address = original.address as PeerAddress
+  node1.setPeer(3, address)
+  await original.stop()
+  await startLabeled('copy', node1)
+  await vi.waitFor(async () => expect(await labelAt(node1)).toBe('copy'), 20_000)
+  await startLabeled('restarted', node1, address.port)
+  await vi.waitFor(async () => expect(await labelAt(node1)).toBe('restarted'), 20_000)
 })
 
 test('flushes a completed response before stopping', async () => {

@@ -1,0 +1,70 @@
+/** The advice of the `quorate` command for a process whose data was cloned or rolled back. */
+
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { bootstrapCluster, freeAddress, Member } from '../server/nodes.ts'
+import { runCommand } from '../support/command.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const run = (address: string, ...args: string[]) =>
+  runCommand(args, { env: { QUORATE_ENDPOINTS: address, QUORATE_TIMEOUT: '30' } })
+
+function untilStatus(address: string, expected: string): Promise<void> {
+  return vi.waitFor(async () => {
+    expect((await run(address, 'status')).out.replaceAll(/\s+/g, ' ')).toContain(expected)
+  }, 30_000)
+}
+
+/** Returns a cluster, and a copy of the directory of `c` that its peers know to be old. */
+async function withOldCopy() {
+  const { members, nodes } = await bootstrapCluster()
+  const [, , c] = members
+  await nodes[0].propose(1)
+  await nodes[2].stop()
+  const copy = temporaryDirectory()
+  cpSync(c.directory, copy, { recursive: true })
+  const original = await c.open()
+  await original.propose(2)
+  await untilStatus(c.address, 'HEALTHY')
+  return { members, nodes, original, copy }
+}
+
+test('a clone answers status, gives a backup, changes nothing, and is to be stopped', async () => {
+  const { members, original, copy } = await withOldCopy()
+  const address = await freeAddress()
+  const clone = await (await Member.create('c', { listen: address })).open({ directory: copy })
+  await untilStatus(address, `Next: Stop that process. The original is running at ${members[2].address}.`)
+  expect(await run(address, 'backup', join(temporaryDirectory(), 'b'), '--local')).toMatchObject({ code: 0 })
+  expect(await run(address, 'member', 'remove', 'b', '--yes')).toMatchObject({ code: 1 })
+  await clone.stop()
+  await untilStatus(members[0].address, 'HEALTHY: The cluster tolerates the failure of 1 voter')
+  expect(await original.read(null)).toBe(3)
+})
+
+test('a clone of a lost member rejoins with an empty directory', async () => {
+  const { members, original, copy } = await withOldCopy()
+  await original.stop()
+  const member = await Member.create('c', { join: [members[0].address] })
+  const clone = await member.open({ directory: copy })
+  await untilStatus(member.address, 'If that is gone for good, start this one with an empty directory.')
+  await clone.stop()
+  expect(await (await member.open()).read(null)).toBe(3)
+  await untilStatus(member.address, 'HEALTHY')
+})
+
+test('a member that was reverted while the others had no quorum rejoins at a restart', async () => {
+  const { members, nodes, original, copy } = await withOldCopy()
+  const [a, b, c] = members
+  await original.stop()
+  await nodes[1].stop({ transfer: false })
+  rmSync(c.directory, { recursive: true })
+  cpSync(copy, c.directory, { recursive: true })
+  const reverted = await c.open()
+  await untilStatus(a.address, `If it runs at ${c.address}, restart it once the others have a leader`)
+  await untilStatus(c.address, 'Next: Start them again')
+  await (await b.open()).barrier()
+  await reverted.stop()
+  expect(await (await c.open()).read(null)).toBe(3)
+  await untilStatus(c.address, 'HEALTHY')
+})
