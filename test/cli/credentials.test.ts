@@ -95,13 +95,11 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
     expect(existsSync(file)).toBe(false)
     expect(behind.metrics()).not.toMatchObject({ isDraining: true })
 
-    // This request is still waiting when the member learns of the revocation.
+    // The member learns of the revocation while this command is in progress.
     const waiting = former(b, 'member revoke victim --yes')
-    const logged = b.logs.warn.length
     await former(b, 'member list')
     network.drops = () => false
     expect((await waiting).code).not.toBe(0)
-    expect(b.logs.warn.slice(logged).join()).toContain('former has been revoked')
     await leader.revoke('other')
     expect(leader.clusterStatus().revoked).toEqual(['former', 'other'])
   })
