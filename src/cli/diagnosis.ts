@@ -149,8 +149,7 @@ function ofCopy(copy: Reached, members: readonly MemberStatus[], best: Reached):
   const { name, endpoint } = copy
   const member = members.find((candidate) => candidate.name === name)
   const problem = `The process of ${name} at ${endpoint} is shut out, because its data was cloned or rolled back.`
-  if (member === undefined)
-    return { problem, nextStep: 'Stop it. To add it again, start it with an empty directory.' }
+  if (member === undefined) return { problem, nextStep: addAgain }
   if (member.isAlive)
     return { problem, nextStep: `Stop that process. The original is running at ${member.address}.` }
   const when = best.leader === null ? ' once the others have a leader' : ''

@@ -42,6 +42,17 @@ test('a clone answers status, gives a backup, changes nothing, and is to be stop
   expect(await original.read(null)).toBe(3)
 })
 
+test('a clone of a member that is down gives way to the original', async () => {
+  const { members, original, copy } = await withOldCopy()
+  await original.stop()
+  const member = await Member.create('c')
+  const clone = await member.open({ directory: copy })
+  await untilStatus(member.address, 'Otherwise, stop it and start the original.')
+  await clone.stop()
+  expect(await (await members[2].open()).read(null)).toBe(3)
+  await untilStatus(members[2].address, 'HEALTHY')
+})
+
 test('a clone of a lost member rejoins with an empty directory', async () => {
   const { members, original, copy } = await withOldCopy()
   await original.stop()
@@ -61,7 +72,10 @@ test('a member that was reverted while the others had no quorum rejoins at a res
   rmSync(c.directory, { recursive: true })
   cpSync(copy, c.directory, { recursive: true })
   const reverted = await c.open()
-  await untilStatus(a.address, `If it runs at ${c.address}, restart it once the others have a leader`)
+  await untilStatus(
+    a.address,
+    `If it runs at ${c.address}, restart it once the others have a leader; it then sets its data aside and rejoins.`,
+  )
   await untilStatus(c.address, 'Next: Start them again')
   await (await b.open()).barrier()
   await reverted.stop()
