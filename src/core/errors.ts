@@ -217,7 +217,7 @@ export class InvariantError extends RaftError {
 }
 
 /** The advice for `ERR_UNSUPPORTED_FORMAT`. */
-export const unsupportedFormatFix = 'Run the version of quorate that wrote it, or a later one'
+export const unsupportedFormatFix = 'Run the version of quorate that wrote it'
 
 /** Returns the error for data in a format that this version of quorate cannot read. */
 export function unsupportedFormatError(problem: string, cause?: unknown): RaftError {

@@ -1,6 +1,6 @@
 /** Reads what each released version wrote to disk and to the network (docs/reference/compatibility.md). */
 
-import { cpSync, createReadStream, readdirSync, readFileSync } from 'node:fs'
+import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -48,63 +48,97 @@ function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; 
   return { values, bytes: Buffer.concat(chunks) }
 }
 
-describe.each(readdirSync(fixtures))('version %s', (version) => {
-  function copy(name: string): string {
+/** The release candidates whose data cannot be read. */
+const unsupported = ['1.0.0-rc.2']
+
+describe.each(unsupported)('the data of version %s is refused, and left intact', (version) => {
+  const refusal = { code: 'ERR_UNSUPPORTED_FORMAT' }
+  const filesIn = (directory: string) =>
+    readdirSync(directory, { recursive: true, encoding: 'utf8' })
+      .filter((name) => statSync(join(directory, name)).isFile())
+      .map((name) => [name, readFileSync(join(directory, name), 'base64')])
+
+  test.each(['node', 'host'])("a %s's directory", async (kind) => {
     const directory = temporaryDirectory()
-    cpSync(join(fixtures, version, name), directory, { recursive: true })
-    return directory
-  }
-
-  test("a node's directory keeps its state, members and idempotency keys", async () => {
-    // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
-    const clock = { ...systemClock, wallTime: () => 0 }
-    await using node = await openNode({
-      ...commonOptions,
-      name: 'a',
-      directory: copy('node'),
-      stateMachine: list(),
-      clock,
-    })
-    expect(await node.read()).toEqual(items)
-    expect(node.members().map(({ name }) => name)).toEqual(['a'])
-    expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
-    expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
-    expect((await node.propose('new')).result).toBe(items.length + 1)
+    cpSync(join(fixtures, version, kind), directory, { recursive: true })
+    const options = { ...commonOptions, name: 'a', directory }
+    const before = filesIn(directory)
+    const opened =
+      kind === 'node'
+        ? openNode({ ...options, stateMachine: list() })
+        : openHost({ ...options, stateMachine: list })
+    await expect(opened).rejects.toMatchObject(refusal)
+    expect(filesIn(directory)).toEqual(before)
   })
 
-  test("a host's directory keeps its groups", async () => {
-    await using host = await openHost({
-      ...commonOptions,
-      name: 'a',
-      directory: copy('host'),
-      stateMachine: list,
-    })
-    for (const name of ['orders', 'users'])
-      expect(await (await host.group(name)).read()).toEqual([`${name} 1`, `${name} 2`])
-    await expect(host.createGroup('deleted')).rejects.toMatchObject({ reason: 'deleted' })
-  })
-
-  test('a backup is restored', async () => {
-    const member = { name: 'restored', directory: temporaryDirectory() }
-    await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })
-    await using node = await openNode({ ...commonOptions, ...member, stateMachine: list() })
-    expect(await node.read()).toEqual(items)
-  })
-
-  test('network traffic decodes to the same values, and encodes to the same bytes', async () => {
-    const connections = JSON.parse(
-      readFileSync(join(fixtures, version, 'connections.json'), 'utf8'),
-    ) as Connection[]
-    const lines = connections.flatMap((connection, i) =>
-      (['dialer', 'listener'] as const).flatMap((side) => {
-        const { values, bytes } = transcode(side, Buffer.from(connection[side], 'base64'))
-        expect(bytes.toString('base64')).toBe(connection[side])
-        return values.map((value) => `${i} ${side} ${toJson(value)}\n`)
-      }),
+  test('a backup', async () => {
+    const backup = createReadStream(join(fixtures, version, 'node.backup'))
+    await expect(restoreBackup({ name: 'a', directory: temporaryDirectory(), backup })).rejects.toMatchObject(
+      refusal,
     )
-    await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'connections.txt'))
   })
 })
+
+describe.each(readdirSync(fixtures).filter((version) => !unsupported.includes(version)))(
+  'version %s',
+  (version) => {
+    function copy(name: string): string {
+      const directory = temporaryDirectory()
+      cpSync(join(fixtures, version, name), directory, { recursive: true })
+      return directory
+    }
+
+    test("a node's directory keeps its state, members and idempotency keys", async () => {
+      // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
+      const clock = { ...systemClock, wallTime: () => 0 }
+      await using node = await openNode({
+        ...commonOptions,
+        name: 'a',
+        directory: copy('node'),
+        stateMachine: list(),
+        clock,
+      })
+      expect(await node.read()).toEqual(items)
+      expect(node.members().map(({ name }) => name)).toEqual(['a'])
+      expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
+      expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
+      expect((await node.propose('new')).result).toBe(items.length + 1)
+    })
+
+    test("a host's directory keeps its groups", async () => {
+      await using host = await openHost({
+        ...commonOptions,
+        name: 'a',
+        directory: copy('host'),
+        stateMachine: list,
+      })
+      for (const name of ['orders', 'users'])
+        expect(await (await host.group(name)).read()).toEqual([`${name} 1`, `${name} 2`])
+      await expect(host.createGroup('deleted')).rejects.toMatchObject({ reason: 'deleted' })
+    })
+
+    test('a backup is restored', async () => {
+      const member = { name: 'restored', directory: temporaryDirectory() }
+      await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })
+      await using node = await openNode({ ...commonOptions, ...member, stateMachine: list() })
+      expect(await node.read()).toEqual(items)
+    })
+
+    test('network traffic decodes to the same values, and encodes to the same bytes', async () => {
+      const connections = JSON.parse(
+        readFileSync(join(fixtures, version, 'connections.json'), 'utf8'),
+      ) as Connection[]
+      const lines = connections.flatMap((connection, i) =>
+        (['dialer', 'listener'] as const).flatMap((side) => {
+          const { values, bytes } = transcode(side, Buffer.from(connection[side], 'base64'))
+          expect(bytes.toString('base64')).toBe(connection[side])
+          return values.map((value) => `${i} ${side} ${toJson(value)}\n`)
+        }),
+      )
+      await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'connections.txt'))
+    })
+  },
+)
 
 function toJson(value: unknown): string {
   return JSON.stringify(value, (_, item: unknown) =>

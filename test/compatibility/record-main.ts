@@ -2,7 +2,9 @@
  * Records the fixtures of the current version. Run it once for each release that changes a format, and never modify the
  * fixtures of an earlier release:
  *
- *   npx tsx test/compatibility/record-main.ts
+ *   npx tsx test/compatibility/record-main.ts [FOLDER]
+ *
+ * FOLDER is the version in package.json by default. Between releases, record `unreleased`.
  */
 
 import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,7 +17,7 @@ import { freePorts } from '../support/tcp-network.ts'
 import { commonOptions, type Connection, list } from './application.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
-const folder = fileURLToPath(new URL(`fixtures/${version}`, import.meta.url))
+const folder = fileURLToPath(new URL(`fixtures/${process.argv[2] ?? version}`, import.meta.url))
 mkdirSync(folder)
 
 const connections: { dialer: Buffer[]; listener: Buffer[] }[] = []
@@ -41,6 +43,7 @@ async function open(name: string, directory: string, seed?: string) {
     listen: `127.0.0.1:${port}`,
     advertise,
     join: seed === undefined ? undefined : [seed],
+    voterCount: 2,
     stateMachine: list(),
     snapshots: { trailingEntries: 0 },
   })

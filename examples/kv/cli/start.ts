@@ -68,7 +68,7 @@ export function addStartCommand(program: Command): Command {
         'QUORATE_KV_JOIN_ONLY',
       ),
     )
-    .option('--learner', 'do not vote until `quorate member promote`')
+    .option('--learner', 'never become a voter automatically')
     .addOption(transportOption)
     .option(
       '--listen <host:port>',

@@ -31,7 +31,7 @@ export interface BackupInfo {
 }
 
 const magic = 'QRTB'
-const version = 1
+const version = 2
 const maxFrameBytes = 256 * 1024
 
 export async function* encodeBackup(

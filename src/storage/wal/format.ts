@@ -213,7 +213,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   return payload
 }
 
-const formatVersion = 1
+const formatVersion = 2
 export const segmentHeaderSize = 512
 
 const segmentMagic = 'QRTE-WAL'

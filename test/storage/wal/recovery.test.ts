@@ -361,12 +361,12 @@ test.each(['MANIFEST', '.wal'])(
     await storage.writeSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
     await storage.close()
     const name = readdirSync(directory).find((one) => one.endsWith(kind))!
-    setVersion(join(directory, name), 2)
+    setVersion(join(directory, name), 3)
     const before = filesIn(directory)
 
     const opened = WalStorage.open(options)
     await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
-    await expect(opened).rejects.toThrow(/version 1, got 2 .*Run the version of quorate that wrote it/)
+    await expect(opened).rejects.toThrow(/version 2, got 3 .*Run the version of quorate that wrote it/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)
 
