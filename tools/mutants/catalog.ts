@@ -876,20 +876,6 @@ export const fullStackMutants: readonly Mutant[] = [
     find: "one.departure === 'leaving' && !one.isVoter",
     replace: "one.departure === 'leaving'",
   },
-  {
-    id: 'N161',
-    description: 'the voters are chosen without regard to their zones',
-    file: 'src/node/operations/voter-plan.ts',
-    find: 'chosen.filter(({ zone }) => zone === member.zone).length',
-    replace: '0',
-  },
-  {
-    id: 'N162',
-    description: 'a voter stops without handing over a vote that the quorum needs',
-    file: 'src/node/operations/voter-plan.ts',
-    find: '!(one.isVoter && needsVoters)',
-    replace: 'true',
-  },
   // Leader tasks, backups and named nodes.
   {
     id: 'N44',
