@@ -90,6 +90,7 @@ export class Healing {
     await this.#await(async () => {
       this.#departures.replaceRemoved()
       await this.#departures.replaceRevoked(this.#rng)
+      if (this.#world.config.host.autopilot === false) await this.#promoteLearners()
       for (const process of this.#deployment.running)
         for (const { group, state } of process.host.replicas())
           if (state === 'stopped' || state === 'failed')
@@ -101,6 +102,15 @@ export class Healing {
     })
   }
 
+  /** Without the autopilot, a host that joins or rejoins is a learner until the operator promotes it. */
+  async #promoteLearners(): Promise<void> {
+    for (const process of this.#deployment.running) {
+      const { host, name } = process
+      if (host.hosts().some((member) => member.name === name && member.role === 'learner'))
+        await this.#try(process, 'changeVoters()', () => host.changeVoters({ promote: name }, { timeoutMs }))
+    }
+  }
+
   #hostProblem({ number, name, running, disk }: HostComputer): Problem {
     if (running?.host.health() !== 'ready') return `host ${number} does not become ready`
     const { groups, wire } = this.#deployment
@@ -110,7 +120,8 @@ export class Healing {
     if (describe(catalog) !== describe(this.#members[0]?.running?.host.groups()))
       return `host ${number} has another catalog`
     const { length: count } = this.#members
-    const minVoters = this.#world.config.host.autopilot === false ? count : Math.min(count, 3)
+    // A lone voter goes straight to three.
+    const minVoters = this.#world.config.host.autopilot === false ? count : count < 3 ? 1 : 3
     if (
       host.hosts().length !== count ||
       host.hosts().filter(({ role }) => role === 'voter').length < minVoters
