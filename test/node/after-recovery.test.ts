@@ -27,7 +27,8 @@ async function survive(cluster: TestCluster, how: string, initial: NodeOptions, 
   await ready(cluster)
   await cluster.stop(4)
   for (const host of how === 'restore' ? [1, 2, 3, 4] : [1, 2, 3]) cluster.wipe(host)
-  const clock = (cluster.host(4).clock = cluster.time.createClock())
+  const clock = cluster.time.createClock()
+  cluster.host(4).clock = clock
   const storage = await cluster.openStorage(4)
   await (how === 'restore'
     ? restoreBackup(storage, { name: 'n4', backup, clock })
