@@ -315,7 +315,7 @@ function handleDiscovery(
       peers.introduce(members.filter((member) => member.id === id))
       // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that it does not know.
       if (leader === null) continue
-      if (!responses.some((response) => response.id === leader))
+      if (!responses.some((one) => one.id === leader))
         peers.introduce(members.filter((member) => member.id === leader))
       formation.greet(leader)
     } else if (peers.activeLeader === options.id && !peers.isActive(id))
