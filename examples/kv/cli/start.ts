@@ -32,6 +32,7 @@ interface StartOptions
   readonly data: string
   readonly joinOnly?: true
   readonly learner?: true
+  readonly voters?: number
   readonly transport: TransportName
   readonly http: Address
   readonly advertiseHttp?: Address
@@ -69,6 +70,11 @@ export function addStartCommand(program: Command): Command {
       ),
     )
     .option('--learner', 'never become a voter automatically')
+    .option(
+      '--voters <count>',
+      'number of voters of a new cluster (default: 3, or all of a longer --members)',
+      integerArg(1),
+    )
     .addOption(transportOption)
     .option(
       '--listen <host:port>',
@@ -218,6 +224,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     appVersion: options.appVersion,
     directory: options.data,
     role: options.learner ? 'learner' : 'voter',
+    voterCount: options.voters,
     heartbeatIntervalMs: options.heartbeatMs,
     electionTimeoutMs: options.electionMs,
     snapshots: { everyEntries: options.snapshotEntries, maxRate: options.snapshotRate * 2 ** 20 },

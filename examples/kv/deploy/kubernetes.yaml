@@ -106,6 +106,7 @@ spec:
             - start
             - --name=$(POD)
             - --join=kv-0.kv-nodes:9000,kv-1.kv-nodes:9000,kv-2.kv-nodes:9000
+            - --voters=5
             - --listen=0.0.0.0:9000
             - --advertise=$(POD).kv-nodes:9000
             - --http=0.0.0.0:8000
@@ -117,7 +118,7 @@ spec:
             - { name: http, containerPort: 8000 }
             - { name: raft, containerPort: 9000 }
           readinessProbe:
-            # Succeeds once the pod is a voter that has caught up, so a rolling update waits for that.
+            # Succeeds once the pod has caught up and has any vote that is due to it, so a rolling update waits for that.
             httpGet: { path: /ready, port: http }
             periodSeconds: 2
           livenessProbe:

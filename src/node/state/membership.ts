@@ -118,7 +118,7 @@ export const emptyMembership: Membership = {
 /** Returns the membership at index 1. */
 export function initialMembership(
   voters: readonly InitialMember[],
-  voterCount = defaultVoterCount,
+  voterCount: number = defaultVoterCount,
 ): Membership {
   return {
     ...emptyMembership,

@@ -191,8 +191,8 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
     })
 
   // Scale down. The pod cannot return with its old volume.
-  await quorate('member', 'remove', containerName(maxReplicas), '--yes')
   await terminate(cluster.process(maxReplicas))
+  await quorate('member', 'remove', containerName(maxReplicas), '--yes')
   startPod(cluster, maxReplicas)
   await eventually(async () => (await cluster.request(maxReplicas, 'GET', '/ready')).text.includes('removed'))
 
