@@ -1,3 +1,4 @@
+/* oxlint-disable oxc/no-map-spread, oxc/no-accumulating-spread -- The facts are immutable. */
 import { describe, expect, test } from 'vitest'
 import { type ClusterFacts, type MemberFacts, planVoters } from '../../src/node/operations/voter-plan.ts'
 

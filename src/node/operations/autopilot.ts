@@ -40,7 +40,7 @@ export class Autopilot {
   #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
   #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
   /** The requests that the next round answers, at most one per member and kind. */
-  #requests: Request[] = []
+  readonly #requests: Request[] = []
   #isWorking = false
 
   constructor(options: Options, parts: Parts, admin: Admin) {

@@ -30,7 +30,8 @@ export async function awaitClearance(
   let refusal: RefusedError | null = null
   let asked = { leader: core.leader, retryAt: -Infinity }
   const ask = async (leader: number): Promise<void> => {
-    const attempt = (asked = { leader, retryAt: Infinity })
+    const attempt = { leader, retryAt: Infinity }
+    asked = attempt
     try {
       const isGranted = await (leader === self
         ? autopilot.clear(self, clearance)

@@ -6,7 +6,6 @@ import { isSameCluster } from '../cluster/cluster-record.ts'
 import type { Discovery } from '../formation/discovery.ts'
 import type { RequestContext } from '../runtime/waiters.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
-import { clusterStatusOf } from './cluster-status.ts'
 
 /**
  * Waits until this node can stop without ending the quorum, or the leader can do nothing about that. Never rejects.
@@ -15,14 +14,19 @@ import { clusterStatusOf } from './cluster-status.ts'
  * that an autoscaler stops. The three members that remain would have no quorum, although two of them are idle learners.
  */
 export async function handOverVote(parts: MemberParts, timeoutMs: number): Promise<void> {
-  const { config, tasks, applier } = parts
+  const { config, tasks, applier, reports } = parts
   const { learners, votersOutgoing } = applier.membership.confState
   if (config.autopilot === null || learners.length + votersOutgoing.length === 0 || timeoutMs === 0) return
   // The leader promotes no member that is still catching up.
   if (learners.includes(config.id) && !parts.lifecycle.hasCaughtUp && !parts.lifecycle.isAwaitingVote) return
   const context = tasks.context(5 * Math.min(timeoutMs, config.electionTimeoutMs))
-  const isFutile = (): boolean =>
-    parts.lifecycle.departure === 'leaving' || clusterStatusOf(parts).failureTolerance < 0
+  // A voter that has not reported yet may be running, so only one that is known to be down counts against the quorum.
+  const isDown = (id: NodeId): boolean =>
+    reports.hasStopped(id) || reports.silenceMs(id) >= 4 * config.electionTimeoutMs
+  const isFutile = (): boolean => {
+    const { voters } = applier.membership.confState
+    return parts.lifecycle.departure === 'leaving' || 2 * voters.filter(isDown).length >= voters.length
+  }
   await awaitClearance(parts, 'stop', context, isFutile).catch(() => {})
 }
 
