@@ -81,7 +81,7 @@ export async function checkCommand(project: string): Promise<void> {
     start(0)
     await until('quorate health', /^0 /)
     start(1)
-    await until('quorate status', /^0 HEALTHY.*app-1 +voter/)
+    await until('quorate status', /^0 HEALTHY.*app-1 +learner/)
     assert.equal(await count('GET'), total)
 
     await kill(0, 1)
