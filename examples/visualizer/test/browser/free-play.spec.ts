@@ -228,8 +228,12 @@ test.each([
     expect(await page.evaluate(findOverlaps)).toEqual([])
   }
   await page.locator('.node[data-node="2"]').click()
-  const crash = await page.getByRole('button', { name: 'Crash' }).boundingBox()
-  expect(crash!.y + crash!.height).toBeLessThanOrEqual((await page.locator('#controls').boundingBox())!.y)
+  // The button has no box if it is replaced by a render during the measurement.
+  const bottomOfButton = async (): Promise<number> => {
+    const box = await page.getByRole('button', { name: 'Crash' }).boundingBox()
+    return box === null ? Infinity : box.y + box.height
+  }
+  await expect.poll(bottomOfButton).toBeLessThanOrEqual((await page.locator('#controls').boundingBox())!.y)
 })
 
 test('keeps the compressed page under 175 kB', () => {
