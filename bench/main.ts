@@ -1,7 +1,7 @@
 /** The command line of `npm run bench`. See docs/performance.md. */
 
 import { Option } from 'commander'
-import { createProgram, integerArg } from '../examples/arguments.ts'
+import { createProgram } from '../examples/arguments.ts'
 import { UnavailableError } from '../test/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
 import { coreLibraryNames } from './core/libraries.ts'
@@ -58,23 +58,12 @@ program
   .addOption(
     listOption('--libraries <names...>', 'libraries in idle and throughput', ['quorate', 'dragonboat']),
   )
-  .option('--groups <count>', 'number of groups; scale also runs ten times as many', integerArg(1), 1000)
-  .option('--in-flight <count>', 'proposals in flight in throughput and failover', integerArg(1), 1024)
-  .option(
-    '--heartbeat-ms <ms>',
-    'heartbeat interval in throughput; the election timeout is ten times as long',
-    integerArg(1),
-    500,
-  )
-  .option('--baseline <git ref>', 'in scale, also compare quorate with its build at this commit')
-  .option('--dragonboat-shards <count>', 'log store and execution shards (default: 16)', integerArg(1))
-  .option('--profile <directory>', 'write CPU profiles of the quorate processes')
   .option('--quick', 'use fewer and shorter turns')
   .addHelpText('after', advisoryHelp)
   .action((options: GroupsOptions) => run(groupsBenchmark(options)))
 program
   .command('core')
-  .description('CPU time and allocation of RawNode compared with etcd-io/raft and raft-rs')
+  .description('CPU time of RawNode compared with etcd-io/raft and raft-rs')
   .addOption(listOption('--libraries <names...>', 'libraries to run; quorate always runs', coreLibraryNames))
   .option('--quick', 'use fewer and shorter turns')
   .addHelpText('after', '\nExits with 1 on failure or a missed target, and with 2 if it cannot run.')

@@ -1,7 +1,6 @@
 /** Measures durable nodes that run as separate processes. See docs/performance.md. */
 
 import { writeFileSync } from 'node:fs'
-import { bundledScript } from './build.ts'
 import { bundleBaseline } from './node/baseline.ts'
 import { renderChart } from './node/chart.ts'
 import { buildLibraries, variants } from './node/libraries.ts'
@@ -69,10 +68,7 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       if (options.chart !== undefined) writeFileSync(options.chart, renderChart(results))
     } else {
       const libraries = await buildLibraries(options.libraries)
-      if (options.baseline !== undefined) {
-        bundleBaseline(options.baseline)
-        libraries.push({ name: 'baseline', command: bundledScript('baseline-process') })
-      }
+      if (options.baseline !== undefined) libraries.push(bundleBaseline(options.baseline))
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
         const all = [...libraries]

@@ -78,7 +78,7 @@ export class Worker {
     this.#child.kill(signal)
   }
 
-  /** Closes stdin and resolves once the process has exited. Unlike `kill`, it lets Node.js write a CPU profile. */
+  /** Closes stdin and resolves once the process has exited. */
   async close(): Promise<void> {
     const timeout = setTimeout(() => void this.kill(), exitTimeoutMs)
     this.#child.stdin.end()

@@ -8,9 +8,6 @@ import type { Variant } from './runner.ts'
 
 export const coreLibraryNames: readonly string[] = ['quorate', 'etcd', 'raft-rs']
 
-/** The flags that allocation.ts requires. Throughput is measured with the default flags. */
-const allocationFlags = ['--expose-gc', '--max-semi-space-size=256', '--min-semi-space-size=256']
-
 /**
  * Builds the workers of quorate, which every ratio refers to, and of the other selected libraries.
  * @throws UnavailableError if a toolchain is missing or a download fails
@@ -25,20 +22,16 @@ export async function buildVariants(names: readonly string[]): Promise<Variant[]
 }
 
 function quorate(name: string, ...args: readonly string[]): Variant {
-  return {
-    name,
-    throughput: bundledScript('raw-node-process', [], args),
-    allocation: bundledScript('raw-node-process', allocationFlags, args),
-  }
+  return { name, command: bundledScript('raw-node-process', [], args) }
 }
 
 async function buildEtcd(): Promise<Variant[]> {
   const program = await buildGoProgram('etcd-raft', 'bench/core/go')
   // GOMAXPROCS=1 keeps the garbage collector on the same core as the cluster.
-  const variant = (name: string, ...args: readonly string[]): Variant => {
-    const command = { program, args, env: { GOMAXPROCS: '1' } }
-    return { name, throughput: command, allocation: command }
-  }
+  const variant = (name: string, ...args: readonly string[]): Variant => ({
+    name,
+    command: { program, args, env: { GOMAXPROCS: '1' } },
+  })
   return [variant('etcd-io/raft'), variant('etcd-io/raft, batched proposals', '--batched')]
 }
 
@@ -53,8 +46,7 @@ async function buildRaftRs(): Promise<Variant[]> {
   await compile(recipe, logProgress)
   const variant = (name: string, ...args: readonly string[]): Variant => ({
     name,
-    throughput: { program: join(folder, 'release', `bench-peer${exe}`), args },
-    allocation: { program: join(folder, 'release', `allocation${exe}`), args },
+    command: { program: join(folder, 'release', `bench-peer${exe}`), args },
   })
   return [
     variant('raft-rs'),

@@ -5,7 +5,6 @@
  *     (on startup)                                       version, runtime
  *     load NODES IN_FLIGHT PAYLOAD_BYTES COMPACT_EVERY   nodes
  *     run CPU_MILLISECONDS                               entries, wallMicros, cpuMicros, applied, payloadBytes
- *     allocation ENTRIES                                 bytesPerEntry, applied, payloadBytes
  *
  * `load` creates a new cluster. Responses are validated so that a worker that loses entries cannot report a result.
  */
@@ -35,11 +34,6 @@ export interface Turn extends Applied {
   readonly cpuMicros: number
 }
 
-/** The response to `allocation`. */
-interface Allocation extends Applied {
-  readonly bytesPerEntry: number
-}
-
 export function validateLoaded(line: string, nodes: number): void {
   if (parseObject(line)['nodes'] !== nodes) throw new WorkerError(`expected ${nodes} nodes: ${line}`)
 }
@@ -58,14 +52,6 @@ export function parseTurn(line: string, appliedBefore: number, workload: Workloa
       `expected ${appliedBefore + turn.entries} applied entries, got ${turn.applied[0]}: ${line}`,
     )
   return turn
-}
-
-export function parseAllocation(line: string, workload: Workload): Allocation {
-  const response = parseObject(line)
-  return {
-    bytesPerEntry: positiveNumber(response, 'bytesPerEntry', line),
-    ...parseApplied(response, line, workload),
-  }
 }
 
 /** Validates that all nodes applied the same number of complete entries. */

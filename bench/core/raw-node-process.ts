@@ -3,9 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { respond } from '../worker.ts'
-import { measureAllocation } from './allocation.ts'
 import { Cluster } from './cluster.ts'
-import { newPayload } from './state-machine.ts'
 
 const entriesPerClockRead = 500
 const coalesceAppends = !process.argv.includes('--no-coalescing')
@@ -17,17 +15,14 @@ async function serve(): Promise<void> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
   respond({ version, runtime: `Node ${process.version}` })
   let cluster: Cluster | null = null
-  let size = 0
   for await (const line of createInterface({ input: process.stdin })) {
     const [command, ...args] = line.split(' ')
     const [firstArg = 0, inFlight = 0, payloadBytes = 0, compactEvery = 0] = args.map(Number)
     if (command === 'load') {
       cluster = new Cluster({ nodes: firstArg, inFlight, payloadBytes, compactEvery, coalesceAppends })
-      size = payloadBytes
       respond({ nodes: firstArg })
     } else if (cluster === null) throw new Error(`Expected a load request, got "${line}"`)
     else if (command === 'run') respond(runFor(cluster, firstArg * 1000))
-    else if (command === 'allocation') respond(allocationPerEntry(cluster, firstArg, size))
     else throw new Error(`Unknown request "${line}"`)
   }
 }
@@ -43,33 +38,8 @@ function runFor(cluster: Cluster, micros: number): object {
     entries: cluster.committed - before,
     wallMicros,
     cpuMicros: cpuMicros() - cpuStart,
-    ...appliedCounts(cluster),
-  }
-}
-
-/** Measures the bytes allocated per entry by all nodes, excluding the payload. */
-function allocationPerEntry(cluster: Cluster, entries: number, size: number): object {
-  const payloads: unknown[] = Array.from({ length: entries }, () => null)
-  const allocatePayloads = (count: number): void => {
-    for (let i = 0; i < count; i++) payloads[i] = newPayload(size, i)
-  }
-  // Warm up, so that JIT compilation is not counted as allocation.
-  for (let i = 0; i < 50; i++) allocatePayloads(entries)
-  const payloadBytes = measureAllocation(allocatePayloads, entries)
-  const totalBytes = measureAllocation((count) => {
-    cluster.run(count)
-  }, entries)
-  cluster.drain()
-  return { bytesPerEntry: totalBytes - payloadBytes, ...appliedCounts(cluster) }
-}
-
-function appliedCounts({ machines }: Cluster): {
-  readonly applied: number[]
-  readonly payloadBytes: number[]
-} {
-  return {
-    applied: machines.map((machine) => machine.applied),
-    payloadBytes: machines.map((machine) => machine.payloadBytes),
+    applied: cluster.machines.map((machine) => machine.applied),
+    payloadBytes: cluster.machines.map((machine) => machine.payloadBytes),
   }
 }
 

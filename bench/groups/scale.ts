@@ -29,16 +29,12 @@ export interface ScaleResult {
   readonly part: 'scale'
   /** No groups, which is the baseline for the memory per group, and two larger sizes. */
   readonly sizes: readonly [Size, Size, Size]
-  /** The largest size, with the build of `--baseline`. */
-  readonly baseline: Size | null
 }
 
 const maxQuiescenceMs = 120_000
 const maxKilobytesPerGroup = 30
 /** The ratio up to which a quantity counts as constant. */
 const maxGrowth = 1.1
-/** Against a build that elects a leader in every group, such as a4282b19. */
-const maxRestartRatio = 0.33
 
 export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedule): Promise<Size> {
   return withWorkspace(async (start) => {
@@ -87,11 +83,11 @@ function kilobytesPerGroup(size: Size, empty: Size, key: 'heapMegabytes' | 'rssM
   return roundTo(((size[key] - empty[key]) * 1000) / size.groups, 1)
 }
 
-export function scaleRows({ sizes, baseline }: ScaleResult): Row[] {
+export function scaleRows({ sizes }: ScaleResult): Row[] {
   const [empty] = sizes
-  return [...sizes, ...(baseline === null ? [] : [baseline])].flatMap((size): Row[] => [
+  return sizes.flatMap((size): Row[] => [
     {
-      'idle groups': size === baseline ? `${size.groups} (baseline)` : size.groups,
+      'idle groups': size.groups,
       quiesced: size.quiesced,
       ...usageColumns(size),
       'heap MB': size.heapMegabytes,
@@ -99,7 +95,7 @@ export function scaleRows({ sizes, baseline }: ScaleResult): Row[] {
       'RSS KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'rssMegabytes'),
     },
     {
-      groups: size === baseline ? `${size.groups} (baseline)` : size.groups,
+      groups: size.groups,
       'create ms': size.createMs,
       'restart: openHost ms': size.openMs,
       'restart: ready ms': size.readyMs,
@@ -108,7 +104,7 @@ export function scaleRows({ sizes, baseline }: ScaleResult): Row[] {
   ])
 }
 
-export function scaleTargets({ sizes: [empty, small, large], baseline }: ScaleResult): Target[] {
+export function scaleTargets({ sizes: [empty, small, large] }: ScaleResult): Target[] {
   const perGroup = (name: string, key: 'heapMegabytes' | 'rssMegabytes'): Target =>
     atMost(
       `${large.groups} idle groups: ${name} KB per group`,
@@ -125,14 +121,5 @@ export function scaleTargets({ sizes: [empty, small, large], baseline }: ScaleRe
     growth('idle traffic', 'writtenBytesPerSecond', maxGrowth),
     growth('restart until openHost resolves', 'openMs', linear),
     growth('restart until all hosts are ready', 'readyMs', linear),
-    ...(baseline === null
-      ? []
-      : [
-          atMost(
-            `${large.groups} idle groups: restart vs. baseline`,
-            roundTo(large.readyMs / baseline.readyMs, 2),
-            maxRestartRatio,
-          ),
-        ]),
   ]
 }

@@ -1,30 +1,26 @@
-/** Builds the workers of another commit, so that two versions of quorate can alternate in one run. */
+/** Builds the node worker of another commit, so that two versions of quorate can alternate in one run. */
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { bundlePath } from '../build.ts'
+import { bundledScript, bundlePath } from '../build.ts'
+import type { Library } from './libraries.ts'
 
 /**
- * Bundles the node worker at the commit `ref` as the script `baseline-process`, with the options of tools/bench.mjs. The
- * worker comes from that commit too, because the current one may use an API that the commit does not have. The
- * script `baseline-host-process` is the current host worker with that commit's library, so that both measure the same.
+ * Bundles the node worker at the commit `ref` with the options of tools/bench.mjs, and returns it as a library. The
+ * worker comes from that commit too, because the current one may use an API that the commit does not have.
  * @throws UnavailableError if Git is missing or does not know `ref`
  */
-export function bundleBaseline(ref: string): void {
+export function bundleBaseline(ref: string): Library {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-baseline-'))
   try {
     extract(ref, directory)
     buildSync({
-      entryPoints: {
-        'baseline-process': join(directory, 'bench/node/quorate-process.ts'),
-        'baseline-host-process': 'bench/groups/host-process.ts',
-      },
-      outdir: dirname(bundlePath('baseline-process')),
-      outExtension: { '.js': '.mjs' },
+      entryPoints: [join(directory, 'bench/node/quorate-process.ts')],
+      outfile: bundlePath('baseline-process'),
       // Its `paths` resolve `quorate` to the extracted source.
       tsconfig: join(directory, 'tsconfig.json'),
       bundle: true,
@@ -33,6 +29,7 @@ export function bundleBaseline(ref: string): void {
       format: 'esm',
       target: 'node20',
     })
+    return { name: 'baseline', command: bundledScript('baseline-process') }
   } finally {
     rmSync(directory, { recursive: true })
   }

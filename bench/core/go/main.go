@@ -29,11 +29,6 @@ type runResponse struct {
 	state
 }
 
-type allocationResponse struct {
-	BytesPerEntry float64 `json:"bytesPerEntry"`
-	state
-}
-
 func main() {
 	respond(map[string]string{"version": raftVersion(), "runtime": runtime.Version()})
 	var c *cluster
@@ -55,11 +50,6 @@ func main() {
 			_, err := fmt.Sscan(rest, &milliseconds)
 			must(err)
 			respond(runFor(c, milliseconds*1000))
-		case "allocation":
-			var entries uint64
-			_, err := fmt.Sscan(rest, &entries)
-			must(err)
-			respond(allocation(c, entries))
 		default:
 			panic("unknown request: " + command)
 		}
@@ -75,29 +65,6 @@ func runFor(c *cluster, micros int64) runResponse {
 	}
 	c.drain()
 	return runResponse{c.committed - before, time.Since(wall).Microseconds(), cpuMicros() - cpu, c.state()}
-}
-
-// allocation measures the allocation per entry across all nodes, excluding the payload.
-func allocation(c *cluster, entries uint64) allocationResponse {
-	payloads := make([][]byte, 0, entries)
-	before := totalAlloc()
-	for i := range entries {
-		payloads = append(payloads, newPayload(c.load.payloadBytes, i))
-	}
-	afterPayloads := totalAlloc()
-	runtime.KeepAlive(payloads)
-	c.drain()
-	start, committed := totalAlloc(), c.committed
-	c.run(entries)
-	c.drain()
-	total := float64(totalAlloc()-start) / float64(c.committed-committed)
-	return allocationResponse{total - float64(afterPayloads-before)/float64(entries), c.state()}
-}
-
-func totalAlloc() uint64 {
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-	return stats.TotalAlloc
 }
 
 // cpuMicros returns the CPU time of all threads, including garbage collection.

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 
 	"github.com/lni/dragonboat/v3"
 	"github.com/lni/dragonboat/v3/client"
@@ -39,13 +37,6 @@ func startDragonboat(o options, machines []stateMachine) node {
 		NodeHostDir:    o.Directory,
 		RaftAddress:    o.Members[o.Name],
 		RTTMillisecond: o.HeartbeatIntervalMs,
-	}
-	if value, ok := os.LookupEnv("DRAGONBOAT_SHARDS"); ok {
-		shards, err := strconv.ParseUint(value, 10, 64)
-		must(err)
-		hostConfig.Expert = config.GetDefaultExpertConfig()
-		hostConfig.Expert.LogDB.Shards = shards
-		hostConfig.Expert.Engine.ExecShards = shards
 	}
 	host, err := dragonboat.NewNodeHost(hostConfig)
 	must(err)

@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Allocates a command that starts with its sequence number.
-    pub fn payload(&self, sequence: u64) -> Vec<u8> {
+    fn payload(&self, sequence: u64) -> Vec<u8> {
         let mut data = vec![0; self.load.payload_bytes];
         data[..4].copy_from_slice(&(sequence as u32).to_le_bytes());
         data
