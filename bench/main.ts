@@ -11,6 +11,7 @@ import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
 import { libraryNames } from './node/libraries.ts'
 import { workloadNames } from './node/throughput.ts'
 import { type Benchmark, describeMachine, formatJson, formatTables, reportTargets } from './report.ts'
+import { servicesBenchmark, type ServicesOptions, servicesPartNames } from './services.bench.ts'
 
 const program = createProgram('npm run bench --').option('--json', 'print one JSON object per result')
 
@@ -42,15 +43,32 @@ program
   .command('node')
   .description('durable nodes compared with dragonboat and hashicorp/raft; restart time and memory at scale')
   .addOption(
-    listOption('--parts <names...>', 'measurements to run', partNames).default(['throughput', 'sweep']),
+    listOption('--parts <names...>', 'measurements to run', partNames).default([
+      'throughput',
+      'burst',
+      'overload',
+      'sweep',
+    ]),
   )
   .addOption(listOption('--workloads <names...>', 'throughput workloads', workloadNames))
   .addOption(listOption('--libraries <names...>', 'libraries in the throughput comparison', libraryNames))
-  .option('--baseline <git ref>', 'in throughput, also compare quorate with its build at this commit')
+  .option(
+    '--baseline <git ref>',
+    'in throughput and burst, also compare quorate with its build at this commit',
+  )
   .option('--chart <file>', 'write the results of the sweep as an SVG chart')
   .option('--quick', 'use short turns and a twentieth of the data')
   .addHelpText('after', advisoryHelp)
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
+program
+  .command('services')
+  .description(
+    'an application that embeds quorate compared with one that uses etcd, which must be on the PATH',
+  )
+  .addOption(listOption('--parts <names...>', 'measurements to run', servicesPartNames))
+  .option('--quick', 'use fewer and shorter turns')
+  .addHelpText('after', advisoryHelp)
+  .action((options: ServicesOptions) => run(servicesBenchmark(options)))
 program
   .command('groups')
   .description('hosts with many groups compared with dragonboat: idle cost, throughput and failover')

@@ -2,6 +2,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { bundleBaseline } from './node/baseline.ts'
+import { type BurstResult, burstRows, burstTargets, measureBurst } from './node/burst.ts'
 import { renderChart } from './node/chart.ts'
 import { buildLibraries, variants } from './node/libraries.ts'
 import {
@@ -11,7 +12,16 @@ import {
   type MemoryResult,
   type RestartResult,
 } from './node/scale.ts'
-import { measureSweep, type SweepResult, sweepRows, sweeps, sweepTargets } from './node/sweep.ts'
+import {
+  measureOverload,
+  measureSweep,
+  type OverloadResult,
+  overloadRows,
+  overloadTargets,
+  type SweepResult,
+  sweepRows,
+  sweeps,
+} from './node/sweep.ts'
 import {
   runTurns,
   type ThroughputResult,
@@ -21,7 +31,7 @@ import {
 } from './node/throughput.ts'
 import { atMost, type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
-export const partNames = ['throughput', 'sweep', 'restart', 'log', 'snapshot'] as const
+export const partNames = ['throughput', 'burst', 'overload', 'sweep', 'restart', 'log', 'snapshot'] as const
 
 export interface NodeOptions {
   readonly parts: readonly (typeof partNames)[number][]
@@ -34,18 +44,29 @@ export interface NodeOptions {
   readonly quick?: true
 }
 
-type NodeResult = ThroughputResult | SweepResult | RestartResult | MemoryResult
+type NodeResult = ThroughputResult | BurstResult | OverloadResult | SweepResult | RestartResult | MemoryResult
 
 const full = {
   turns: 5,
   turnMs: 700,
-  warmUpMs: 3000,
+  leadInMs: 500,
+  warmUpMs: 2000,
   compileMs: 8000,
+  lightLoadMs: 3000,
   levelMs: 3000,
   databaseMb: 1000,
   logMb: 2000,
 }
-const quick = { turns: 2, turnMs: 200, warmUpMs: 200, levelMs: 500, databaseMb: 50, logMb: 100 }
+const quick = {
+  turns: 2,
+  turnMs: 200,
+  leadInMs: 100,
+  warmUpMs: 200,
+  lightLoadMs: 200,
+  levelMs: 500,
+  databaseMb: 50,
+  logMb: 100,
+}
 const smallDatabaseMb = 10
 const maxRestartRatio = 2
 const maxRssMegabytes = 300
@@ -56,11 +77,15 @@ export function nodeBenchmark(options: NodeOptions): Benchmark<NodeResult> {
 
 async function run(options: NodeOptions, report: (result: NodeResult) => void): Promise<void> {
   const plan = options.quick ? quick : full
+  const baseline = options.baseline === undefined ? [] : [bundleBaseline(options.baseline)]
   for (const part of options.parts) {
     logProgress(part)
     if (part === 'restart') report(await measureRestart(smallDatabaseMb, plan.databaseMb, plan.turns))
     else if (part === 'log') for (const result of await measureLog(plan.logMb)) report(result)
     else if (part === 'snapshot') for (const result of await measureSnapshot(plan.databaseMb)) report(result)
+    else if (part === 'burst')
+      report(await measureBurst([...(await buildLibraries(['quorate'])), ...baseline], plan))
+    else if (part === 'overload') report(await measureOverload(plan))
     else if (part === 'sweep') {
       const results: SweepResult[] = []
       for (const sweep of sweeps) results.push(await measureSweep(sweep, plan))
@@ -68,10 +93,9 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       if (options.chart !== undefined) writeFileSync(options.chart, renderChart(results))
     } else {
       const libraries = await buildLibraries(options.libraries)
-      if (options.baseline !== undefined) libraries.push(bundleBaseline(options.baseline))
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
-        const all = [...libraries]
+        const all = [...libraries, ...baseline]
         const selected = (workload.variants ?? []).filter((name) => options.libraries.includes(name))
         for (const name of selected) all.push({ name, ...variants[name] })
         report({ bench: 'node', part, workload, samples: await runTurns(all, workload, plan) })
@@ -82,6 +106,8 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
 
 function rows(result: NodeResult): Row[] {
   if (result.part === 'throughput') return throughputRows(result)
+  if (result.part === 'burst') return burstRows(result)
+  if (result.part === 'overload') return overloadRows(result)
   if (result.part === 'sweep') return sweepRows(result)
   if (result.part === 'restart')
     return result.databases.map(({ megabytes, openMs, processMs }) => ({
@@ -95,7 +121,9 @@ function rows(result: NodeResult): Row[] {
 
 function targets(result: NodeResult): Target[] {
   if (result.part === 'throughput') return throughputTargets(result)
-  if (result.part === 'sweep') return sweepTargets(result)
+  if (result.part === 'burst') return burstTargets(result)
+  if (result.part === 'overload') return overloadTargets(result)
+  if (result.part === 'sweep') return []
   if (result.part === 'restart') {
     const sizes = result.databases.map(({ megabytes }) => `${megabytes} MB`).toReversed()
     return [atMost(`restart time, ${sizes.join(' vs. ')}`, result.ratio, maxRestartRatio)]

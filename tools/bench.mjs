@@ -26,6 +26,8 @@ try {
       'bench/groups/host-process.ts',
       'bench/node/quorate-process.ts',
       'bench/node/sqlite-process.ts',
+      'bench/services/embedded-process.ts',
+      'bench/services/etcd-client-process.ts',
     ],
     outdir,
     entryNames: '[name]',

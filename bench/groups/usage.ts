@@ -16,17 +16,14 @@ export interface Usage {
   readonly writtenBytesPerSecond: number
 }
 
-/** `USER_HZ`, the unit of CPU time in /proc. */
-const ticksPerSecond = 100
-
 /** Measures the rates over `ms`, and the other values at the end of that time. */
 export async function measureUsage(workers: readonly Worker[], ms: number): Promise<Usage> {
   const mean = (measure: (worker: Worker) => number): number => sum(workers.map(measure)) / workers.length
-  const before = { ticks: mean(cpuTicks), written: mean(writtenBytes), at: performance.now() }
+  const before = { cpu: mean(cpuSeconds), written: mean(writtenBytes), at: performance.now() }
   await sleep(ms)
   const seconds = (performance.now() - before.at) / 1000
   return {
-    cpuPercent: roundTo(((mean(cpuTicks) - before.ticks) / ticksPerSecond / seconds) * 100, 2),
+    cpuPercent: roundTo(((mean(cpuSeconds) - before.cpu) / seconds) * 100, 2),
     rssMegabytes: roundTo(mean((worker) => readCounter(worker, 'status', 'VmRSS') * 1024) / 1e6, 1),
     descriptors: roundTo(
       mean(({ pid }) => readdirSync(`/proc/${pid}/fd`).length),
@@ -36,11 +33,12 @@ export async function measureUsage(workers: readonly Worker[], ms: number): Prom
   }
 }
 
-function cpuTicks({ pid }: Worker): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  // utime and stime are the fields 14 and 15 in proc(5). Field 2, the name in parentheses, may contain spaces.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return Number(fields[11]) + Number(fields[12])
+/** /proc/PID/stat counts in units of 10 ms, which is about what an idle process uses in a second. */
+function cpuSeconds({ pid }: Worker): number {
+  const nanoseconds = readdirSync(`/proc/${pid}/task`).map((thread) =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10),
+  )
+  return sum(nanoseconds) / 1e9
 }
 
 function writtenBytes(worker: Worker): number {

@@ -71,6 +71,11 @@ export class Cluster {
     return statuses.map(({ leaders }) => leaders)
   }
 
+  /** Resolves with the leader of a cluster that has one group. */
+  async leader(): Promise<Worker> {
+    return this.nodes[(await this.waitForLeaders()).indexOf(1)] as Worker
+  }
+
   /** Transfers leaderships until the numbers of groups that the processes lead differ by at most one. */
   async balance(): Promise<void> {
     await this.#waitFor('balanced leaders', async () => {
@@ -140,6 +145,12 @@ export class Cluster {
       return states.size === 1 && statuses.every(condition)
     })
     return status as Status
+  }
+
+  /** Takes the present state as acknowledged, after proposals that were not made by `run`. */
+  async adoptState(): Promise<void> {
+    const { commands, bytes } = await this.waitForIdenticalStates('any commands', () => true)
+    Object.assign(this.#acknowledged, { commands, bytes })
   }
 
   /** Waits up to 3 s for background work, such as compaction, which would slow down the next cluster's turn. */

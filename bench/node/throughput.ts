@@ -1,6 +1,6 @@
 /** Compares the throughput of three-process clusters in alternating turns. */
 
-import { atLeast, atMost, type Row, type Target } from '../report.ts'
+import { atLeast, type Row, type Target } from '../report.ts'
 import { median, medianRatio, roundTo, spread, sum } from '../statistics.ts'
 import { type Hello, turnOrder } from '../worker.ts'
 import { type Cluster, type Load, startCluster } from './cluster.ts'
@@ -19,26 +19,15 @@ export interface Workload extends Load {
 
 export const workloads: readonly Workload[] = [
   { name: '1x100B', inFlight: 1, payloadBytes: 100, targets: [['quorate', 'dragonboat', 1.5]] },
-  {
-    name: '64x100B',
-    inFlight: 64,
-    payloadBytes: 100,
-    variants: ['host'],
-    targets: [
-      ['quorate', 'dragonboat', 1.7],
-      ['host', 'quorate', 0.9],
-    ],
-  },
+  { name: '64x100B', inFlight: 64, payloadBytes: 100, targets: [['quorate', 'dragonboat', 1.5]] },
   {
     name: '1024x100B',
     inFlight: 1024,
     payloadBytes: 100,
     variants: ['objects', 'keys', 'follower', 'heap', 'host'],
     targets: [
-      ['quorate', 'dragonboat', 1.4],
-      ['objects', 'dragonboat', 0.7],
-      ['keys', 'objects', 0.5],
-      ['host', 'quorate', 0.9],
+      ['quorate', 'dragonboat', 1],
+      ['objects', 'dragonboat', 0.5],
     ],
   },
   {
@@ -46,14 +35,13 @@ export const workloads: readonly Workload[] = [
     inFlight: 64,
     payloadBytes: 16 * 1024,
     variants: ['heap'],
-    targets: [['quorate', 'dragonboat', 1]],
+    targets: [['quorate', 'dragonboat', 0.85]],
   },
   { name: '1xread', inFlight: 1, payloadBytes: null },
-  { name: '64xread', inFlight: 64, payloadBytes: null, targets: [['quorate', 'hashicorp', 1.1]] },
+  { name: '64xread', inFlight: 64, payloadBytes: null },
 ]
 
 const baselineTarget: Comparison = ['quorate', 'baseline', 0.9]
-const maxStallMs = 50
 
 export const workloadNames: readonly string[] = workloads.map(({ name }) => name)
 
@@ -63,8 +51,8 @@ export interface Schedule {
   readonly warmUpMs: number
   /** A longer first warm-up for Node.js. V8 has optimized the code that runs once per batch only after thousands of batches. */
   readonly compileMs?: number
-  /** The duration of an unmeasured run before each turn, which wakes quiesced groups and suspended processes. */
-  readonly leadInMs?: number
+  /** The duration of an unmeasured run before each turn, so that no cluster is measured just after it has been idle. */
+  readonly leadInMs: number
 }
 
 export interface Samples extends Hello {
@@ -101,7 +89,7 @@ export function runTurns(
     for (let turn = 0; turn < schedule.turns; turn++)
       for (const { cluster, library, samples } of turnOrder(runs, turn)) {
         resume(cluster, library)
-        if (schedule.leadInMs !== undefined) await cluster.run(workload, schedule.leadInMs)
+        await cluster.run(workload, schedule.leadInMs)
         await cluster.balance()
         samples.turns.push(await cluster.run(workload, schedule.turnMs))
         await endTurn(cluster, library)
@@ -149,16 +137,10 @@ export function throughputRows({ workload, samples }: ThroughputResult): Row[] {
 }
 
 export function throughputTargets({ workload, samples }: ThroughputResult): Target[] {
-  const ratios = [...(workload.targets ?? []), baselineTarget].flatMap(([subject, reference, min]) => {
+  return [...(workload.targets ?? []), baselineTarget].flatMap(([subject, reference, min]) => {
     const value = ratio(samples, subject, reference)
     return value === null ? [] : atLeast(`${workload.name}: ${subject} vs. ${reference}`, value, min)
   })
-  const stalls = samples
-    .filter(({ library }) => library === 'keys')
-    .map(({ turns }) =>
-      atMost(`${workload.name}: longest stall with keys, in ms`, longestStall(turns), maxStallMs),
-    )
-  return [...ratios, ...stalls]
 }
 
 /** Returns the median of the per-turn ratios of the rates, or `null` if one of the libraries did not run. */

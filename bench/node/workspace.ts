@@ -11,8 +11,13 @@ import type { NodeSettings } from './protocol.ts'
 /** Starts a node. Nodes with the same name share a directory, so a second call restarts the node. */
 export type StartNode = (command: Command, settings: Omit<NodeSettings, 'directory'>) => Worker
 
+/** Like `StartNode`, for a program that has its own arguments. */
+export type StartProgram = (name: string, command: (directory: string) => Command) => Worker
+
 /** Calls `measure`, then ends its nodes and removes their files, also after a failure or a signal. */
-export async function withWorkspace<T>(measure: (start: StartNode) => Promise<T>): Promise<T> {
+export async function withWorkspace<T>(
+  measure: (start: StartNode, startProgram: StartProgram) => Promise<T>,
+): Promise<T> {
   const root = createDirectory(process.env['QUORATE_BENCH_DIR'] ?? tmpdir())
   const workers: Worker[] = []
   const killAll = (): Promise<unknown> => Promise.all(workers.map((worker) => worker.kill()))
@@ -22,14 +27,19 @@ export async function withWorkspace<T>(measure: (start: StartNode) => Promise<T>
     void killAll()
   }
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  const startProgram: StartProgram = (name, command) => {
+    interrupted.signal.throwIfAborted()
+    const worker = new Worker(name, command(join(root, name)))
+    workers.push(worker)
+    return worker
+  }
+  const start: StartNode = (command, settings) =>
+    startProgram(settings.name, (directory) => ({
+      ...command,
+      args: [...command.args, JSON.stringify({ ...settings, directory })],
+    }))
   try {
-    const result = await measure((command, settings) => {
-      interrupted.signal.throwIfAborted()
-      const json = JSON.stringify({ ...settings, directory: join(root, settings.name) })
-      const worker = new Worker(settings.name, { ...command, args: [...command.args, json] })
-      workers.push(worker)
-      return worker
-    })
+    const result = await measure(start, startProgram)
     await Promise.all(workers.map((worker) => worker.close()))
     return result
   } catch (error) {

@@ -1,0 +1,113 @@
+/** Starts three instances of an application, each with one member of quorate or of etcd. */
+
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { UnavailableError } from '../../test/support/compile.ts'
+import { bundledScript } from '../build.ts'
+import { freeAddresses, type StartNode, type StartProgram } from '../node/workspace.ts'
+import { parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
+
+export interface Instance {
+  readonly name: string
+  readonly version: string
+  readonly application: Worker
+  /** The application, and its etcd member if it has one. */
+  readonly processes: readonly Worker[]
+}
+
+export interface Deployment {
+  readonly instances: Instance[]
+  /** Starts an instance that was killed, with its data. */
+  readonly start: (name: string) => Promise<Instance>
+}
+
+const timeoutMs = 60_000
+
+/** @throws UnavailableError if etcd is missing or etcd3 cannot be installed */
+export function prepareEtcd(): void {
+  if (spawnSync('etcd', ['--version']).status !== 0)
+    throw new UnavailableError('Cannot run etcd: the benchmark needs it on the PATH (https://etcd.io)')
+  const cwd = 'bench/services'
+  if (existsSync(`${cwd}/node_modules/.package-lock.json`)) return
+  const command = 'npm ci --prefix . --ignore-scripts --no-audit --no-fund --loglevel=error'
+  if (spawnSync(command, { cwd, shell: true, stdio: ['ignore', 'ignore', 'inherit'] }).status !== 0)
+    throw new UnavailableError(`Cannot install etcd3 in ${cwd}`)
+}
+
+export async function deployQuorate(start: StartNode): Promise<Deployment> {
+  const members = named('quorate', await freeAddresses(3))
+  return deploy(members, async (name) => {
+    const application = start(bundledScript('embedded-process'), { name, members })
+    return { name, application, processes: [application], ...(await application.receive(parseHello)) }
+  })
+}
+
+/** etcd's defaults match quorate's: an fsync before each acknowledgment, heartbeats of 100 ms and an election timeout of 1 s. */
+export async function deployEtcd(start: StartNode, startProgram: StartProgram): Promise<Deployment> {
+  const addresses = await freeAddresses(6)
+  const [members, peers] = [named('etcd', addresses.slice(0, 3)), named('etcd', addresses.slice(3))]
+  const cluster = Object.entries(peers).map(([name, address]) => `${name}=http://${address}`)
+  return deploy(members, async (name) => {
+    const [clientUrl, peerUrl] = [`http://${members[name]}`, `http://${peers[name]}`]
+    const server = startProgram(name, (directory) => ({
+      program: 'etcd',
+      args: [
+        `--name=${name}`,
+        `--data-dir=${directory}`,
+        `--listen-client-urls=${clientUrl}`,
+        `--advertise-client-urls=${clientUrl}`,
+        `--listen-peer-urls=${peerUrl}`,
+        `--initial-advertise-peer-urls=${peerUrl}`,
+        `--initial-cluster=${cluster.join()}`,
+      ],
+    }))
+    await waitFor(`${name} to start`, [server], () =>
+      fetch(`${clientUrl}/health`, { signal: AbortSignal.timeout(1000) }).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    )
+    const application = start(bundledScript('etcd-client-process'), { name, members })
+    return { name, application, processes: [server, application], ...(await application.receive(parseHello)) }
+  })
+}
+
+/** Resolves with the instance whose member leads and with one whose member follows. */
+export async function roles({ instances }: Deployment): Promise<{ leader: Instance; follower: Instance }> {
+  let leaders: Instance[] = []
+  await waitFor(
+    'one leader',
+    instances.flatMap(({ processes }) => processes),
+    async () => {
+      const statuses = await Promise.all(
+        instances.map(({ application }) => application.request('status', parseObject)),
+      )
+      leaders = instances.filter((_, i) => statuses[i]?.['leaders'] === 1)
+      return leaders.length === 1
+    },
+  )
+  const leader = leaders[0] as Instance
+  return { leader, follower: instances.find((instance) => instance !== leader) as Instance }
+}
+
+async function deploy(members: object, start: Deployment['start']): Promise<Deployment> {
+  return { instances: await Promise.all(Object.keys(members).map(start)), start }
+}
+
+function named(service: string, addresses: readonly string[]): Record<string, string> {
+  return Object.fromEntries(addresses.map((address, i) => [`${service}-${i + 1}`, address]))
+}
+
+async function waitFor(
+  what: string,
+  workers: readonly Worker[],
+  condition: () => Promise<boolean>,
+): Promise<void> {
+  const deadline = performance.now() + timeoutMs
+  while (!(await condition())) {
+    if (performance.now() > deadline)
+      throw new WorkerError(`timed out waiting for ${what}\n${workers.map(({ stderr }) => stderr).join('')}`)
+    await sleep(100)
+  }
+}

@@ -1,0 +1,25 @@
+/** An application that embeds a quorate node with default options. See service.ts for the requests. */
+
+import { locks, map } from 'quorate/machines'
+import { openNode } from 'quorate/node'
+import { settings, versions } from '../node/serve.ts'
+import { serveApplication } from './service.ts'
+
+const node = await openNode({ ...settings, machines: { values: map<string>(), locks: locks() } })
+const { values } = node.machines
+
+await serveApplication(versions, {
+  isLeader: () => node.leader === node.id,
+  set: values.set,
+  get: values.get,
+  lock: (name) => node.machines.locks.request(name, () => {}),
+  setOnMember: values.set,
+  async watch(key, listener) {
+    const { position } = await values.list({ prefix: key })
+    const watcher = values.watch({ key, after: position })
+    void (async () => {
+      for await (const { event } of watcher) if (event.type === 'set') listener(event.value)
+    })()
+    return async () => watcher.return?.()
+  },
+})
