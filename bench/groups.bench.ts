@@ -2,20 +2,14 @@
 
 import { UnavailableError } from '../test/support/compile.ts'
 import { bundledScript } from './build.ts'
-import { type BurstResult, burstRows, burstTargets, measureBurst } from './groups/burst.ts'
-import {
-  type FailoverResult,
-  failoverRows,
-  failoverTargets,
-  measureFailover,
-  scenarios,
-} from './groups/failover.ts'
-import { type IdleResult, idleRows, idleTargets, measureIdle } from './groups/idle.ts'
-import { measureSize, type ScaleResult, scaleRows, scaleTargets, type Size } from './groups/scale.ts'
-import { type ThroughputResult, throughputRows, throughputTargets } from './groups/throughput.ts'
+import { type BurstResult, burstRows, measureBurst } from './groups/burst.ts'
+import { type FailoverResult, failoverRows, measureFailover, scenarios } from './groups/failover.ts'
+import { type IdleResult, idleRows, measureIdle } from './groups/idle.ts'
+import { measureSize, type ScaleResult, scaleRows, type Size } from './groups/scale.ts'
+import { type ThroughputResult, throughputRows } from './groups/throughput.ts'
 import { buildGoWorker, type Library } from './node/libraries.ts'
 import { runTurns } from './node/throughput.ts'
-import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
+import { type Benchmark, logProgress, type Row } from './report.ts'
 
 export const groupsPartNames = ['idle', 'scale', 'throughput', 'burst', 'failover'] as const
 
@@ -54,8 +48,6 @@ export function groupsBenchmark(options: GroupsOptions): Benchmark<GroupsResult>
       for await (const result of measure(options)) report({ bench: 'groups', ...result })
     },
     rows,
-    targets,
-    targetsAreAdvisory: true,
   }
 }
 
@@ -90,7 +82,7 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
             load,
             plan.throughput,
           )
-          yield { part, groups: count, inFlight: load.inFlight, samples }
+          yield { part, groups: count, samples }
         }
         break
       case 'burst':
@@ -122,11 +114,4 @@ function rows(result: GroupsResult): Row[] {
   if (result.part === 'scale') return scaleRows(result)
   if (result.part === 'burst') return burstRows(result)
   return result.part === 'failover' ? failoverRows(result) : throughputRows(result)
-}
-
-function targets(result: GroupsResult): Target[] {
-  if (result.part === 'idle') return idleTargets(result)
-  if (result.part === 'scale') return scaleTargets(result)
-  if (result.part === 'burst') return burstTargets(result)
-  return result.part === 'failover' ? failoverTargets(result) : throughputTargets(result)
 }

@@ -31,7 +31,6 @@ export function machinesBenchmark(): Benchmark<Target> {
     },
     rows: () => [],
     targets: (target) => [target],
-    targetsAreAdvisory: true,
   }
 }
 

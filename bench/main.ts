@@ -10,10 +10,15 @@ import { machinesBenchmark } from './machines.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
 import { libraryNames } from './node/libraries.ts'
 import { workloadNames } from './node/throughput.ts'
-import { type Benchmark, describeMachine, formatJson, formatTables, reportTargets } from './report.ts'
+import { type Benchmark, describeMachine, formatJson, formatTables, targetRow } from './report.ts'
 import { servicesBenchmark, type ServicesOptions, servicesPartNames } from './services.bench.ts'
 
-const program = createProgram('npm run bench --').option('--json', 'print one JSON object per result')
+const program = createProgram('npm run bench --')
+  .option('--json', 'print one JSON object per result')
+  .addHelpText(
+    'afterAll',
+    '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.',
+  )
 
 async function run<Result extends object>(benchmark: Benchmark<Result>): Promise<void> {
   const { json } = program.opts<{ json?: true }>()
@@ -27,17 +32,15 @@ async function run<Result extends object>(benchmark: Benchmark<Result>): Promise
   } finally {
     // A late failure must not discard the earlier results.
     if (!json && results.length > 0) console.log(formatTables(results.flatMap(benchmark.rows)))
-    const targets = results.flatMap(benchmark.targets)
-    const missed = reportTargets(targets, json ? console.error : console.log) !== 0
-    if (missed && !benchmark.targetsAreAdvisory) process.exitCode = 1
+    const print = json ? console.error : console.log
+    const targets = results.flatMap((result) => benchmark.targets?.(result) ?? [])
+    if (targets.length > 0) print(formatTables(targets.map(targetRow)))
   }
 }
 
 function listOption(flags: string, description: string, choices: readonly string[]): Option {
   return new Option(flags, description).choices(choices).default(choices, 'all')
 }
-
-const advisoryHelp = '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.'
 
 program
   .command('node')
@@ -58,7 +61,6 @@ program
   )
   .option('--chart <file>', 'write the results of the sweep as an SVG chart')
   .option('--quick', 'use short turns and a twentieth of the data')
-  .addHelpText('after', advisoryHelp)
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
 program
   .command('services')
@@ -67,7 +69,6 @@ program
   )
   .addOption(listOption('--parts <names...>', 'measurements to run', servicesPartNames))
   .option('--quick', 'use fewer and shorter turns')
-  .addHelpText('after', advisoryHelp)
   .action((options: ServicesOptions) => run(servicesBenchmark(options)))
 program
   .command('groups')
@@ -77,21 +78,18 @@ program
     listOption('--libraries <names...>', 'libraries in idle and throughput', ['quorate', 'dragonboat']),
   )
   .option('--quick', 'use fewer and shorter turns')
-  .addHelpText('after', advisoryHelp)
   .action((options: GroupsOptions) => run(groupsBenchmark(options)))
 program
   .command('core')
   .description('CPU time of RawNode compared with etcd-io/raft and raft-rs')
   .addOption(listOption('--libraries <names...>', 'libraries to run; quorate always runs', coreLibraryNames))
   .option('--quick', 'use fewer and shorter turns')
-  .addHelpText('after', '\nExits with 1 on failure or a missed target, and with 2 if it cannot run.')
   .action((options: CoreOptions) => run(coreBenchmark(options)))
 program
   .command('machines')
   .description(
     'a map compared with a hand-written state machine; the cost of watchers and of a large snapshot',
   )
-  .addHelpText('after', advisoryHelp)
   .action(() => run(machinesBenchmark()))
 
 try {

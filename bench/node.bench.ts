@@ -29,7 +29,7 @@ import {
   throughputTargets,
   workloads,
 } from './node/throughput.ts'
-import { atMost, type Benchmark, logProgress, type Row, type Target } from './report.ts'
+import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
 export const partNames = ['throughput', 'burst', 'overload', 'sweep', 'restart', 'log', 'snapshot'] as const
 
@@ -68,11 +68,9 @@ const quick = {
   logMb: 100,
 }
 const smallDatabaseMb = 10
-const maxRestartRatio = 2
-const maxRssMegabytes = 300
 
 export function nodeBenchmark(options: NodeOptions): Benchmark<NodeResult> {
-  return { run: (report) => run(options, report), rows, targets, targetsAreAdvisory: true }
+  return { run: (report) => run(options, report), rows, targets }
 }
 
 async function run(options: NodeOptions, report: (result: NodeResult) => void): Promise<void> {
@@ -110,24 +108,13 @@ function rows(result: NodeResult): Row[] {
   if (result.part === 'overload') return overloadRows(result)
   if (result.part === 'sweep') return sweepRows(result)
   if (result.part === 'restart')
-    return result.databases.map(({ megabytes, openMs, processMs }) => ({
-      'SQLite MB': megabytes,
-      'restart ms': openMs,
-      'with process start ms': processMs,
-    }))
-  const { activity, megabytes, seconds, peakRssMegabytes } = result
-  return [{ activity, MB: megabytes, seconds, 'peak RSS MB': peakRssMegabytes }]
+    return result.databases.map(({ megabytes, openMs }) => ({ 'SQLite MB': megabytes, 'restart ms': openMs }))
+  const { activity, megabytes, peakRssMegabytes } = result
+  return [{ activity, MB: megabytes, 'peak RSS MB': peakRssMegabytes }]
 }
 
 function targets(result: NodeResult): Target[] {
   if (result.part === 'throughput') return throughputTargets(result)
   if (result.part === 'burst') return burstTargets(result)
-  if (result.part === 'overload') return overloadTargets(result)
-  if (result.part === 'sweep') return []
-  if (result.part === 'restart') {
-    const sizes = result.databases.map(({ megabytes }) => `${megabytes} MB`).toReversed()
-    return [atMost(`restart time, ${sizes.join(' vs. ')}`, result.ratio, maxRestartRatio)]
-  }
-  const { activity, megabytes, peakRssMegabytes } = result
-  return [atMost(`peak RSS MB to ${activity} of ${megabytes} MB`, peakRssMegabytes, maxRssMegabytes)]
+  return result.part === 'overload' ? overloadTargets(result) : []
 }

@@ -8,9 +8,7 @@ export type Row = Readonly<Record<string, string | number>>
 export interface Benchmark<Result> {
   readonly run: (report: (result: Result) => void) => Promise<void>
   readonly rows: (result: Result) => readonly Row[]
-  readonly targets: (result: Result) => readonly Target[]
-  /** If set, a missed target does not change the exit code. */
-  readonly targetsAreAdvisory?: true
+  readonly targets?: (result: Result) => readonly Target[]
 }
 
 /** A bound on a count, or on a ratio measured within one run. Absolute rates depend on the machine and have none. */
@@ -29,16 +27,8 @@ export function atMost(name: string, value: number, max: number): Target {
   return { name, value, bound: `<= ${formatNumber(max)}`, met: value <= max }
 }
 
-/** Prints the targets and returns the exit code: 1 if any is missed. */
-export function reportTargets(targets: readonly Target[], print: (text: string) => void): 0 | 1 {
-  const rows = targets.map(({ name, value, bound, met }) => ({
-    metric: name,
-    value,
-    target: bound,
-    status: met ? 'met' : 'MISSED',
-  }))
-  if (rows.length > 0) print(formatTables(rows))
-  return targets.every(({ met }) => met) ? 0 : 1
+export function targetRow({ name, value, bound, met }: Target): Row {
+  return { metric: name, value, target: bound, status: met ? 'met' : 'MISSED' }
 }
 
 /** Formats the rows as one Markdown table per distinct set of columns. */

@@ -57,7 +57,7 @@ export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesR
       await withWorkspace(async (start, startProgram) => {
         const sides = { quorate: await deployQuorate(start), etcd: await deployEtcd(start, startProgram) }
         logProgress(`etcd ${sides.etcd.instances[0]?.version}`)
-        for await (const result of measure(sides, options)) report({ bench: 'services', ...result })
+        for await (const result of measure(sides, options)) report(result)
         // etcd does not exit when its stdin closes.
         await Promise.all(sides.etcd.instances.flatMap(({ processes }) => processes.map((one) => one.kill())))
       })
@@ -69,18 +69,17 @@ export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesR
       maxRatio === undefined
         ? []
         : [atMost(`${name}: quorate vs. etcd`, roundTo(medianRatio(quorate, etcd), 2), maxRatio)],
-    targetsAreAdvisory: true,
   }
 }
 
 async function* measure(
   sides: Record<'quorate' | 'etcd', Deployment>,
   options: ServicesOptions,
-): AsyncGenerator<Omit<ServicesResult, 'bench'>> {
+): AsyncGenerator<ServicesResult> {
   const plan = options.quick ? quick : full
   async function alternate(name: string, takeTurn: (side: Deployment, turn: number) => Promise<number>) {
     logProgress(name)
-    const result = { name, quorate: [] as number[], etcd: [] as number[] }
+    const result = newResult(name)
     for (let turn = 0; turn < plan.turns; turn++)
       for (const side of turnOrder(['quorate', 'etcd'] as const, turn))
         result[side].push(await takeTurn(sides[side], turn))
@@ -99,13 +98,7 @@ async function* measure(
   }
   if (options.parts.includes('idle')) {
     await sleep(plan.settleMs)
-    const cpu = {
-      name: 'idle CPU, % of a core',
-      quorate: [] as number[],
-      etcd: [] as number[],
-      maxRatio: 1.5,
-    }
-    const memory = { name: 'idle memory, MB', quorate: [] as number[], etcd: [] as number[] }
+    const [cpu, memory] = [newResult('idle CPU, % of a core'), newResult('idle memory, MB')]
     // Idle clusters hardly compete for the cores, so their turns can cover the same periods.
     const takeTurn = async (side: keyof typeof sides): Promise<void> => {
       const { instances } = sides[side]
@@ -115,9 +108,13 @@ async function* measure(
       memory[side].push((rssMegabytes * processes.length) / instances.length)
     }
     for (let turn = 0; turn < plan.turns; turn++) await Promise.all([takeTurn('quorate'), takeTurn('etcd')])
-    yield* [cpu, memory]
+    yield* [{ ...cpu, maxRatio: 1.5 }, memory]
   }
   if (options.parts.includes('outage')) yield await alternate('outage after a leader kill, ms', measureOutage)
+}
+
+function newResult(name: string): ServicesResult {
+  return { bench: 'services', name, quorate: [], etcd: [] }
 }
 
 async function measureRate(

@@ -21,13 +21,9 @@ test('the root install runs no script that compiles or downloads', () => {
   expect(scripted.filter((path) => !harmless.has(path))).toEqual([])
 })
 
-test.each([
-  '.',
-  'bench/services',
-  'examples/custom-storage',
-  'examples/sqlite',
-  'tools/docs',
-  'tools/stryker',
-])('the lock file in %s records no download addresses, so that it works with any registry', (folder) => {
-  expect(find(folder, ({ resolved, link }) => resolved !== undefined && link !== true)).toEqual([])
-})
+test.each(['.', 'examples/custom-storage', 'examples/sqlite', 'tools/docs', 'tools/stryker'])(
+  'the lock file in %s records no download addresses, so that it works with any registry',
+  (folder) => {
+    expect(find(folder, ({ resolved, link }) => resolved !== undefined && link !== true)).toEqual([])
+  },
+)

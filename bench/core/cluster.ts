@@ -23,7 +23,7 @@ export class Cluster {
   readonly #options: ClusterOptions
   readonly #members: readonly Member[]
   readonly #leader: Member
-  // The message queue is reused to keep the harness out of the allocation measurement.
+  // The message queue is reused so that the harness causes no garbage collection.
   readonly #queue: PeerMessage[] = []
   #queueLength = 0
   #proposed = 0
@@ -36,9 +36,7 @@ export class Cluster {
       const raw = new RawNode({ id, storage, coalesceAppends: options.coalesceAppends })
       return { id, raw, storage, machine: new StateMachine(), applied: 0 }
     })
-    const [first] = this.#members
-    if (first === undefined) throw new Error('A cluster requires at least one node')
-    this.#leader = first
+    this.#leader = this.#members[0] as Member
     this.#leader.raw.campaign()
     this.drain()
     if (this.#leader.raw.status().role !== 'leader') throw new Error('node 1 was not elected')
@@ -101,7 +99,6 @@ export class Cluster {
   }
 
   #send(messages: readonly PeerMessage[]): void {
-    // An indexed loop keeps iterator objects out of the allocation measurement.
     for (let i = 0; i < messages.length; i++) this.#queue[this.#queueLength++] = messages[i] as PeerMessage
   }
 

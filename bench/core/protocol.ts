@@ -4,12 +4,13 @@
  *     Request                                            Response fields
  *     (on startup)                                       version, runtime
  *     load NODES IN_FLIGHT PAYLOAD_BYTES COMPACT_EVERY   nodes
- *     run CPU_MILLISECONDS                               entries, wallMicros, cpuMicros, applied, payloadBytes
+ *     run CPU_MILLISECONDS                               entries, cpuMicros, applied, payloadBytes
  *
  * `load` creates a new cluster. Responses are validated so that a worker that loses entries cannot report a result.
  */
 
-import { type Fields, parseObject, positiveNumber, WorkerError } from '../worker.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { parseObject, positiveNumber, WorkerError } from '../worker.ts'
 
 /** The arguments of a `load` request. */
 export interface Workload {
@@ -21,59 +22,28 @@ export interface Workload {
   readonly compactEvery: number
 }
 
-/** Entries and bytes applied by each node since the last `load`. */
-interface Applied {
-  readonly applied: readonly number[]
-  readonly payloadBytes: readonly number[]
-}
-
-/** The response to `run`. */
-export interface Turn extends Applied {
-  readonly entries: number
-  readonly wallMicros: number
-  readonly cpuMicros: number
-}
-
 export function validateLoaded(line: string, nodes: number): void {
   if (parseObject(line)['nodes'] !== nodes) throw new WorkerError(`expected ${nodes} nodes: ${line}`)
 }
 
-/** @param appliedBefore - entries applied before this turn */
-export function parseTurn(line: string, appliedBefore: number, workload: Workload): Turn {
+/** The response to `run`. */
+export interface Turn {
+  readonly entries: number
+  readonly cpuMicros: number
+}
+
+/** Validates that every node has completely applied the `appliedBefore` entries of earlier turns and those of this one. */
+export function parseTurn(line: string, appliedBefore: number, { nodes, payloadBytes }: Workload): Turn {
   const response = parseObject(line)
-  const turn = {
-    entries: positiveNumber(response, 'entries', line),
-    wallMicros: positiveNumber(response, 'wallMicros', line),
-    cpuMicros: positiveNumber(response, 'cpuMicros', line),
-    ...parseApplied(response, line, workload),
-  }
-  if (turn.applied[0] !== appliedBefore + turn.entries)
-    throw new WorkerError(
-      `expected ${appliedBefore + turn.entries} applied entries, got ${turn.applied[0]}: ${line}`,
+  const entries = positiveNumber(response, 'entries', line)
+  const applied = appliedBefore + entries
+  for (const [name, expected] of Object.entries({ applied, payloadBytes: applied * payloadBytes }))
+    if (
+      !isDeepStrictEqual(
+        response[name],
+        Array.from({ length: nodes }, () => expected),
+      )
     )
-  return turn
-}
-
-/** Validates that all nodes applied the same number of complete entries. */
-function parseApplied(response: Fields, line: string, { nodes, payloadBytes: size }: Workload): Applied {
-  const [applied, payloadBytes] = [
-    integerArray(response, 'applied', line),
-    integerArray(response, 'payloadBytes', line),
-  ]
-  if (applied.length !== nodes || payloadBytes.length !== nodes)
-    throw new WorkerError(`expected counts for ${nodes} nodes: ${line}`)
-  for (const [node, count] of applied.entries()) {
-    if (count !== applied[0])
-      throw new WorkerError(`nodes 1 and ${node + 1} have different applied counts: ${line}`)
-    if (payloadBytes[node] !== count * size)
-      throw new WorkerError(`expected ${count * size} payload bytes, got ${payloadBytes[node]}: ${line}`)
-  }
-  return { applied, payloadBytes }
-}
-
-function integerArray(response: Fields, name: string, line: string): readonly number[] {
-  const list = response[name]
-  if (!Array.isArray(list) || !list.every((value) => Number.isSafeInteger(value)))
-    throw new WorkerError(`${name} must be an array of integers: ${line}`)
-  return list as readonly number[]
+      throw new WorkerError(`${name} must be ${expected} on each of ${nodes} nodes: ${line}`)
+  return { entries, cpuMicros: positiveNumber(response, 'cpuMicros', line) }
 }

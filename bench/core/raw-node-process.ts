@@ -30,13 +30,11 @@ async function serve(): Promise<void> {
 /** Runs the cluster for `micros` microseconds of CPU time. */
 function runFor(cluster: Cluster, micros: number): object {
   const before = cluster.committed
-  const [cpuStart, wallStart] = [cpuMicros(), performance.now()]
+  const cpuStart = cpuMicros()
   while (cpuMicros() - cpuStart < micros) cluster.run(entriesPerClockRead)
   cluster.drain()
-  const wallMicros = Math.round((performance.now() - wallStart) * 1000)
   return {
     entries: cluster.committed - before,
-    wallMicros,
     cpuMicros: cpuMicros() - cpuStart,
     applied: cluster.machines.map((machine) => machine.applied),
     payloadBytes: cluster.machines.map((machine) => machine.payloadBytes),

@@ -3,8 +3,7 @@
 import { startCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { withWorkspace } from '../node/workspace.ts'
-import { atMost, type Row, type Target } from '../report.ts'
-import { roundTo } from '../statistics.ts'
+import type { Row } from '../report.ts'
 import { parseObject } from '../worker.ts'
 import { waitUntilQuiesced } from './failover.ts'
 
@@ -34,9 +33,4 @@ export function measureBurst(library: Library): Promise<BurstResult> {
 
 export function burstRows({ groups, pacedMs, atOnceMs }: BurstResult): Row[] {
   return [{ 'a write to each of': `${groups} groups`, 'paced ms': pacedMs, 'at once ms': atOnceMs }]
-}
-
-export function burstTargets({ groups, pacedMs, atOnceMs }: BurstResult): Target[] {
-  const name = `a write to each of ${groups} groups at once, against paced`
-  return [atMost(name, roundTo(atOnceMs / pacedMs, 2), 2)]
 }

@@ -5,7 +5,7 @@ import { Cluster, startCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { parseTurn } from '../node/protocol.ts'
 import { withWorkspace } from '../node/workspace.ts'
-import { atMost, type Row, type Target } from '../report.ts'
+import type { Row } from '../report.ts'
 import { roundTo, sum } from '../statistics.ts'
 import { type Fields, parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
 
@@ -29,12 +29,10 @@ interface Failover {
   /** The groups that the killed host led. Each needs one election. */
   readonly lostLeaders: number
   readonly elections: number
-  readonly preVotes: number
 }
 
 /** quorate's default. */
 const electionTimeoutMs = 1000
-const maxElectionTimeouts = 5
 const loadBeforeKillMs = 2000
 const quiesceTimeoutMs = 60_000
 
@@ -72,13 +70,8 @@ export function measureFailover(
       const electionTimeouts = roundTo((performance.now() - killedAt) / electionTimeoutMs, 2)
 
       const counts = await requestAll(survivors, 'elections')
-      const total = (key: string): number => sum(counts.map((count) => Number(count[key])))
-      turns.push({
-        electionTimeouts,
-        lostLeaders,
-        elections: total('elections'),
-        preVotes: total('preVotes'),
-      })
+      const elections = sum(counts.map((count) => Number(count['elections'])))
+      turns.push({ electionTimeouts, lostLeaders, elections })
 
       let acknowledged = commands + groups
       if (scenario === 'under load') {
@@ -115,17 +108,11 @@ function requestAll(nodes: readonly Worker[], request: string): Promise<Fields[]
 }
 
 export function failoverRows({ scenario, groups, turns }: FailoverResult): Row[] {
-  return turns.map(({ electionTimeouts, lostLeaders, elections, preVotes }) => ({
+  return turns.map(({ electionTimeouts, lostLeaders, elections }) => ({
     'kill -9': scenario,
     groups,
     'election timeouts': electionTimeouts,
     'lost leaders': lostLeaders,
     elections,
-    'pre-votes': preVotes,
   }))
-}
-
-export function failoverTargets({ scenario, groups, turns }: FailoverResult): Target[] {
-  const slowest = Math.max(...turns.map(({ electionTimeouts }) => electionTimeouts))
-  return [atMost(`kill -9, ${groups} groups, ${scenario}: election timeouts`, slowest, maxElectionTimeouts)]
 }

@@ -2,11 +2,11 @@
  * One quorate host with default options. It serves the requests in ../node/protocol.ts and these:
  *
  *     Request                       Response
- *     startup                       Startup
- *     ready                         { cpuMs } of the process, once the host is ready
+ *     startup                       { createMs }; see `createGroups`. 0 after a restart.
+ *     ready                         {}, once the host is ready
  *     heap                          { heapBytes }, after a full garbage collection
  *     quiesced                      { quiesced }, the number of quiesced replicas
- *     elections                     Elections since the previous such request
+ *     elections                     { elections } since the previous such request
  *     start-load IN_FLIGHT BYTES    {}; starts `propose` in the background
  *     stop-load                     Turn
  *     write-all INDEX STEP LIMIT    {}, once the groups INDEX, INDEX + STEP, ... have each accepted a write, LIMIT at a time
@@ -21,19 +21,6 @@ import type { Status, Turn } from '../node/protocol.ts'
 import { serve, settings, versions } from '../node/serve.ts'
 import { CountingMachine } from '../node/state-machine.ts'
 
-/** Durations in milliseconds. */
-export interface Startup {
-  /** Until `openHost` resolved. */
-  readonly openMs: number
-  /** From the time that the catalog was ready until every local replica knew its leader. 0 after a restart. */
-  readonly createMs: number
-}
-
-export interface Elections {
-  readonly preVotes: number
-  readonly elections: number
-}
-
 type Node = RaftNode<Uint8Array, void, null, number>
 
 const concurrentCreations = 64
@@ -47,16 +34,15 @@ const machines = Array.from({ length: groups }, () => new CountingMachine())
 const nodes = Array.from<Node | undefined>({ length: groups })
 
 const isNew = !existsSync(options.directory)
-const startedAt = performance.now()
 const host = await openHost<Uint8Array, void, null, number>({
   ...options,
   codecs: { command: bytesCodec },
   stateMachine: (group) => (machines[Number(group)] = new CountingMachine()),
   onReplicaStarted: (group, node) => void (nodes[Number(group)] = node),
 })
-const startup: Startup = { openMs: performance.now() - startedAt, createMs: isNew ? await createGroups() : 0 }
+const createMs = isNew ? await createGroups() : 0
 
-let elections: { preVotes: number; elections: number } | null = null
+let elections: number | null = null
 let load: Promise<Turn> | null = null
 let isLoadStopped = false
 let sequence = 0
@@ -65,11 +51,10 @@ await serve(versions, {
   status,
   propose: (ms, inFlight, bytes) => runFor(ms, inFlight, proposer(bytes)),
   balance: () => (hostIndex === 0 ? host.balanceLeaders(callOptions) : {}),
-  startup: () => startup,
+  startup: () => ({ createMs }),
   async ready() {
     while (host.health() !== 'ready') await sleep(10)
-    const { user, system } = process.cpuUsage()
-    return { cpuMs: (user + system) / 1000 }
+    return {}
   },
   heap() {
     globalThis.gc?.()
@@ -100,7 +85,7 @@ await serve(versions, {
   },
 })
 
-/** Creates this host's share of the groups, and returns `Startup.createMs`. */
+/** Creates this host's share of the groups, and returns the milliseconds until every local replica knows its leader. */
 async function createGroups(): Promise<number> {
   while (host.health() !== 'ready') await sleep(10)
   const start = performance.now()
@@ -159,13 +144,11 @@ async function write(node: Node): Promise<unknown> {
 }
 
 /** The first call adds the listeners, so that they do not count toward the memory in other measurements. */
-function takeElections(): Elections {
-  const counts = elections ?? { preVotes: 0, elections: 0 }
+function takeElections(): object {
   if (elections === null)
     for (const node of nodes)
-      node?.on('electionStarted', ({ preVote }) => void counts[preVote ? 'preVotes' : 'elections']++)
-  elections = counts
-  const taken = { ...counts }
-  Object.assign(counts, { preVotes: 0, elections: 0 })
+      node?.on('electionStarted', ({ preVote }) => void (elections = (elections ?? 0) + Number(!preVote)))
+  const taken = { elections: elections ?? 0 }
+  elections = 0
   return taken
 }

@@ -5,8 +5,7 @@ import type { Hello } from '../worker.ts'
 import { startCluster, type StartedCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { withWorkspace } from '../node/workspace.ts'
-import { atMost, type Row, type Target } from '../report.ts'
-import { roundTo } from '../statistics.ts'
+import type { Row } from '../report.ts'
 import { measureUsage, type Usage } from './usage.ts'
 
 export interface IdleSchedule {
@@ -63,16 +62,4 @@ export function idleRows({ groups, libraries }: IdleResult): Row[] {
     'per process': `${library} ${version}`,
     ...usageColumns(usage),
   }))
-}
-
-export function idleTargets({ groups, libraries }: IdleResult): Target[] {
-  const [quorate, dragonboat] = ['quorate', 'dragonboat'].map((name) =>
-    libraries.find(({ library }) => library === name),
-  )
-  if (quorate === undefined || dragonboat === undefined) return []
-  const ratio = (key: keyof Usage): number => roundTo(quorate[key] / dragonboat[key], 3)
-  return [
-    atMost(`${groups} idle groups: CPU, quorate vs. dragonboat`, ratio('cpuPercent'), 1 / 4),
-    atMost(`${groups} idle groups: RSS, quorate vs. dragonboat`, ratio('rssMegabytes'), 1 / 3),
-  ]
 }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { startCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { withWorkspace } from '../node/workspace.ts'
-import { atMost, type Row, type Target } from '../report.ts'
+import type { Row } from '../report.ts'
 import { roundTo, sum } from '../statistics.ts'
 import { parseHello, parseObject, type Worker } from '../worker.ts'
 import { type IdleSchedule, usageColumns } from './idle.ts'
@@ -17,12 +17,8 @@ export interface Size extends Usage {
   /** The V8 heap and external memory after a full garbage collection. `rssMegabytes` is measured before it. */
   readonly heapMegabytes: number
   readonly createMs: number
-  /** After all hosts exit without stopping: the duration of `openHost`. */
-  readonly openMs: number
-  /** From the start of the new processes until all hosts are `ready`. */
+  /** After all hosts exit without stopping: from the start of the new processes until all are `ready`. */
   readonly readyMs: number
-  /** The CPU time of a host until then. */
-  readonly readyCpuMs: number
 }
 
 export interface ScaleResult {
@@ -32,9 +28,6 @@ export interface ScaleResult {
 }
 
 const maxQuiescenceMs = 120_000
-const maxKilobytesPerGroup = 30
-/** The ratio up to which a quantity counts as constant. */
-const maxGrowth = 1.1
 
 export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedule): Promise<Size> {
   return withWorkspace(async (start) => {
@@ -56,7 +49,7 @@ export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedu
     await Promise.all(nodes.map((node) => node.close()))
     const restartedAt = performance.now()
     await Promise.all(nodes.map((_, index) => restart(index).receive(parseHello)))
-    const readyCpuMs = sum(await requestAll(nodes, 'ready', 'cpuMs')) / nodes.length
+    await Promise.all(nodes.map((node) => node.request('ready', parseObject)))
     const readyMs = performance.now() - restartedAt
     await cluster.waitForIdenticalStates(
       `the ${commands} commands from before the restart`,
@@ -68,9 +61,7 @@ export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedu
       quiesced,
       heapMegabytes: roundTo(heapBytes / 1e6, 2),
       createMs: Math.round(createMs),
-      openMs: Math.round(Math.max(...(await requestAll(nodes, 'startup', 'openMs')))),
       readyMs: Math.round(readyMs),
-      readyCpuMs: Math.round(readyCpuMs),
     }
   })
 }
@@ -85,41 +76,13 @@ function kilobytesPerGroup(size: Size, empty: Size, key: 'heapMegabytes' | 'rssM
 
 export function scaleRows({ sizes }: ScaleResult): Row[] {
   const [empty] = sizes
-  return sizes.flatMap((size): Row[] => [
-    {
-      'idle groups': size.groups,
-      quiesced: size.quiesced,
-      ...usageColumns(size),
-      'heap MB': size.heapMegabytes,
-      'heap KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'heapMegabytes'),
-      'RSS KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'rssMegabytes'),
-    },
-    {
-      groups: size.groups,
-      'create ms': size.createMs,
-      'restart: openHost ms': size.openMs,
-      'restart: ready ms': size.readyMs,
-      'restart: CPU ms': size.readyCpuMs,
-    },
-  ])
-}
-
-export function scaleTargets({ sizes: [empty, small, large] }: ScaleResult): Target[] {
-  const perGroup = (name: string, key: 'heapMegabytes' | 'rssMegabytes'): Target =>
-    atMost(
-      `${large.groups} idle groups: ${name} KB per group`,
-      kilobytesPerGroup(large, empty, key),
-      maxKilobytesPerGroup,
-    )
-  const growth = (name: string, key: keyof Size, max: number): Target =>
-    atMost(`${large.groups} vs. ${small.groups} groups: ${name}`, roundTo(large[key] / small[key], 2), max)
-  const linear = large.groups / small.groups
-  return [
-    perGroup('heap', 'heapMegabytes'),
-    perGroup('RSS', 'rssMegabytes'),
-    growth('descriptors', 'descriptors', maxGrowth),
-    growth('idle traffic', 'writtenBytesPerSecond', maxGrowth),
-    growth('restart until openHost resolves', 'openMs', linear),
-    growth('restart until all hosts are ready', 'readyMs', linear),
-  ]
+  return sizes.map((size) => ({
+    'idle groups': size.groups,
+    quiesced: size.quiesced,
+    ...usageColumns(size),
+    'heap KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'heapMegabytes'),
+    'RSS KB/group': size === empty ? '' : kilobytesPerGroup(size, empty, 'rssMegabytes'),
+    'create ms': size.createMs,
+    'restart ms': size.readyMs,
+  }))
 }

@@ -55,6 +55,7 @@ export function burstTargets({ samples: [quorate, baseline] }: BurstResult): Tar
   if (quorate === undefined || baseline === undefined) return []
   const ratio = roundTo(medianRatio(quorate.ms, baseline.ms), 2)
   return [
-    atMost('time of the first burst: quorate vs. baseline (target for b62fb750)', ratio, maxBaselineRatio),
+    atMost('first burst: time vs. baseline (target for b62fb750)', ratio, maxBaselineRatio),
+    atMost('first burst: failed proposals', sum(quorate.failures), 0),
   ]
 }

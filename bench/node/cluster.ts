@@ -193,17 +193,11 @@ export class Cluster {
 
 /** Combines concurrent turns. The duration and the event-loop delay are those of the slowest process. */
 function combine(turns: readonly Turn[]): Turn {
-  const delays = turns.flatMap(({ eventLoopDelay }) => eventLoopDelay ?? [])
   return {
     operations: sum(turns.map(({ operations }) => operations)),
     failures: sum(turns.map(({ failures }) => failures)),
     firstError: turns.find(({ failures }) => failures > 0)?.firstError ?? '',
     wallMicros: Math.max(...turns.map(({ wallMicros }) => wallMicros)),
-    ...(delays.length > 0 && {
-      eventLoopDelay: {
-        p99: Math.max(...delays.map(({ p99 }) => p99)),
-        max: Math.max(...delays.map(({ max }) => max)),
-      },
-    }),
+    longestStallMs: Math.max(...turns.map(({ longestStallMs = 0 }) => longestStallMs)),
   }
 }

@@ -88,5 +88,5 @@ export async function runWhile(
   await Promise.all(Array.from({ length: inFlight }, caller))
   const wallMicros = Math.round((performance.now() - start) * 1000)
   delay.disable()
-  return { ...counts, wallMicros, eventLoopDelay: { p99: delay.percentile(99) / 1e6, max: delay.max / 1e6 } }
+  return { ...counts, wallMicros, longestStallMs: delay.max / 1e6 }
 }

@@ -61,8 +61,8 @@ export interface Turn {
   /** The message of the first failure, or an empty string. */
   readonly firstError: string
   readonly wallMicros: number
-  /** In milliseconds. Only quorate reports it. */
-  readonly eventLoopDelay?: { readonly p99: number; readonly max: number }
+  /** The largest event-loop delay. Only quorate reports it. */
+  readonly longestStallMs?: number
   /** The CPU time of each process, the leader's first. The runner adds it. */
   readonly cpuMicros?: readonly number[]
 }

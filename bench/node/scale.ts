@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { median, medianRatio, roundTo } from '../statistics.ts'
+import { median } from '../statistics.ts'
 import {
   type Command,
   field,
@@ -21,13 +21,7 @@ export interface RestartResult {
   readonly bench: 'node'
   readonly part: 'restart'
   /** Medians over the turns. `openMs` excludes the time that Node.js takes to start and to load the modules. */
-  readonly databases: readonly {
-    readonly megabytes: number
-    readonly openMs: number
-    readonly processMs: number
-  }[]
-  /** `openMs` of the large database as a multiple of the small one's: the median of the per-turn ratios. */
-  readonly ratio: number
+  readonly databases: readonly { readonly megabytes: number; readonly openMs: number }[]
 }
 
 export interface MemoryResult {
@@ -36,7 +30,6 @@ export interface MemoryResult {
   readonly activity: string
   /** The size of the commands in the log, or of the rows in the snapshot. */
   readonly megabytes: number
-  readonly seconds: number
   readonly peakRssMegabytes: number
 }
 
@@ -52,31 +45,22 @@ export function measureRestart(smallMb: number, largeMb: number, turns: number):
       megabytes,
       open: () => start(command, { name: `sqlite-${megabytes}` }),
       openMs: [] as number[],
-      processMs: [] as number[],
     }))
     for (const { megabytes, open } of databases) await createDatabase(open(), megabytes)
 
     for (let turn = 0; turn < turns; turn++)
-      for (const { megabytes, open, openMs, processMs } of turnOrder(databases, turn)) {
-        const startedAt = performance.now()
+      for (const { megabytes, open, openMs } of turnOrder(databases, turn)) {
         const node = open()
         openMs.push(await node.receive(field('openMs')))
-        processMs.push(performance.now() - startedAt)
         await node.request('insert 1', lastRowIs(megabytes * rowsPerMegabyte + turn + 1))
         await node.kill()
       }
 
-    const [small = [], large = []] = databases.map(({ openMs }) => openMs)
-    return {
-      bench: 'node',
-      part: 'restart',
-      databases: databases.map(({ megabytes, openMs, processMs }) => ({
-        megabytes,
-        openMs: roundTo(median(openMs), 1),
-        processMs: roundTo(median(processMs), 1),
-      })),
-      ratio: roundTo(medianRatio(large, small), 2),
-    }
+    const medians = databases.map(({ megabytes, openMs }) => ({
+      megabytes,
+      openMs: Math.round(median(openMs)),
+    }))
+    return { bench: 'node', part: 'restart', databases: medians }
   })
 }
 
@@ -87,21 +71,19 @@ export function measureLog(megabytes: number): Promise<MemoryResult[]> {
     const writer = open()
     await writer.receive(parseHello)
     const cluster = new Cluster('log', [writer])
-    let startedAt = performance.now()
     for (let entries = 0; entries * logEntryBytes < megabytes * 1e6;)
       entries += (await cluster.run({ inFlight: 1024, payloadBytes: logEntryBytes }, 100)).operations
     const written = await writer.request('status', parseStatus)
     const log = { part: 'log', megabytes: Math.round(written.bytes / 1e6) } as const
-    const write = await memoryResult(writer, startedAt, { ...log, activity: 'write a log' })
+    const write = await memoryResult(writer, { ...log, activity: 'write a log' })
     await writer.kill()
 
-    startedAt = performance.now()
     const reader = open()
     await reader.receive(parseHello)
     const replayed = await reader.request('replay', parseStatus)
     if (replayed.commands !== written.commands || replayed.hash !== written.hash)
       throw new WorkerError(`log: wrote ${JSON.stringify(written)}, replayed ${JSON.stringify(replayed)}`)
-    return [write, await memoryResult(reader, startedAt, { ...log, activity: 'reopen and replay a log' })]
+    return [write, await memoryResult(reader, { ...log, activity: 'reopen and replay a log' })]
   })
 }
 
@@ -115,14 +97,13 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
     const sender = openSender()
     await sender.receive(parseObject)
 
-    const startedAt = performance.now()
     const receiver = start(command, { name: 'receiver', listen: receiverAddress, join: [senderAddress] })
     await receiver.receive(lastRowIs(megabytes * rowsPerMegabyte))
     await receiver.request('restores', field('restores'))
     const snapshot = { part: 'snapshot', megabytes } as const
     return [
-      await memoryResult(sender, startedAt, { ...snapshot, activity: 'send a snapshot' }),
-      await memoryResult(receiver, startedAt, { ...snapshot, activity: 'receive a snapshot' }),
+      await memoryResult(sender, { ...snapshot, activity: 'send a snapshot' }),
+      await memoryResult(receiver, { ...snapshot, activity: 'receive a snapshot' }),
     ]
   })
 }
@@ -146,12 +127,10 @@ async function createDatabase(node: Worker, megabytes: number): Promise<void> {
 
 async function memoryResult(
   node: Worker,
-  startedAt: number,
   fields: Pick<MemoryResult, 'part' | 'activity' | 'megabytes'>,
 ): Promise<MemoryResult> {
-  const seconds = roundTo((performance.now() - startedAt) / 1000, 1)
   const peakRssBytes = await node.request('memory', field('peakRssBytes'))
-  return { bench: 'node', ...fields, seconds, peakRssMegabytes: Math.round(peakRssBytes / 1e6) }
+  return { bench: 'node', ...fields, peakRssMegabytes: Math.round(peakRssBytes / 1e6) }
 }
 
 function lastRowIs(expected: number): (line: string) => void {

@@ -18,8 +18,6 @@ export interface SweepResult {
   readonly bench: 'node'
   readonly part: 'sweep'
   readonly name: string
-  /** Writes per second in a closed loop. */
-  readonly capacity: number
   readonly levels: readonly Level[]
 }
 
@@ -51,7 +49,7 @@ export function measureSweep(sweep: Sweep, schedule: SweepSchedule): Promise<Swe
     const levels: Level[] = []
     for (const multiple of sweep.multiples)
       levels.push({ multiple, ...(await offer(cluster, multiple * capacity, schedule.levelMs)) })
-    return { bench: 'node', part: 'sweep', name: sweep.name, capacity, levels }
+    return { bench: 'node', part: 'sweep', name: sweep.name, levels }
   })
 }
 

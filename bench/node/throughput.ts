@@ -131,7 +131,8 @@ export function throughputRows({ workload, samples }: ThroughputResult): Row[] {
       'Relative to quorate': ratio(samples, library, 'quorate') ?? '',
       'Leader CPU µs': cpu(([leader = 0]) => leader),
       'Follower CPU µs': cpu(([, ...followers]) => sum(followers) / followers.length),
-      'Longest stall ms': longestStall(turns) || '',
+      'Longest stall ms':
+        Math.round(Math.max(...turns.map(({ longestStallMs = 0 }) => longestStallMs))) || '',
     }
   })
 }
@@ -147,10 +148,6 @@ export function throughputTargets({ workload, samples }: ThroughputResult): Targ
 export function ratio(samples: readonly Samples[], ...names: [string, string]): number | null {
   const [subject, reference] = names.map((name) => samples.find(({ library }) => library === name))
   return subject && reference ? roundTo(medianRatio(rates(subject.turns), rates(reference.turns)), 2) : null
-}
-
-function longestStall(turns: readonly Turn[]): number {
-  return Math.round(Math.max(...turns.map(({ eventLoopDelay }) => eventLoopDelay?.max ?? 0)))
 }
 
 /** Returns the operations per second of each turn. */

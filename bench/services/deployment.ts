@@ -29,8 +29,9 @@ export function prepareEtcd(): void {
   if (spawnSync('etcd', ['--version']).status !== 0)
     throw new UnavailableError('Cannot run etcd: the benchmark needs it on the PATH (https://etcd.io)')
   const cwd = 'bench/services'
-  if (existsSync(`${cwd}/node_modules/.package-lock.json`)) return
-  const command = 'npm ci --prefix . --ignore-scripts --no-audit --no-fund --loglevel=error'
+  if (existsSync(`${cwd}/node_modules/etcd3`)) return
+  const command =
+    'npm install --prefix . --no-package-lock --ignore-scripts --no-audit --no-fund --loglevel=error'
   if (spawnSync(command, { cwd, shell: true, stdio: ['ignore', 'ignore', 'inherit'] }).status !== 0)
     throw new UnavailableError(`Cannot install etcd3 in ${cwd}`)
 }
@@ -75,18 +76,13 @@ export async function deployEtcd(start: StartNode, startProgram: StartProgram): 
 
 /** Resolves with the instance whose member leads and with one whose member follows. */
 export async function roles({ instances }: Deployment): Promise<{ leader: Instance; follower: Instance }> {
+  const applications = instances.map(({ application }) => application)
   let leaders: Instance[] = []
-  await waitFor(
-    'one leader',
-    instances.flatMap(({ processes }) => processes),
-    async () => {
-      const statuses = await Promise.all(
-        instances.map(({ application }) => application.request('status', parseObject)),
-      )
-      leaders = instances.filter((_, i) => statuses[i]?.['leaders'] === 1)
-      return leaders.length === 1
-    },
-  )
+  await waitFor('one leader', applications, async () => {
+    const statuses = await Promise.all(applications.map((one) => one.request('status', parseObject)))
+    leaders = instances.filter((_, i) => statuses[i]?.['leaders'] === 1)
+    return leaders.length === 1
+  })
   const leader = leaders[0] as Instance
   return { leader, follower: instances.find((instance) => instance !== leader) as Instance }
 }
@@ -99,11 +95,7 @@ function named(service: string, addresses: readonly string[]): Record<string, st
   return Object.fromEntries(addresses.map((address, i) => [`${service}-${i + 1}`, address]))
 }
 
-async function waitFor(
-  what: string,
-  workers: readonly Worker[],
-  condition: () => Promise<boolean>,
-): Promise<void> {
+async function waitFor(what: string, workers: Worker[], condition: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + timeoutMs
   while (!(await condition())) {
     if (performance.now() > deadline)

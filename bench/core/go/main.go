@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 )
 
 // Entries to commit between clock reads.
@@ -23,9 +22,8 @@ type state struct {
 }
 
 type runResponse struct {
-	Entries    uint64 `json:"entries"`
-	WallMicros int64  `json:"wallMicros"`
-	CPUMicros  int64  `json:"cpuMicros"`
+	Entries   uint64 `json:"entries"`
+	CPUMicros int64  `json:"cpuMicros"`
 	state
 }
 
@@ -59,12 +57,12 @@ func main() {
 // runFor runs the cluster for micros microseconds of CPU time.
 func runFor(c *cluster, micros int64) runResponse {
 	before := c.committed
-	cpu, wall := cpuMicros(), time.Now()
+	cpu := cpuMicros()
 	for cpuMicros()-cpu < micros {
 		c.run(chunk)
 	}
 	c.drain()
-	return runResponse{c.committed - before, time.Since(wall).Microseconds(), cpuMicros() - cpu, c.state()}
+	return runResponse{c.committed - before, cpuMicros() - cpu, c.state()}
 }
 
 // cpuMicros returns the CPU time of all threads, including garbage collection.

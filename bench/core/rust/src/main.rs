@@ -6,7 +6,7 @@ use cluster::{Cluster, Load};
 use cpu_time::ProcessTime;
 use serde_json::{json, Value};
 use std::io::{stdin, BufRead, Write};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Entries to commit between clock reads.
 const CHUNK: u64 = 500;
@@ -44,15 +44,14 @@ fn main() {
 /// Runs the cluster for the specified CPU time.
 fn run_for(cluster: &mut Cluster, time: Duration) -> Value {
     let before = cluster.committed();
-    let (cpu, wall) = (ProcessTime::now(), Instant::now());
+    let cpu = ProcessTime::now();
     while cpu.elapsed() < time {
         cluster.run(CHUNK);
     }
     cluster.drain();
-    let (cpu, wall) = (cpu.elapsed(), wall.elapsed());
+    let cpu = cpu.elapsed();
     json!({
         "entries": cluster.committed() - before,
-        "wallMicros": wall.as_micros() as u64,
         "cpuMicros": cpu.as_micros() as u64,
         "applied": cluster.applied(),
         "payloadBytes": cluster.bytes(),
