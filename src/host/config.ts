@@ -5,7 +5,7 @@ import { RefusedError } from '../node/api/errors.ts'
 import type { LogFormat } from '../node/api/logger.ts'
 import { createLatencies } from '../node/api/metrics.ts'
 import type { ResolvedNodeOptions } from '../node/api/options.ts'
-import { type Config, createSnapshotSlots, type NodeConfig, standalone } from '../node/embedding.ts'
+import { type Config, createSnapshotSlots, type NodeConfig, Refusals, standalone } from '../node/embedding.ts'
 import { Budget } from './budget.ts'
 import type { HostLimits } from './limits.ts'
 import { Pacer } from './pacer.ts'
@@ -47,8 +47,17 @@ export function hostConfig(
   const config = standalone(options)
   const pacer = new Pacer(config.scheduler, options.limits)
   const pendingBytes = new Budget(() => limits.maxPendingBytes)
-  const wakeQueue = new WakeQueue(config, pacer, options.limits.maxWakingReplicas)
-  const window = new SharedWindow({ clock: options.clock, limits: options.limits, wakeQueue })
+  // All groups share the delay of a refusal, so that none of them has to keep its timer running for it.
+  const refusals = new Refusals(config, {
+    when: (condition) =>
+      new Promise((resolve) =>
+        config.scheduler.add(function poll() {
+          if (condition()) resolve(config.scheduler.remove(poll))
+        }),
+      ),
+  })
+  const wakeQueue = new WakeQueue(config, pacer, refusals, options.limits.maxWakingReplicas)
+  const window = new SharedWindow(config, refusals)
   return {
     ...config,
     kind: 'RaftHost',
@@ -101,6 +110,8 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
     kind: host.kind,
     version: host.version,
     scheduler: host.scheduler,
+    // The catalog's node reports the overload of all groups.
+    overload: host.overload,
     // The catalog's identity stands for all replicas on the host.
     dataWrites: host.dataWrites,
     diskLatencyMs: () => Math.max(config.diskLatencyMs(), host.diskLatencyMs()),

@@ -10,38 +10,38 @@
  * through it, and a group that does may submit any number.
  */
 
-import { overloadedError, type RefusedError } from '../node/api/errors.ts'
-import { type Config, Window, type WindowShare } from '../node/embedding.ts'
-import type { WakeQueue } from './wake-queue.ts'
+import type { RefusedError } from '../node/api/errors.ts'
+import { Admission, type Config, type Refusals, type RequestContext, Window, type WindowShare } from '../node/embedding.ts'
 
-type Options = Config<'clock' | 'limits'> & { readonly wakeQueue: Pick<WakeQueue, 'refuse'> }
+type Options = Config<'clock' | 'limits'>
 
 /** A group's place in the queue, or its turn. */
 interface Turn {
   readonly wake: () => void
   /** The work that is reserved for the group's next pass. */
   granted: number
+  /** The number of proposals in the group's queue. */
+  queued: number
 }
-
-/** A request starts only if it has this multiple of the recent latency left. Otherwise its outcome would often be unknown. */
-const startMargin = 1.5
 
 export class SharedWindow {
   readonly #options: Options
   readonly #window: Window
-  /** The groups that wait for a turn, with the time at which each began to. */
-  readonly #waiting = new Map<Turn, number>()
+  readonly #admission: Admission
+  readonly #refusals: Refusals
+  /** The groups that wait for a turn, in order. */
+  readonly #waiting = new Set<Turn>()
   #granted = 0
+  #queued = 0
   /** Changes when the work in progress stops counting. */
   #epoch = 0
   #progressAt = 0
-  #latencyMs = 0
-  /** Shared by the refusals between two turns, because creating an error is slow. */
-  #error: RefusedError | null = null
 
-  constructor(options: Options) {
+  constructor(options: Options, refusals: Refusals) {
     this.#options = options
+    this.#refusals = refusals
     this.#window = new Window(options, options.limits.maxBacklogMs)
+    this.#admission = new Admission(options)
   }
 
   /** Returns the view of one group. */
@@ -54,43 +54,46 @@ export class SharedWindow {
   }
 
   wait(turn: Turn): void {
-    if (!this.#waiting.has(turn)) this.#waiting.set(turn, this.#options.clock.now())
+    this.#waiting.add(turn)
+    this.#admission.saturated()
   }
 
   /** Counts work, and returns the function that ends it with its latency, or with `null` if it was not applied. */
   add(work: number): (latencyMs: number | null) => void {
-    if (this.#window.used === 0) this.recordProgress()
+    if (this.#window.used === 0) this.#progressAt = this.#options.clock.now()
     const [used, epoch] = [(this.#window.used += work), this.#epoch]
     return (latencyMs) => {
       if (epoch !== this.#epoch) return
-      if (latencyMs !== null) this.#window.record(used, (this.#latencyMs = latencyMs))
+      if (latencyMs !== null) this.#window.record(used, latencyMs)
       this.#window.used -= work
       this.#grant()
     }
   }
 
-  recordProgress(): void {
+  completed(work: number): void {
     this.#progressAt = this.#options.clock.now()
+    this.#admission.completed(work)
   }
 
   /** Ends a group's turn, whether or not it has used it. */
-  endTurn(turn: Turn, hasQueue: boolean): void {
+  endTurn(turn: Turn, queued: number): void {
     this.#granted -= turn.granted
+    this.#queued += queued - turn.queued
     turn.granted = 0
-    if (!hasQueue) this.#waiting.delete(turn)
+    turn.queued = queued
+    if (queued === 0) this.#waiting.delete(turn)
     this.#grant()
   }
 
-  errorIfLate(turn: Turn, deadline: number, workAhead: number): RefusedError | null {
-    if (this.#waiting.size === 0 && turn.granted === 0) return null
-    const now = this.#options.clock.now()
-    const [oldest = now] = this.#waiting.values()
-    const delayMs = (now - oldest) * (workAhead / this.#turnSize()) + startMargin * this.#latencyMs
-    if (now + delayMs <= deadline) return null
-    return (this.#error ??= overloadedError(
-      `The request cannot complete within its timeout, because it would wait about ${Math.ceil(delayMs)} ms for the commands of all groups on this host`,
-      Math.max(this.#latencyMs, now + delayMs - deadline),
-    ))
+  /** The groups take turns, so a request waits for at most as many proposals of each other group as of its own. */
+  refusal(turn: Turn, context: RequestContext, queued: number): Promise<never> | null {
+    const others = Math.min(this.#queued - turn.queued, (queued + 1) * this.#waiting.size)
+    const error = this.#admission.errorAtArrival(context, this.#window.used + queued + others)
+    return error === null ? null : this.#refusals.reject(error)
+  }
+
+  errorAtStart(context: RequestContext): RefusedError | null {
+    return this.#admission.errorAtStart(context, this.#window.used + this.#granted)
   }
 
   #grant(): void {
@@ -101,13 +104,12 @@ export class SharedWindow {
       this.#epoch++
       this.#window.used = 0
     }
-    for (const turn of this.#waiting.keys()) {
+    for (const turn of this.#waiting) {
       if (this.#free() <= 0) return
       const work = this.#turnSize()
       turn.granted += work
       this.#granted += work
       this.#waiting.delete(turn)
-      this.#error = null
       turn.wake()
     }
   }
@@ -128,6 +130,7 @@ export class SharedWindow {
 
 class GroupShare implements WindowShare, Turn {
   granted = 0
+  queued = 0
   readonly wake: () => void
   readonly #shared: SharedWindow
   readonly #options: Options
@@ -162,21 +165,20 @@ class GroupShare implements WindowShare, Turn {
     }
   }
 
-  recordProgress(): void {
-    if (!this.#isExempt()) this.#shared.recordProgress()
+  completed(work: number): void {
+    if (!this.#isExempt()) this.#shared.completed(work)
   }
 
-  endTurn(hasQueue: boolean): void {
-    this.#shared.endTurn(this, hasQueue)
+  endTurn(queued: number): void {
+    this.#shared.endTurn(this, queued)
   }
 
-  errorIfLate(deadline: number, workAhead: number): RefusedError | null {
-    const error = this.#shared.errorIfLate(this, deadline, workAhead)
-    return error === null || this.#isExempt() ? null : error
+  refusal(context: RequestContext, queued: number): Promise<never> | null {
+    return this.#isExempt() ? null : this.#shared.refusal(this, context, queued)
   }
 
-  refuse(error: RefusedError): Promise<never> {
-    return this.#options.wakeQueue.refuse(error)
+  errorAtStart(context: RequestContext): RefusedError | null {
+    return this.#isExempt() ? null : this.#shared.errorAtStart(context)
   }
 
   #isExempt(): boolean {

@@ -12,8 +12,7 @@
  * that cost: it sees no reads, and exempts the groups whose commands are fast.
  */
 
-import type { RefusedError } from '../node/api/errors.ts'
-import { Admission, type Config, type RequestContext, type RequestKind } from '../node/embedding.ts'
+import { Admission, type Config, type Refusals, type RequestContext, type RequestKind } from '../node/embedding.ts'
 import type { Pacer } from './pacer.ts'
 
 /** Resumes a replica, and identifies it. */
@@ -22,21 +21,17 @@ type Resume = () => void
 export class WakeQueue {
   readonly #maxWaking: number
   readonly #pacer: Pacer
+  readonly #refusals: Refusals
   readonly #admission: Admission
   readonly #waking = { ordinary: new Set<Resume>(), high: new Set<Resume>() }
   readonly #waiting = { reads: new Set<Resume>(), writes: new Set<Resume>(), high: new Set<Resume>() }
   #isTurnOfReads = true
 
-  constructor(options: Config<'clock' | 'tickMs' | 'limits' | 'scheduler'>, pacer: Pacer, maxWaking: number) {
-    const when = (condition: () => boolean): Promise<void> =>
-      new Promise((resolve) =>
-        options.scheduler.add(function poll() {
-          if (condition()) resolve(options.scheduler.remove(poll))
-        }),
-      )
+  constructor(options: Config<'clock' | 'limits'>, pacer: Pacer, refusals: Refusals, maxWaking: number) {
     this.#maxWaking = maxWaking
     this.#pacer = pacer
-    this.#admission = new Admission(options, { when })
+    this.#refusals = refusals
+    this.#admission = new Admission(options)
   }
 
   /** Returns the rejection for a request that would time out in the queue, or else `null`. */
@@ -44,12 +39,8 @@ export class WakeQueue {
     const { reads, writes } = this.#waiting
     const [own, other] = kind === 'proposal' ? [writes, reads] : [reads, writes]
     const ahead = own.size + Math.min(own.size, other.size)
-    return this.#admission.check(context, ahead > 0 ? ahead + this.#limit : 0)
-  }
-
-  /** See {@link Admission.refuse}. All groups share the delay. */
-  refuse(error: RefusedError): Promise<never> {
-    return this.#admission.refuse(error)
+    const error = this.#admission.errorAtArrival(context, ahead > 0 ? ahead + this.#limit : 0)
+    return error === null ? null : this.#refusals.reject(error)
   }
 
   /** Invokes `resume` once it has a place, which may be at once. */

@@ -43,6 +43,7 @@ export { restoreBackup, type RestoreOptions } from './operations/restore.ts'
 
 // Limiters, of which a host creates its own instances.
 export { Admission } from './requests/admission.ts'
+export { Refusals } from './requests/refusals.ts'
 export { Window } from './requests/window.ts'
 export { createSnapshotSlots, type Slot, Slots } from './runtime/slots.ts'
 

@@ -233,7 +233,6 @@ export class Driver {
     const durationMs = clock.now() - batch.startedAt
     const commands = applier.revision - batch.previousRevision
     backlog.applied(entries, commands, durationMs)
-    proposals.recordCost(commands, completions.length, durationMs)
     proposals.applied(completions, applier.term)
     latencies.apply.record(durationMs)
     snapshots.recordApplied(batch.operations, bytes)

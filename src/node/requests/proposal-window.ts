@@ -1,13 +1,8 @@
-/**
- * Counts this node's submitted proposals until they are applied, and decides how much the next batch may add.
- *
- * `Window` follows the measured latency, and `WindowLimit` caps it in case `apply` becomes slower. A minimum applies to both.
- */
+/** Counts this node's submitted proposals until they are applied, and decides how much the next batch may add (docs/internals/overload.md). */
 
 import type { Config } from '../runtime/config.ts'
 import type { Backlog } from './backlog.ts'
-import { WindowLimit } from './window-limit.ts'
-import { Window } from './window.ts'
+import { localLatencyMs, Window } from './window.ts'
 
 /** An amount of proposals. Work is measured in small commands, so a large command counts several times. */
 export interface Amount {
@@ -27,19 +22,15 @@ export class ProposalWindow {
   readonly #options: Options
   readonly #cost: Cost
   readonly #window: Window
-  readonly #limit: WindowLimit
   #commands = 0
   #priorityWork = 0
   /** The applied part of the oldest submission. */
   #appliedWork = 0
-  /** The mean of the last submission. The window counts work, and its limit counts commands. */
-  #workPerCommand = 1
 
   constructor(options: Options, cost: Cost) {
     this.#options = options
     this.#cost = cost
     this.#window = new Window(options, options.limits.maxBacklogMs)
-    this.#limit = new WindowLimit(options)
   }
 
   get work(): number {
@@ -58,34 +49,24 @@ export class ProposalWindow {
   room(): Amount {
     const { limits } = this.#options
     const minimum = this.#minimum()
-    const measured = this.#window.size()
-    const maxCommands = Math.max(minimum, this.#limit.at(this.#window.roundTripMs))
-    const size = Math.max(minimum, Math.min(measured, maxCommands * this.#workPerCommand))
-    // With the whole window in one batch, the state machine would be idle while the next batch is replicated. A minimum
-    // window is split only if that idle time matters: `apply` is the bottleneck, and the minimum has not been reduced. A
-    // reduced one takes much longer than a round trip, or other proposers keep the state machine busy.
-    const isMinimumSplit = this.#limit.isApplySlow && minimum === limits.minWindow
-    const maxBatch = isMinimumSplit ? size / 2 : Math.max(minimum, size / 2)
-    // This reacts to a state machine that has become slower, long before the submissions that show it are complete.
-    const affordable = Math.max(1, limits.maxBacklogMs / this.#cost.msPerCommand)
+    const size = Math.max(minimum, this.#window.size())
+    // Two round trips of work keep the state machine busy. More would only delay reads, and cannot be withdrawn if `apply`
+    // becomes slower. This limit also reacts to that long before the submissions that show it are complete.
+    const busyMs = Math.min(2 * Math.max(localLatencyMs, this.#window.roundTripMs), limits.maxBacklogMs)
+    const maxCommands = Math.max(minimum, busyMs / this.#cost.msPerCommand)
     return {
-      commands: Math.min(affordable, maxCommands) - this.#commands,
-      work: Math.min(size - this.work, maxBatch),
+      commands: maxCommands - this.#commands,
+      // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
+      work: Math.min(size - this.work, Math.max(minimum, size / 2)),
       // High priority gets only half a window, so it can neither flood the log nor starve the rest.
-      priorityWork: Math.min(size, affordable) / 2 - this.#priorityWork,
+      priorityWork: Math.min(size, maxCommands) / 2 - this.#priorityWork,
     }
-  }
-
-  /** The number of commands whose results become known together, at the end of the applier's batch. 0 if `apply` is fast. */
-  get applyBatchSize(): number {
-    return this.#limit.isApplySlow ? this.#options.limits.maxAsyncBatchMs / this.#cost.msPerCommand : 0
   }
 
   add({ commands, work, priorityWork }: Amount): void {
     this.#window.used += work
     this.#commands += commands
     this.#priorityWork += priorityWork
-    this.#workPerCommand = work / commands
   }
 
   remove({ commands, work, priorityWork }: Amount): void {
@@ -103,11 +84,6 @@ export class ProposalWindow {
     return work
   }
 
-  /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
-  recordCost(commands: number, own: number, durationMs: number): void {
-    if (commands > 0) this.#limit.record(commands, own, durationMs, this.#commands)
-  }
-
   /**
    * Records the time until a submission was committed, its work, and the work in the window once it had joined.
    *
@@ -115,7 +91,7 @@ export class ProposalWindow {
    * replaces the earlier ones. Otherwise the window would stay too small after a disk or a link has become slower.
    */
   recordRoundTrip(work: number, used: number, latencyMs: number): void {
-    const isUnloaded = work === used && work <= this.#options.limits.minWindow && !this.#limit.isApplySlow
+    const isUnloaded = work === used && work <= this.#options.limits.minWindow
     this.#window.roundTripMs = isUnloaded ? latencyMs : Math.min(this.#window.roundTripMs, latencyMs)
   }
 
@@ -138,6 +114,6 @@ export class ProposalWindow {
     const { isMeasured, msPerCommand } = this.#cost
     const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
     // Nodes that share a process take turns to apply their entries.
-    return Math.max(1, this.#limit.share * Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
+    return Math.max(1, Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
   }
 }

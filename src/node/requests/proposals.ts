@@ -5,8 +5,8 @@
  * term only. Terms never decrease along the log (§5.3), so once an entry of a later term is applied, an earlier
  * submission will never commit and the proposal can safely be submitted again.
  *
- * An entry cannot be withdrawn, and reads wait for it. A node therefore submits only as much as it expects to apply within
- * `maxBacklogMs`. The rest waits in its queue, where a proposal can still be refused or expire without any effect.
+ * An entry cannot be withdrawn, and reads wait for it. A node therefore submits only a window of proposals. The rest waits in
+ * its queue, where a proposal can still be refused or expire without any effect (docs/internals/overload.md).
  */
 
 import { describeCause } from '../../core/errors.ts'
@@ -53,6 +53,7 @@ import { Admission } from './admission.ts'
 import type { Backlog } from './backlog.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
 import { type Amount, ProposalWindow } from './proposal-window.ts'
+import { Refusals } from './refusals.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
 interface Submission extends Amount {
@@ -101,6 +102,7 @@ type Options = Config<
   | 'proposalQuota'
   | 'joinWindow'
   | 'limits'
+  | 'overload'
 >
 
 interface Parts {
@@ -140,6 +142,7 @@ export class Proposals {
   readonly #window: ProposalWindow
   readonly #share: WindowShare | null
   readonly #admission: Admission
+  readonly #refusals: Refusals
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
@@ -160,11 +163,12 @@ export class Proposals {
     })
     this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
     this.#window = new ProposalWindow(options, parts.backlog)
-    this.#admission = new Admission(options, parts.tasks)
+    this.#admission = new Admission(options)
+    this.#refusals = new Refusals(options, parts.tasks)
     this.#share = options.joinWindow(() => parts.tasks.wake())
     parts.lifecycle.onStopped(() => {
       for (const submission of this.#submitted) this.#leaveWindow(submission)
-      this.#share?.endTurn(false)
+      this.#share?.endTurn(0)
     })
   }
 
@@ -206,7 +210,7 @@ export class Proposals {
 
   /** Refuses a request with `overloaded`, after the same delay as other refusals. */
   refuse(problem: string): Promise<never> {
-    return this.#admission.refuse(overloadedError(problem))
+    return this.#refusals.reject(overloadedError(problem))
   }
 
   /**
@@ -227,7 +231,7 @@ export class Proposals {
     } catch (error) {
       if (this.#pendingBytes > 0) this.#memoryError = error as RefusedError
       this.#overloaded++
-      return this.#admission.refuse(error as RefusedError)
+      return this.#refusals.reject(error as RefusedError)
     }
     return new Promise((resolve, reject) => {
       const proposal: Proposal = {
@@ -258,7 +262,7 @@ export class Proposals {
   submit(raw: CoreRequests): void {
     this.#isWaitingForTurn = false
     this.#submitBatch(raw)
-    this.#share?.endTurn(this.#queue.size > 0)
+    this.#share?.endTurn(this.#queue.size)
   }
 
   /**
@@ -336,11 +340,6 @@ export class Proposals {
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
   }
 
-  /** Records the time that a batch of commands took to apply, and the number that this node has proposed. */
-  recordCost(commands: number, own: number, durationMs: number): void {
-    this.#window.recordCost(commands, own, durationMs)
-  }
-
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
   applied(completions: readonly Completion[], term: Term): void {
     for (const { proposal: id, outcome } of completions) {
@@ -353,10 +352,10 @@ export class Proposals {
     const work = this.#window.recordApplied(completions.length)
     if (work > 0) {
       this.#progressAt = this.#options.clock.now()
-      this.#share?.recordProgress()
+      this.#admission.completed(work)
+      this.#share?.completed(work)
     }
     this.#advanceWindow()
-    if (work > 0 && this.#admission.completed(work)) this.#refuseLate()
     if (term <= this.#appliedTerm) return
     this.#appliedTerm = term
     for (const proposal of this.#pending.values()) {
@@ -416,21 +415,18 @@ export class Proposals {
   }
 
   #findRefusal(context: RequestContext, waiting: number): Promise<never> | null {
-    const { ticker } = this.#parts
     const lane = this.#laneOf(context, 1)
     const queued = this.#queue.workAhead(lane, waiting)
-    if (lane === 'high') {
-      // Without this limit, a lasting overload would submit every such command just before its deadline, and none would succeed.
-      const error = this.#admission.errorIfLate(context, priorityMargin * queued)
-      return error === null ? null : this.#admission.refuse(error)
+    let error: RefusedError | null
+    // Without this limit, a lasting overload would submit every such command just before its deadline, and none would succeed.
+    if (lane === 'high') error = this.#admission.errorIfLate(context, priorityMargin * queued)
+    else {
+      const refusal = this.#share?.refusal(context, queued) ?? this.#parts.ticker.refusal(context, 'proposal')
+      if (refusal !== null) return refusal
+      const ahead = this.#window.unappliedWork + queued
+      error = this.#admission.errorAtArrival(context, ahead, queued) ?? this.#memoryError
     }
-    const error = this.#share?.errorIfLate(context.deadline, queued + 1) ?? null
-    if (error !== null) return (this.#share as WindowShare).refuse(error)
-    return (
-      ticker.refusal(context, 'proposal') ??
-      this.#admission.check(context, this.#window.unappliedWork + queued, queued) ??
-      (this.#memoryError === null ? null : this.#admission.refuse(this.#memoryError))
-    )
+    return error === null ? null : this.#refusals.reject(error)
   }
 
   #laneOf({ timeoutMs, isHighPriority }: RequestContext, work: number): Lane {
@@ -462,8 +458,6 @@ export class Proposals {
     const { maxMessageBytes, limits } = this.#options
     const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
     const room = this.#window.room()
-    // The first commands also wait for those behind them in the applier's batch.
-    const firstBatch = Math.min(room.work, this.#queue.size, this.#window.applyBatchSize)
     const sharedRoom = this.#share?.room() ?? Infinity
     const proposals: Proposal[] = []
     let bytes = 0
@@ -485,12 +479,11 @@ export class Proposals {
           this.#admission.saturated()
           return false
         }
+        // The applier reports results in batches, so a command may also wait for those that are submitted behind it.
+        const batch = Math.min(room.work, room.commands, work + this.#queue.size)
         const error =
-          this.#share?.errorIfLate(proposal.context.deadline, 0) ??
-          this.#admission.errorAtStart(
-            proposal.context,
-            this.#window.unappliedWork + Math.max(work, firstBatch),
-          )
+          this.#share?.errorAtStart(proposal.context) ??
+          this.#admission.errorAtStart(proposal.context, this.#window.unappliedWork + Math.max(work, batch))
         if (error !== null) {
           this.#refuse(proposal, error)
           return true
@@ -569,17 +562,6 @@ export class Proposals {
     if (!this.#submitted.delete(submission.link)) return
     submission.leaveSharedWindow?.(isApplied)
     this.#window.remove(submission)
-  }
-
-  /** Refuses the queued proposals that a new estimate shows to be too late, such as the end of a burst. */
-  #refuseLate(): void {
-    let ahead = this.#window.unappliedWork
-    this.#queue.visit((proposal) => {
-      const error = isOrdinary(proposal.lane) ? this.#admission.errorIfLate(proposal.context, ahead) : null
-      if (error === null) ahead += proposal.work
-      else this.#refuse(proposal, error)
-      return true
-    })
   }
 
   /**
@@ -743,7 +725,10 @@ export class Proposals {
     this.#queue.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
     if (!(outcome instanceof Error)) return proposal.resolve(outcome)
-    if (outcome instanceof RefusedError && outcome.reason === 'overloaded') this.#overloaded++
+    if (outcome instanceof RefusedError && outcome.reason === 'overloaded') {
+      this.#overloaded++
+      this.#refusals.record()
+    }
     proposal.reject(outcome)
   }
 }

@@ -13,6 +13,7 @@ import { type Cancellation, refusalError, type RequestContext, type Waiter } fro
 import type { Applier } from '../state/applier.ts'
 import { randomId, timeSliceMs } from '../util/clock.ts'
 import { Admission } from './admission.ts'
+import { Refusals } from './refusals.ts'
 import { Window } from './window.ts'
 
 /** What a read waits for: a known index or revision, or a read index that is confirmed by a quorum or by the leader's lease. */
@@ -40,7 +41,7 @@ interface Read extends Waiter {
 /** The asynchronous queries that may run at once however long they take. */
 const minRunningQueries = 32
 
-type Options = Config<'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits'>
+type Options = Config<'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits' | 'overload'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -67,6 +68,7 @@ export class Reads {
   /** Limits the asynchronous queries in progress, since entries are applied only after all of them have ended. */
   readonly #window: Window
   readonly #admission: Admission
+  readonly #refusals: Refusals
   readonly #counts = { barrier: 0, query: 0 }
   #limitError: RefusedError | null = null
   #nextRound = 1
@@ -77,7 +79,8 @@ export class Reads {
     this.#options = options
     this.#parts = parts
     this.#window = new Window(options, options.limits.maxBacklogMs / 2)
-    this.#admission = new Admission(options, parts.tasks)
+    this.#admission = new Admission(options)
+    this.#refusals = new Refusals(options, parts.tasks)
     parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
     parts.lifecycle.onShutOut((cancellation) => this.#cancelAll(cancellation))
   }
@@ -103,8 +106,8 @@ export class Reads {
     // Queries run in order, so a backlog of queries with long timeouts would keep the others out for just as long.
     const limit = context.timeoutMs > timeoutMs ? this.#parts.tasks.context(timeoutMs) : context
     const queued = this.#runnable.size
-    const refusal = this.#admission.check(limit, this.#window.used + queued, queued)
-    return refusal ?? this.#add('query', target, context, query)
+    const error = this.#admission.errorAtArrival(limit, this.#window.used + queued, queued)
+    return error === null ? this.#add('query', target, context, query) : this.#refusals.reject(error)
   }
 
   /**
@@ -230,7 +233,10 @@ export class Reads {
   #runQuery(read: Read): void {
     this.#delete(read)
     const refusal = this.#admission.errorAtStart(read.context, this.#window.used)
-    if (refusal !== null) return read.reject(refusal)
+    if (refusal !== null) {
+      this.#refusals.record()
+      return read.reject(refusal)
+    }
     try {
       const result = this.#parts.applier.query(read.query)
       if (result instanceof Promise) return read.resolve(this.#awaitQuery(result, read.context))
@@ -262,7 +268,7 @@ export class Reads {
     const { lifecycle, ticker, tasks } = this.#parts
     lifecycle.assertServing()
     if (this.#counts[kind] >= this.#options.limits.maxPendingReads)
-      return this.#admission.refuse((this.#limitError ??= overloadedError('Too many reads are pending')))
+      return this.#refusals.reject((this.#limitError ??= overloadedError('Too many reads are pending')))
     if (typeof target === 'string') {
       const refusal = ticker.refusal(context, target)
       if (refusal !== null) return refusal

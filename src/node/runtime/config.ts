@@ -8,6 +8,7 @@ import { createLatencies, type Latencies } from '../api/metrics.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import { Scheduler } from './scheduler.ts'
 import { createSnapshotSlots, type SnapshotSlots } from './slots.ts'
+import type { RequestContext } from './waiters.ts'
 
 /** The resources that a node may share with others in its process, and the decisions that are left to their owner. */
 interface Environment {
@@ -18,6 +19,8 @@ interface Environment {
   readonly snapshotSlots: SnapshotSlots
   /** The size of the entries in memory, of all nodes that share `maxUnwrittenBytes` and `maxUnappliedBytes`. */
   readonly buffered: { unwrittenBytes: number; unappliedBytes: number }
+  /** The time at which a node in this process last refused a request with `overloaded`. */
+  readonly overload: { refusedAt: number }
   /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
   readonly proposalQuota: {
     /** @throws RefusedError if the bytes are not available */
@@ -68,13 +71,13 @@ export interface WindowShare {
   /** Records a submission, and returns the function that ends it. */
   submitted(work: number): (isApplied: boolean) => void
   /** Records that some of the node's proposals have been applied. */
-  recordProgress(): void
-  /** Called in each pass, after the node has submitted what it can. */
-  endTurn(hasQueue: boolean): void
-  /** Returns an error if a request behind `workAhead` in the node's queue would miss its deadline, or else `null`. */
-  errorIfLate(deadline: number, workAhead: number): RefusedError | null
-  /** Like `Admission.refuse`, but without keeping the node's timer running. */
-  refuse(error: RefusedError): Promise<never>
+  completed(work: number): void
+  /** Called in each pass, after the node has submitted what it can, with the number of proposals left in its queue. */
+  endTurn(queued: number): void
+  /** Returns the rejection for a new request behind `queued` in the node's queue if it would miss its deadline, or else `null`. */
+  refusal(context: RequestContext, queued: number): Promise<never> | null
+  /** Returns an error if a request has too little time left to be submitted, or else `null`. */
+  errorAtStart(context: RequestContext): RefusedError | null
 }
 
 /** The wall time on which a majority of the voters' clocks agree, in milliseconds since the epoch. */
@@ -114,6 +117,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     dataWrites: { count: 0 },
     diskLatencyMs: () => latencies.fsync.summary().p99Ms,
     buffered: { unwrittenBytes: 0, unappliedBytes: 0 },
+    overload: { refusedAt: -Infinity },
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
     joinWindow: () => null,

@@ -1,0 +1,56 @@
+/** Delivers the refusals of an overloaded node, and remembers that there have been any. */
+
+import type { RefusedError } from '../api/errors.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+
+type Options = Config<'clock' | 'tickMs' | 'limits' | 'overload'>
+
+/** Several times the CPU time that a refusal costs. */
+const delayPerRefusalMs = 0.025
+
+export class Refusals {
+  readonly #options: Options
+  readonly #tasks: Pick<Tasks, 'when'>
+  /** The rejection that is about to be delivered, and the number of requests that share it. */
+  #pending: Promise<never> | null = null
+  #count = 0
+
+  constructor(options: Options, tasks: Pick<Tasks, 'when'>) {
+    this.#options = options
+    this.#tasks = tasks
+  }
+
+  /** Records a refusal, for the status of the cluster. */
+  record(): void {
+    this.#options.overload.refusedAt = this.#options.clock.now()
+  }
+
+  /**
+   * Returns a promise that rejects a few milliseconds later, with the error of the first request refused by then.
+   *
+   * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would be served, so
+   * the overload would never end and the node would lose its leadership. The delay grows with the number of requests
+   * refused at its start, so that thousands of such callers still leave most of the time to the others. Later ones are not
+   * retries. If they counted, a high rate of them would always cause the longest delay, and keep their callers in memory.
+   */
+  reject(error: RefusedError): Promise<never> {
+    const { clock, tickMs, limits } = this.#options
+    this.#count++
+    if (this.#pending !== null) return this.#pending
+    this.record()
+    const startedAt = clock.now()
+    let delayMs: number | null = null
+    const isDue = (): boolean => {
+      const waitedMs = clock.now() - startedAt
+      if (waitedMs < tickMs / 2) return false
+      delayMs ??= Math.min(tickMs / 2 + this.#count * delayPerRefusalMs, limits.maxBacklogMs / 4)
+      return waitedMs >= delayMs
+    }
+    return (this.#pending = this.#tasks.when(isDue).then(() => {
+      this.#pending = null
+      this.#count = 0
+      throw error
+    }))
+  }
+}
