@@ -115,6 +115,13 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
       nextStep: `Search the logs for "could not take a snapshot", which has the cause${best.groups === null ? '' : ' and the group'}. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
+  const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
+  if (overloaded.length > 0)
+    findings.push({
+      problem: `Requests arrive faster than they complete on ${overloaded.join(', ')}, so some are refused with \`overloaded\`.`,
+      nextStep:
+        'Send fewer requests, or make `apply` or the disks faster. More members do not add capacity for writes.',
+    })
   for (const { name, health } of own)
     if (health === 'removed')
       findings.push({

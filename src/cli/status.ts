@@ -90,7 +90,8 @@ function describeTolerance(
 }
 
 function formatMember(member: MemberStatus, leader: string | null): string[] {
-  const { name, role, version, health, silenceMs, lagEntries, diskLatencyMs } = member
+  const { name, role, version, silenceMs, lagEntries, diskLatencyMs } = member
+  const health = member.health === 'ready' && member.isOverloaded ? 'overloaded' : member.health
   const half = (maxNameLength - 2) / 2
   return [
     name.length > maxNameLength ? `${name.slice(0, half)}..${name.slice(-half)}` : name,

@@ -6,8 +6,18 @@ const table = /* @__PURE__ */ Int32Array.from({ length: 256 }, (_, byte) => {
   return crc
 })
 
+interface Runtime {
+  readonly process?: { getBuiltinModule?(name: string): { readonly crc32?: typeof crc32 } | undefined }
+}
+
+const native = /* @__PURE__ */ (() =>
+  (globalThis as Runtime).process?.getBuiltinModule?.('node:zlib')?.crc32)()
+/** For fewer bytes, the native call costs more than the loop. */
+const minNativeBytes = 64
+
 /** Returns the checksum of `bytes`, continuing from the checksum of the preceding bytes. */
 export function crc32(bytes: Uint8Array, previous = 0): number {
+  if (native !== undefined && bytes.length > minNativeBytes) return native(bytes, previous)
   let crc = ~previous
   for (let i = 0; i < bytes.length; i++)
     crc = (crc >>> 8) ^ (table[(crc ^ (bytes[i] as number)) & 0xff] as number)

@@ -1,12 +1,11 @@
 /** Ticks the nodes of a host only as often as they need it. At full rate, the ticks of many groups would occupy the host. */
 
-import { type Config, type HostTickerParts, type PendingWork, Ticker } from '../node/embedding.ts'
+import { type Config, type HostTickerParts, Ticker } from '../node/embedding.ts'
 
 export type HostTickerOptions = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
 
 /** Runs the timer once per heartbeat interval, and at every tick only around elections and retries. */
 export class HostTicker extends Ticker {
-  protected pending!: () => PendingWork
   readonly #options: HostTickerOptions
   readonly #parts: HostTickerParts
 
@@ -16,10 +15,7 @@ export class HostTicker extends Ticker {
     this.#parts = parts
   }
 
-  override start(pending: () => PendingWork): void {
-    this.lastTickAt = this.#options.clock.now()
-    this.pending = pending
-  }
+  override afterPass(): void {}
 
   override afterTimer(): void {
     const { loop, lifecycle } = this.#parts
@@ -28,7 +24,7 @@ export class HostTicker extends Ticker {
     if (this.isQuiesced && !hasDeadlines) loop.setRate('off')
     else
       loop.setRate(
-        (needsEveryTick && !this.isWaiting) || this.#isElectionNear() ? 'every-tick' : 'every-heartbeat',
+        (needsEveryTick && !this.isWaiting) || this.isElectionNear() ? 'every-tick' : 'every-heartbeat',
       )
   }
 
@@ -40,13 +36,5 @@ export class HostTicker extends Ticker {
   protected override maxOverdueTicks(): number {
     const { core, loop } = this.#parts
     return core.leader === null && loop.rate === 'every-tick' ? 2 : this.#options.raft.heartbeatTick + 2
-  }
-
-  /** Randomized election timeouts prevent split votes only if they are measured precisely (§5.2). */
-  #isElectionNear(): boolean {
-    const { id, clock, electionTimeoutMs } = this.#options
-    const { leader } = this.#parts.core
-    if (leader === id || this.isQuiesced) return false
-    return leader === null || clock.now() - this.#parts.peers.lastSeen(leader) > electionTimeoutMs / 2
   }
 }

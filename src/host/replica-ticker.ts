@@ -150,6 +150,13 @@ export class ReplicaTicker extends HostTicker {
     this.#tickUnlessCovered()
   }
 
+  /** A leader that does not tick announces its last entry with a heartbeat, once all followers have that entry. */
+  override canAnnounce(): boolean {
+    const { core, peers } = this.#parts
+    const { lastIndex, progress } = core.status()
+    return this.#isTicking || progress.every(({ id, match }) => match === lastIndex || !peers.isActive(id))
+  }
+
   override afterPass(): void {
     if (!this.#isWaiting && this.#wakingUntil === null) return
     const { needsLeader, hasHighPriority } = this.pending()

@@ -11,7 +11,14 @@
  */
 
 import type { RefusedError } from '../node/api/errors.ts'
-import { Admission, type Config, type Refusals, type RequestContext, Window, type WindowShare } from '../node/embedding.ts'
+import {
+  Admission,
+  type Config,
+  type Refusals,
+  type RequestContext,
+  Window,
+  type WindowShare,
+} from '../node/embedding.ts'
 
 type Options = Config<'clock' | 'limits'>
 

@@ -12,7 +12,13 @@
  * that cost: it sees no reads, and exempts the groups whose commands are fast.
  */
 
-import { Admission, type Config, type Refusals, type RequestContext, type RequestKind } from '../node/embedding.ts'
+import {
+  Admission,
+  type Config,
+  type Refusals,
+  type RequestContext,
+  type RequestKind,
+} from '../node/embedding.ts'
 import type { Pacer } from './pacer.ts'
 
 /** Resumes a replica, and identifies it. */

@@ -1,7 +1,7 @@
 /** Brings nodes into each situation that `quorate status` has advice for, and follows that advice. */
 
 import { join } from 'node:path'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { counter } from '../server/nodes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
@@ -25,6 +25,23 @@ describe('a member that is not ready', () => {
     await b.start()
     await cluster.untilAdvice('b is starting', 'Wait until it is ready. If that takes long, check its log.')
     b.drops = () => false
+    await cluster.untilHealthy()
+  })
+
+  test('is no longer overloaded once it gets fewer requests', async () => {
+    const { cluster, b } = await withLearner()
+    await b.restart({ maxPendingBytes: 4000 })
+    const flood = setInterval(
+      () => Array.from({ length: 50 }, () => b.instance.propose(1).catch(() => {})),
+      100,
+    )
+    onTestFinished(() => clearInterval(flood))
+    await cluster.untilAdvice(
+      'Requests arrive faster than they complete on b',
+      'Send fewer requests, or make `apply` or the disks faster. More members do not add capacity for writes.',
+    )
+    expect(await cluster.run('status')).toContain('b learner 1 overloaded')
+    clearInterval(flood)
     await cluster.untilHealthy()
   })
 

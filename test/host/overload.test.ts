@@ -51,6 +51,16 @@ describe('a host under load', () => {
     expect(request.mock.calls.length).toBeLessThan(20)
   })
 
+  hostTest('the status shows a host as overloaded if one of its groups is', async (cluster) => {
+    cluster.options = { maxPendingBytes: 4000 }
+    const [a, b] = await bootstrap(cluster, 1)
+    await Promise.allSettled(Array.from({ length: 100 }, () => nodesOf(a)[0]!.propose('x')))
+    await cluster.sleep(1500)
+    expect(b.clusterStatus().members.filter(({ isOverloaded }) => isOverloaded)).toMatchObject([
+      { name: 'a' },
+    ])
+  })
+
   hostTest('empty appends do not accumulate behind a full window', async (cluster) => {
     cluster.options = limits({ linkWindowBytes: 500 })
     const [a] = await bootstrap(cluster, 4)

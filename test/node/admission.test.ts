@@ -140,44 +140,44 @@ for (const [title, applyMs, handOver] of [
     await cluster.node(3).propose(0, { priority: 'high' })
   })
 
-/** Each phase is a number of commands and the time that each takes to apply. A number alone is an idle time. */
-const histories: Record<string, (readonly [number, number] | number)[]> = {
-  'a burst of cheap commands': [[9000, 0]],
-  'a burst of cheap commands, minutes after a long one': [[60_000, 0], 120_000, [9000, 0]],
-  'an overload of a database': [[3000, 1]],
-  'an overload of a database that was fast when the window opened': [
-    [60_000, 0],
-    [5000, 0.25],
+/** Each phase is a number of commands and the time that each takes to apply. The limit is the window that they leave behind. */
+for (const [history, phases, maxSubmitted] of [
+  ['a burst of cheap commands', [[9000, 0]], 1024],
+  ['an overload of a database', [[3000, 1]], 128],
+  [
+    'an overload of a database that was fast at first',
+    [
+      [9000, 0],
+      [5000, 0.25],
+    ],
+    160,
   ],
-}
-
-for (const [history, phases] of Object.entries(histories))
-  clusterTest(`recovers within a timeout if commands take 30 ms after ${history}`, async (cluster) => {
+] as const)
+  clusterTest(`a read waits for one window if commands take 30 ms after ${history}`, async (cluster) => {
     const node = await cluster.bootstrap(1, defaults)
-    const host = cluster.host(1)
-    host.diskLatencyMs = 2
-    for (const phase of phases) {
-      if (typeof phase === 'number') await cluster.sleep(phase)
-      else {
-        slow(cluster, [1], 'apply', false, phase[1])
-        await fill(node, phase[0])
-      }
+    cluster.host(1).diskLatencyMs = 2
+    for (const [count, ms] of phases) {
+      slow(cluster, [1], 'apply', false, ms)
+      await fill(node, count)
     }
     slow(cluster, [1], 'apply', true, 30)
     const load = offer(cluster, 1, 3000, 20)
     await cluster.sleep(100)
-    await Promise.all([node.barrier(), load])
+    await Promise.all([node.barrier({ timeoutMs: 30 * maxSubmitted + 500 }), load])
   })
 
-clusterTest('reads stay available if a database that all members overload slows down', async (cluster) => {
-  await cluster.bootstrap(3, defaults)
-  slow(cluster, all, 'apply', true, 1)
-  const load = Promise.all(all.map((id) => offer(cluster, id, 20, 3000)))
-  await cluster.sleep(2900)
-  slow(cluster, all, 'apply', true, 30)
-  await cluster.sleep(100)
-  await Promise.all([load, ...all.map((id) => cluster.node(id).barrier({ timeoutMs: 6000 }))])
-})
+clusterTest(
+  'a read waits for the minimum windows if a database that all members overload slows down',
+  async (cluster) => {
+    await cluster.bootstrap(3, defaults)
+    slow(cluster, all, 'apply', true, 1)
+    const load = Promise.all(all.map((id) => offer(cluster, id, 20, 3000)))
+    await cluster.sleep(2900)
+    slow(cluster, all, 'apply', true, 30)
+    await cluster.sleep(100)
+    await Promise.all([load, ...all.map((id) => cluster.node(id).barrier({ timeoutMs: 3 * 128 * 30 + 500 }))])
+  },
+)
 
 clusterTest('a slow apply stays busy on a slow network', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)
@@ -213,22 +213,95 @@ clusterTest('a leader that the other members overload accepts high priority at o
   }
 })
 
-clusterTest('the end of a burst is refused early, with a hint, and is never applied', async (cluster) => {
-  const node = await cluster.bootstrap(1, options)
-  const applied: unknown[] = []
-  cluster.host(1).machine.apply = (command) => cluster.sleep(20).then(() => applied.push(command))
-  const start = cluster.time.now
-  const proposals = range(500).map((i) => node.propose(i))
-  const outcomes = Promise.all(proposals.map(outcomeOf))
-  const error = await rejectionOf(proposals[499]!)
-  expect(error).toMatchObject({ reason: 'overloaded', applied: 'no' })
-  expect((error as RefusedError).retryAfterMs).toBeGreaterThan(0)
-  expect(cluster.time.now - start).toBeLessThan(timeoutMs / 2)
-  const ends = await outcomes
-  await node.barrier()
-  expect(applied).toEqual(range(500).filter((i) => ends[i] !== 'overloaded'))
-  expect(applied.length).toBeGreaterThan(80)
+clusterTest(
+  'the excess of a burst is never applied, and later commands are refused at once',
+  async (cluster) => {
+    const node = await cluster.bootstrap(1, options)
+    const applied: unknown[] = []
+    cluster.host(1).machine.apply = (command) => cluster.sleep(20).then(() => applied.push(command))
+    const outcomes = Promise.all(range(500).map((i) => outcomeOf(node.propose(i))))
+    await cluster.sleep(timeoutMs / 2)
+    const start = cluster.time.now
+    const error = await rejectionOf(node.propose('late'))
+    expect(error).toMatchObject({ reason: 'overloaded', applied: 'no' })
+    expect((error as RefusedError).retryAfterMs).toBeGreaterThan(0)
+    expect(cluster.time.now - start).toBeLessThan(50)
+    const ends = await outcomes
+    await node.barrier()
+    expect(new Set(ends)).toEqual(new Set(['ok', 'overloaded']))
+    expect(applied).toEqual(range(500).filter((i) => ends[i] === 'ok'))
+    expect(applied.length).toBeGreaterThan(80)
+  },
+)
+
+/** With a round trip of 10 ms, these limits allow about 3 commands per millisecond, so 3,000 need half of the timeout. */
+const smallWindow = withInternals({ limits: { maxBacklogMs: 200, minWindow: 2, maxWindow: 32 } })
+
+/** Proposes 3,000 commands in parts, while the messages of one moment are held up as by a retransmission. */
+async function burstWithPause(
+  cluster: { latencyMs: number; sleep(ms: number): Promise<void> },
+  node: TestNode,
+  parts: number,
+  pauseAfterMs: number,
+): Promise<void> {
+  cluster.latencyMs = 5
+  void cluster.sleep(pauseAfterMs).then(async () => {
+    for (cluster.latencyMs = 120; cluster.latencyMs > 5; cluster.latencyMs--) await cluster.sleep(1)
+  })
+  const outcomes: Promise<string>[] = []
+  for (const _ of range(parts)) {
+    outcomes.push(...range(3000 / parts).map((i) => outcomeOf(node.propose(i, { timeoutMs }))))
+    await cluster.sleep(15)
+  }
+  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['ok']))
+}
+
+for (const [parts, pauseAfterMs] of [
+  [1, 60],
+  [1, 110],
+  [20, 10],
+  [20, 60],
+  [20, 110],
+] as const) {
+  const burst = `a burst in ${parts} parts that can finish succeeds despite a pause after ${pauseAfterMs} ms`
+  clusterTest(burst, async (cluster) => {
+    const node = await cluster.bootstrap(3, { ...options, electionTimeoutMs: 500, ...smallWindow })
+    await burstWithPause(cluster, node, parts, pauseAfterMs)
+  })
+
+  hostTest(`on a host, ${burst}`, async (cluster) => {
+    cluster.options = { ...smallWindow, raft: {} }
+    await cluster.bootstrap(['g'])
+    await burstWithPause(cluster, cluster.leader('g')!, parts, pauseAfterMs)
+  })
+}
+
+clusterTest('a command with high priority passes a queue that has used up its memory', async (cluster) => {
+  const node = await cluster.bootstrap(3, { ...options, maxPendingBytes: 20_000 })
+  slow(cluster, [1], 'apply', true)
+  const outcomes = range(200).map((i) => outcomeOf(node.propose(i)))
+  expect(await outcomeOf(node.propose(0, { priority: 'high', timeoutMs: 400 }))).toBe('ok')
+  expect(await outcomes[199]).toBe('overloaded')
 })
+
+clusterTest(
+  'all members report an overloaded one until it has stopped refusing requests',
+  async (cluster) => {
+    await cluster.bootstrap(3, options)
+    const overloaded = () =>
+      cluster
+        .node(3)
+        .clusterStatus()
+        .members.flatMap(({ id, isOverloaded }) => (isOverloaded ? [id] : []))
+    slow(cluster, all, 'apply', true)
+    await offer(cluster, 2, 1, 1000)
+    expect(overloaded()).toEqual([])
+    await offer(cluster, 2, 10, 2000)
+    expect(overloaded()).toEqual([2])
+    await cluster.sleep(2500)
+    expect(overloaded()).toEqual([])
+  },
+)
 
 clusterTest('a burst that can finish succeeds after light load on a slow network', async (cluster) => {
   const node = await cluster.bootstrap(3, options)
@@ -237,11 +310,9 @@ clusterTest('a burst that can finish succeeds after light load on a slow network
   await fill(node, 2000)
 })
 
-clusterTest('a lasting load on a fast state machine gets the whole window', async (cluster) => {
+clusterTest('the first burst of a new cluster gets the whole window', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)
   cluster.latencyMs = 5
-  await fill(node, 60_000)
-  await cluster.sleep(5000)
   const start = cluster.time.now
   await fill(node, 10_000)
   expect(cluster.time.now - start).toBeLessThan(250)

@@ -47,11 +47,3 @@ clusterTest('a failure names the command within its entry', async (cluster) => {
   await Promise.all(['2', 'three', '4'].map((command) => outcomeOf(node.propose(command))))
   expect(await cluster.failure(1)).toMatchObject({ index: 4, revision: 3 })
 })
-
-clusterTest('the snapshot policy counts commands', async (cluster) => {
-  const node = await cluster.bootstrap(1, { snapshots: { everyEntries: 50, minRatio: 0 } })
-  await node.propose(0)
-  await fill(node, 50)
-  await cluster.sleep(50)
-  expect(cluster.host(1).eventsOf('snapshotTaken')).toMatchObject([{ index: 4 }])
-})

@@ -33,6 +33,29 @@ describe('policy', () => {
     },
   )
 
+  clusterTest('a burst of cheap commands counts as the few entries that hold it', async (cluster) => {
+    const node = await cluster.bootstrap(1, { snapshots: { everyEntries: 100 } })
+    await fill(node, 3000)
+    expect(await write(cluster, 1)).toBe(0)
+  })
+
+  clusterTest(
+    'slow commands trigger a snapshot of a large state, unless that is slower still',
+    async (cluster) => {
+      const node = await cluster.bootstrap(1, { snapshots: { everyApplyMs: 200 } })
+      await fill(node, 1, 100_000)
+      await node.snapshot()
+      const { machine, clock } = cluster.host(1)
+      const snapshot = machine.snapshot.bind(machine)
+      machine.apply = () => clock.advance(20)
+      machine.snapshot = () => (clock.advance(100), snapshot())
+      expect(await write(cluster, 9)).toBe(1)
+      expect(await write(cluster, 3)).toBe(2)
+      expect(await write(cluster, 15)).toBe(2)
+      expect(await write(cluster, 6)).toBe(3)
+    },
+  )
+
   clusterTest('minRatio postpones snapshots of a large state', async (cluster) => {
     const node = await cluster.bootstrap(1, { snapshots: { everyEntries: 5 } })
     await fill(node, 1, 100_000)
@@ -45,7 +68,8 @@ describe('policy', () => {
     'with snapshots: false, only snapshot() takes one, and only if it is needed',
     async (cluster) => {
       const node = await cluster.bootstrap(1, { snapshots: false })
-      await fill(node, 10_001)
+      cluster.host(1).machine.apply = () => cluster.sleep(2000)
+      for (const i of range(4)) await node.propose(i)
       const position = { index: node.status().applied, term: node.status().term }
       expect(cluster.host(1).eventsOf('snapshotTaken')).toEqual([])
       expect(await Promise.all([node.snapshot(), node.snapshot()])).toEqual([position, position])

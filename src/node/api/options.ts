@@ -48,10 +48,13 @@ export interface Codecs<Command, Result> {
   readonly result: Codec<Result>
 }
 
-/** Controls automatic snapshots, their transfer and log compaction (§7). */
+/**
+ * Controls automatic snapshots, their transfer and log compaction (§7). A node takes a snapshot when replaying the log after a
+ * restart would cost too much: in entries to read, in bytes, or in time spent in `apply`.
+ */
 export interface SnapshotPolicy {
   /**
-   * Number of applied entries that triggers a snapshot. An entry with several commands counts once for each. At least 1.
+   * Number of applied entries that triggers a snapshot. Under load, up to 64 commands share an entry. At least 1.
    * @defaultValue 10_000
    */
   readonly everyEntries?: number | undefined
@@ -61,8 +64,14 @@ export interface SnapshotPolicy {
    */
   readonly everyBytes?: number | undefined
   /**
-   * Postpones a snapshot until the entries applied since the last one reach this fraction of its size, which limits
-   * write amplification for a large state (thesis §5.1.2). 0 disables the condition.
+   * Time spent in `apply`, in milliseconds, that triggers a snapshot, unless it is less than four times the duration of the
+   * last snapshot. Must be greater than 0, and may be `Infinity`.
+   * @defaultValue 5_000
+   */
+  readonly everyApplyMs?: number | undefined
+  /**
+   * Postpones a snapshot for `everyEntries` or `everyBytes` until the entries applied since the last one reach this fraction
+   * of its size, which limits write amplification for a large state (thesis §5.1.2). 0 disables the condition.
    * @defaultValue 0.25
    */
   readonly minRatio?: number | undefined
@@ -574,18 +583,27 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
   const initial = {
     everyEntries: 10_000,
     everyBytes: 64 * MIB,
+    everyApplyMs: 5000,
     minRatio: 0.25,
     trailingEntries: 1000,
     maxRetainedBytes: 256 * MIB,
     maxRate: 32 * MIB,
   }
-  if (input === false) return { ...initial, everyEntries: Infinity, everyBytes: Infinity, trailingEntries: 0 }
+  if (input === false)
+    return {
+      ...initial,
+      everyEntries: Infinity,
+      everyBytes: Infinity,
+      everyApplyMs: Infinity,
+      trailingEntries: 0,
+    }
   assertKnownOptions('snapshots', input, Object.keys(initial))
   const policy = withDefaults(input, () => initial)
   assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
   assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
   assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
   assertInteger('snapshots.maxRetainedBytes', policy.maxRetainedBytes, 0)
+  assertPositive('snapshots.everyApplyMs', policy.everyApplyMs)
   assertPositive('snapshots.maxRate', policy.maxRate)
   if (!Number.isFinite(policy.minRatio) || policy.minRatio < 0)
     throw new OptionsError('snapshots.minRatio', 'a number >= 0', policy.minRatio)

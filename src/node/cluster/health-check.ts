@@ -12,7 +12,9 @@ import type { Applier } from '../state/applier.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'environmentHealth' | 'diskLatencyMs'>
+type Options = Config<
+  'id' | 'clock' | 'log' | 'electionTimeoutMs' | 'environmentHealth' | 'diskLatencyMs' | 'overload'
+>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -26,6 +28,8 @@ interface Parts {
 
 /** The number of election timeouts without progress that make a stall. By default that is half of a request's timeout. */
 const stallTimeouts = 5
+/** The number of election timeouts for which a member counts as overloaded after a refusal. */
+const overloadTimeouts = 10
 
 /** The problems that are logged here, with a duration. The other values of `Health` are logged by their own parts. */
 const problems: Readonly<Partial<Record<Health, string>>> = {
@@ -51,6 +55,10 @@ export class HealthCheck {
     reports.provide('health', () => this.value)
     reports.provide('lag', () => this.#lag())
     reports.provide('diskLatencyMs', () => Math.max(options.diskLatencyMs(), parts.writes.age ?? 0))
+    reports.provide(
+      'isOverloaded',
+      () => options.clock.now() - options.overload.refusedAt < overloadTimeouts * options.electionTimeoutMs,
+    )
     reports.onReceived((peer, { applied }, sentAt) => this.#received(peer, applied, sentAt !== null))
     lifecycle.onShutOut(() => this.#report())
     lifecycle.onStopped(() => this.#report())

@@ -18,6 +18,8 @@ export interface MemberReport {
   /** The number of entries that the member knows to be committed, and has not applied. */
   readonly lag: number
   readonly diskLatencyMs: number
+  /** Whether the member has recently refused a request with `overloaded`. */
+  readonly isOverloaded: boolean
   /** The member's `role` option. */
   readonly role: 'voter' | 'learner'
   /** The member's `zone` option. */
@@ -48,6 +50,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   commit: isUint,
   lag: isUint,
   diskLatencyMs: Number.isFinite,
+  isOverloaded: (value) => typeof value === 'boolean',
   role: (value) => value === 'voter' || value === 'learner',
   zone: (value) => value === null || isMemberName(value),
   departure: (value) => value === null || value === 'stopping' || value === 'leaving',

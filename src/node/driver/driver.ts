@@ -20,7 +20,9 @@ import type { AppliedBatch } from '../state/applier.ts'
 import { Outbox } from './outbox.ts'
 import type { Parts } from './parts.ts'
 
-type Options = Config<'id' | 'clock' | 'log' | 'raft' | 'storage' | 'transport' | 'scheduler' | 'latencies'>
+type Options = Config<
+  'id' | 'clock' | 'log' | 'raft' | 'storage' | 'transport' | 'scheduler' | 'latencies' | 'announcements'
+>
 
 export class Driver {
   readonly #options: Options
@@ -29,6 +31,7 @@ export class Driver {
   /** `null` until the node is active. */
   #rawNode: RawNode | null = null
   #lastWrite: Promise<void> = Promise.resolve()
+  #isAnnouncing = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -154,6 +157,7 @@ export class Driver {
         if (applier.membership.removed.has(this.#options.id)) lifecycle.markRemoved()
       } else formation.advance()
       this.#applyAndRead()
+      this.#announceIfIdle()
       leaderTasks.update()
       snapshots.takeIfDue()
       tasks.evaluate()
@@ -162,6 +166,26 @@ export class Driver {
     } catch (error) {
       lifecycle.fail(error)
     }
+  }
+
+  /**
+   * Runs the timer early on an idle leader, so that the followers learn the commit index at once. It waits for one turn of
+   * the event loop, in which the callers that have just been answered may propose again.
+   */
+  #announceIfIdle(): void {
+    const { scheduler, announcements } = this.#options
+    const { lifecycle, loop, proposals, ticker } = this.#parts
+    const isIdle = (): boolean =>
+      proposals.size === 0 && announcements.hasCredit && this.#outbox.hasFinalCommit && ticker.canAnnounce()
+    if (this.#isAnnouncing || !isIdle()) return
+    this.#isAnnouncing = true
+    scheduler.defer(() => {
+      if (lifecycle.isStarted && isIdle()) {
+        announcements.spend()
+        loop.runTimer()
+      }
+      this.#isAnnouncing = false
+    })
   }
 
   #acknowledgeWrites(): void {
@@ -235,7 +259,7 @@ export class Driver {
     backlog.applied(entries, commands, durationMs)
     proposals.applied(completions, applier.term)
     latencies.apply.record(durationMs)
-    snapshots.recordApplied(batch.operations, bytes)
+    snapshots.recordApplied({ entries: entries.length, operations: batch.operations, bytes, durationMs })
     checksums.applied(batch)
     versions.update()
     events.enqueue('applied', { index: applier.index, revision: applier.revision })
@@ -318,10 +342,11 @@ export class Driver {
   }
 
   readonly #trace = (event: TraceEvent): void => {
-    const { backlog, proposals, snapshots, monitor, ticker, events } = this.#parts
+    const { core, backlog, proposals, snapshots, monitor, ticker, events } = this.#parts
     if (event.type === 'committed') {
       backlog.committed(event.to)
       proposals.committed(event.to)
+      if (core.leader === this.#options.id) this.#options.announcements.recordCommit()
     } else if (event.type === 'snapshotWithheld') snapshots.request()
     else if (event.type === 'electionStarted' && !event.preVote) monitor.electionStarted(event.term)
     ticker.trace(event)
@@ -340,6 +365,7 @@ export class Driver {
       isWriting: writes.inFlight > 0,
       isSilent: this.#parts.succession.mustBeSilent,
       needsEveryTick: tasks.needsEveryTick || (proposals.queued > 0 && !proposals.isWaitingForTurn),
+      isBusy: tasks.requests.size > 0 || this.#outbox.hasDelayed,
       hasDeadlines:
         loop.isPassScheduled || tasks.hasDeadlines || snapshots.hasDeadlines || leaderTasks.isRestartPending,
     }

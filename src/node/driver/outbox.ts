@@ -4,8 +4,8 @@ import type { MsgApp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 
 /**
- * Delays a MsgApp without entries until the next tick. Under load, the next entries carry the commit index instead, which
- * halves the number of messages. Raft tolerates the delay and the loss, as it does on any network.
+ * Delays a MsgApp without entries until the leader is idle or its timer fires. Under load, the next entries carry the commit
+ * index instead, which halves the number of messages. Raft tolerates the delay and the loss, as it does on any network.
  */
 export class Outbox {
   /** The latest delayed message for each follower. */
@@ -59,6 +59,16 @@ export class Outbox {
       return
     this.#delayed.delete(to)
     this.#announced.set(to, commit)
+  }
+
+  get hasDelayed(): boolean {
+    return this.#delayed.size > 0
+  }
+
+  /** Whether a delayed message says that all entries sent to a follower are committed, so that no later one will replace it. */
+  get hasFinalCommit(): boolean {
+    for (const { commit, prevLogIndex } of this.#delayed.values()) if (commit === prevLogIndex) return true
+    return false
   }
 
   takeDelayed(): readonly PeerMessage[] {

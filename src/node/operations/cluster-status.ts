@@ -19,6 +19,8 @@ export interface MemberStatus extends Member {
   readonly silenceMs: number
   /** The health that it has reported, or `null` if it is not alive. */
   readonly health: Health | null
+  /** Whether it is alive, and has refused a request with `overloaded` within ten election timeouts. */
+  readonly isOverloaded: boolean
   /** The number of committed entries that it has not applied, or `null` if that is unknown. */
   readonly lagEntries: number | null
   /** The 99th percentile of its recent log writes in milliseconds, or `null` if it is not alive. */
@@ -86,6 +88,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       isAlive,
       silenceMs,
       health,
+      isOverloaded: isAlive && report?.isOverloaded === true,
       lagEntries,
       diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
       clockOffsetMs,

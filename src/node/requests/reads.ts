@@ -41,7 +41,9 @@ interface Read extends Waiter {
 /** The asynchronous queries that may run at once however long they take. */
 const minRunningQueries = 32
 
-type Options = Config<'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits' | 'overload'>
+type Options = Config<
+  'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits' | 'overload'
+>
 
 interface Parts {
   readonly lifecycle: Lifecycle

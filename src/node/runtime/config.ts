@@ -6,6 +6,7 @@ import type { Logger } from '../api/logger.ts'
 import type { Member } from '../api/members.ts'
 import { createLatencies, type Latencies } from '../api/metrics.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
+import { AnnouncementLimit } from './announcement-limit.ts'
 import { Scheduler } from './scheduler.ts'
 import { createSnapshotSlots, type SnapshotSlots } from './slots.ts'
 import type { RequestContext } from './waiters.ts'
@@ -21,6 +22,7 @@ interface Environment {
   readonly buffered: { unwrittenBytes: number; unappliedBytes: number }
   /** The time at which a node in this process last refused a request with `overloaded`. */
   readonly overload: { refusedAt: number }
+  readonly announcements: AnnouncementLimit
   /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
   readonly proposalQuota: {
     /** @throws RefusedError if the bytes are not available */
@@ -118,6 +120,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     diskLatencyMs: () => latencies.fsync.summary().p99Ms,
     buffered: { unwrittenBytes: 0, unappliedBytes: 0 },
     overload: { refusedAt: -Infinity },
+    announcements: new AnnouncementLimit(options.clock, options.tickMs),
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
     joinWindow: () => null,

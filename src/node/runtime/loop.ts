@@ -18,7 +18,7 @@ export class Loop {
     this.#options = options
     this.#lifecycle = lifecycle
     lifecycle.onRemoved(() => this.wake())
-    lifecycle.onStopped(() => options.scheduler.remove(this.#runTimer))
+    lifecycle.onStopped(() => options.scheduler.remove(this.runTimer))
   }
 
   get rate(): TimerRate {
@@ -56,11 +56,12 @@ export class Loop {
     if (rate === this.#rate || !this.#lifecycle.isStarted) return
     const { scheduler } = this.#options
     this.#rate = rate
-    if (rate === 'off') scheduler.remove(this.#runTimer)
-    else scheduler.add(this.#runTimer, rate === 'every-tick')
+    if (rate === 'off') scheduler.remove(this.runTimer)
+    else scheduler.add(this.runTimer, rate === 'every-tick')
   }
 
-  readonly #runTimer = (): void => this.#onTimer()
+  /** Does the work of the timer now. */
+  readonly runTimer = (): void => this.#onTimer()
 
   readonly #runPass = (): void => {
     this.#isPassScheduled = false

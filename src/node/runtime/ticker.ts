@@ -1,19 +1,21 @@
-/** Turns elapsed time into ticks of the core. */
+/** Turns elapsed time into ticks of the core, and decides how often the timer fires. */
 
 import type { PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { Config } from './config.ts'
 import type { CoreHandle } from './core-handle.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { Loop } from './loop.ts'
 import type { RequestContext } from './waiters.ts'
 
-type Options = Config<'id' | 'clock' | 'tickMs' | 'raft'>
+type Options = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
 
 export interface TickerParts {
   readonly lifecycle: Pick<Lifecycle, 'isActive' | 'shutOut'>
-  readonly loop: Pick<Loop, 'setRate'>
+  readonly loop: Pick<Loop, 'rate' | 'setRate'>
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
+  readonly peers: Pick<Peers, 'lastSeen'>
 }
 
 /** A request that needs the leader. */
@@ -36,17 +38,20 @@ export interface PendingWork {
   readonly isSilent: boolean
   /** A retry or a condition is due sooner than the next heartbeat. */
   readonly needsEveryTick: boolean
+  /** A request may time out, or a message has been delayed until the timer fires. */
+  readonly isBusy: boolean
   /** Something besides the core is waiting for time to pass. */
   readonly hasDeadlines: boolean
 }
 
 /**
- * Runs the timer at every tick for as long as the node runs. A subclass may tick less often, or not at all while the node
- * is idle. It may also delay or start elections through the hooks, which cannot affect safety: Raft assumes nothing about
+ * Runs the timer at every tick, and once per heartbeat interval while the node is idle. A subclass may tick less often, or not
+ * at all. It may also delay or start elections through the hooks, which cannot affect safety: Raft assumes nothing about
  * timing and tolerates lost messages (§5.6). Leases are the exception, so a ticker that omits ticks releases the lease.
  */
 export class Ticker {
   protected lastTickAt = 0
+  protected pending!: () => PendingWork
   readonly #options: Options
   readonly #parts: TickerParts
 
@@ -65,9 +70,9 @@ export class Ticker {
     return false
   }
 
-  start(_pending: () => PendingWork): void {
+  start(pending: () => PendingWork): void {
+    this.pending = pending
     this.lastTickAt = this.#options.clock.now()
-    this.#parts.loop.setRate('every-tick')
   }
 
   /**
@@ -100,7 +105,15 @@ export class Ticker {
   /** Reports other work that needs the cluster. */
   recordActivity(): void {}
 
-  afterPass(): void {}
+  /** Returns whether the timer would announce the commit index now with no more messages than it will need later. */
+  canAnnounce(): boolean {
+    return true
+  }
+
+  afterPass(): void {
+    const { loop } = this.#parts
+    if (loop.rate !== 'every-tick' && !this.#isIdle()) loop.setRate('every-tick')
+  }
 
   /** Called when the timer fires, before the pass. Returns messages to send. */
   beforeTimer(): readonly PeerMessage[] {
@@ -108,7 +121,9 @@ export class Ticker {
   }
 
   /** Called when the timer fires, after the pass. */
-  afterTimer(): void {}
+  afterTimer(): void {
+    if (this.#isIdle()) this.#parts.loop.setRate('every-heartbeat')
+  }
 
   /** Called for each accepted message from this cluster. Returns false to drop it. */
   beforeStep(_message: PeerMessage): boolean {
@@ -131,5 +146,20 @@ export class Ticker {
   protected maxOverdueTicks(): number {
     const { id, raft } = this.#options
     return this.#parts.core.leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
+  }
+
+  /** Randomized election timeouts prevent split votes only if they are measured precisely (§5.2). */
+  protected isElectionNear(): boolean {
+    const { id, clock, electionTimeoutMs } = this.#options
+    const { core, peers } = this.#parts
+    if (core.leader === id || this.isQuiesced) return false
+    return core.leader === null || clock.now() - peers.lastSeen(core.leader) > electionTimeoutMs / 2
+  }
+
+  /** A timer that fires once per heartbeat interval can delay a heartbeat by that much, which a short election timeout forbids. */
+  #isIdle(): boolean {
+    const { electionTick, heartbeatTick } = this.#options.raft
+    const { isBusy, needsEveryTick } = this.pending()
+    return !isBusy && !needsEveryTick && !this.isElectionNear() && electionTick >= 5 * heartbeatTick
   }
 }

@@ -34,7 +34,13 @@ import {
   SnapshotSender,
   type TransferOptions,
 } from './snapshot-transfer.ts'
-import { isMarker, type SnapshotResult, Snapshotter, type SnapshotterOptions } from './snapshotter.ts'
+import {
+  isMarker,
+  type SnapshotResult,
+  type ReplayCost,
+  Snapshotter,
+  type SnapshotterOptions,
+} from './snapshotter.ts'
 
 type Options = SnapshotterOptions & TransferOptions & Config<'id' | 'clock' | 'log' | 'snapshotSlots'>
 
@@ -141,8 +147,8 @@ export class Snapshots {
 
   // Taking.
 
-  recordApplied(operations: number, bytes: number): void {
-    this.#snapshotter.recordApplied(operations, bytes)
+  recordApplied(cost: ReplayCost): void {
+    this.#snapshotter.recordApplied(cost)
   }
 
   /** Makes a snapshot due, for example because a follower needs a newer one than the log has. */

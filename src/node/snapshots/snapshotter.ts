@@ -42,6 +42,17 @@ const entryOverhead = 32
 /** The size of the retained log is tracked in steps of this fraction of `maxRetainedBytes`. */
 const markResolution = 1 / 64
 const maxRetryDelayMs = 60_000
+/** A snapshot that only saves the time of a replay must save this multiple of its own duration. */
+const minTimeSaved = 4
+
+/** What it takes to apply some entries again. An entry holds one or more operations, which are usually commands. */
+export interface ReplayCost {
+  readonly entries: number
+  readonly operations: number
+  readonly bytes: number
+  /** The time that the state machine took. */
+  readonly durationMs: number
+}
 
 /** The outcome of {@link Snapshotter.take}. After an `error` the log is unchanged, and the snapshot is retried later. */
 export type SnapshotResult = { readonly snapshot: Snapshot | null } | { readonly error: unknown }
@@ -61,9 +72,9 @@ export class Snapshotter {
   #copy: Snapshot | null = null
   #unreadableIndex: LogIndex | null = null
   #lastSize = 0
-  /** Operations and bytes applied since the last snapshot. Replaying an entry takes as long as its operations do. */
-  #operations = 0
-  #bytes = 0
+  #lastDurationMs = 0
+  /** What has been applied since the last snapshot. `bytes` includes an overhead for each operation. */
+  #replay = { entries: 0, bytes: 0, durationMs: 0 }
   /** All bytes applied so far. */
   #totalBytes = 0
   /** Samples of `#totalBytes` at earlier indexes, for estimating the size of the retained log. */
@@ -97,13 +108,14 @@ export class Snapshotter {
 
   /** Whether a snapshot should be taken now. */
   get isDue(): boolean {
-    const { everyEntries, everyBytes, minRatio } = this.#options.snapshots
-    const size = this.#bytes + this.#operations * entryOverhead
+    const { everyEntries, everyBytes, everyApplyMs, minRatio } = this.#options.snapshots
+    const { entries, bytes, durationMs } = this.#replay
     const isLarge =
-      (this.#operations >= everyEntries || this.#bytes >= everyBytes) &&
-      (this.#applier.database !== null || size >= minRatio * this.#lastSize)
+      (entries >= everyEntries || bytes >= everyBytes) &&
+      (this.#applier.database !== null || bytes >= minRatio * this.#lastSize)
+    const isSlow = durationMs >= Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)
     return (
-      (isLarge || this.#isRequested) &&
+      (isLarge || isSlow || this.#isRequested) &&
       this.#options.clock.now() >= this.#retryAt &&
       this.#applier.index > (this.latest?.index ?? 0)
     )
@@ -158,10 +170,12 @@ export class Snapshotter {
     if (previous !== null) await this.discard(previous.data)
   }
 
-  recordApplied(operations: number, bytes: number): void {
-    this.#operations += operations
-    this.#bytes += bytes
-    this.#totalBytes += bytes + operations * entryOverhead
+  recordApplied({ entries, operations, bytes, durationMs }: ReplayCost): void {
+    const size = bytes + operations * entryOverhead
+    this.#replay.entries += entries
+    this.#replay.bytes += size
+    this.#replay.durationMs += durationMs
+    this.#totalBytes += size
     const sinceMark = this.#totalBytes - (this.#marks.at(-1)?.totalBytes ?? 0)
     if (sinceMark >= markResolution * this.#options.snapshots.maxRetainedBytes)
       this.#marks.push({ index: this.#applier.index, totalBytes: this.#totalBytes })
@@ -181,7 +195,8 @@ export class Snapshotter {
    */
   async take(): Promise<SnapshotResult> {
     const { index, membership } = this.#applier
-    const [operations, bytes] = [this.#operations, this.#bytes]
+    const covered = { ...this.#replay }
+    const startedAt = this.#options.clock.now()
     let data: SnapshotRef
     try {
       data = await this.#saveForLog()
@@ -201,8 +216,9 @@ export class Snapshotter {
       await this.discard(data)
       return code === 'ERR_SNAPSHOT_OUT_OF_DATE' ? { snapshot: null } : this.#failed(error)
     }
-    this.#operations = Math.max(0, this.#operations - operations)
-    this.#bytes = Math.max(0, this.#bytes - bytes)
+    for (const name of ['entries', 'bytes', 'durationMs'] as const)
+      this.#replay[name] = Math.max(0, this.#replay[name] - covered[name])
+    this.#lastDurationMs = this.#options.clock.now() - startedAt
     this.#isRequested = false
     this.#failures = 0
     // A marker does not show that the state can be copied.
@@ -254,8 +270,7 @@ export class Snapshotter {
 
   /** Takes over a snapshot in the log that the applier's state already includes. */
   adopt(snapshot: Snapshot): void {
-    this.#operations = 0
-    this.#bytes = 0
+    this.#replay = { entries: 0, bytes: 0, durationMs: 0 }
     this.#marks = [{ index: snapshot.index, totalBytes: this.#totalBytes }]
     this.#stored.push(snapshot)
   }
