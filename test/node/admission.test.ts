@@ -263,7 +263,7 @@ for (const [parts, pauseAfterMs] of [
   [20, 60],
   [20, 110],
 ] as const) {
-  const burst = `a burst in ${parts} parts that can finish succeeds despite a pause after ${pauseAfterMs} ms`
+  const burst = `a burst ${parts > 1 ? 'in parts ' : ''}that can finish succeeds despite a pause after ${pauseAfterMs} ms`
   clusterTest(burst, async (cluster) => {
     const node = await cluster.bootstrap(3, { ...options, electionTimeoutMs: 500, ...smallWindow })
     await burstWithPause(cluster, node, parts, pauseAfterMs)

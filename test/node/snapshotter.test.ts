@@ -49,10 +49,16 @@ describe('policy', () => {
       const snapshot = machine.snapshot.bind(machine)
       machine.apply = () => clock.advance(20)
       machine.snapshot = () => (clock.advance(100), snapshot())
-      expect(await write(cluster, 9)).toBe(1)
-      expect(await write(cluster, 3)).toBe(2)
-      expect(await write(cluster, 15)).toBe(2)
-      expect(await write(cluster, 6)).toBe(3)
+      for (const [commands, snapshots] of [
+        [9, 1],
+        [1, 2],
+        [19, 2],
+        [3, 3],
+      ] as const) {
+        await write(cluster, commands)
+        await cluster.sleep(200)
+        expect(cluster.host(1).eventsOf('snapshotTaken')).toHaveLength(snapshots)
+      }
     },
   )
 
