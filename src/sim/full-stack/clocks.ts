@@ -48,15 +48,10 @@ export class Clocks {
   #faultsEndedAt = Infinity
   /** When the first command after the faults was applied. */
   #resumedAt = Infinity
-  #hasSteppedBack = false
+  #all: readonly Computer[] = []
 
   constructor(world: World) {
     this.#world = world
-  }
-
-  /** Whether a timestamp has decreased by more than the clocks of a correct majority differ. */
-  get hasSteppedBack(): boolean {
-    return this.#hasSteppedBack
   }
 
   /** Whether a command that is proposed at `time` must have a current timestamp. Skewed clocks need not ever agree. */
@@ -89,8 +84,19 @@ export class Clocks {
   }
 
   endFaults(all: readonly Computer[]): void {
-    for (const computer of all) this.#set(computer, 0)
-    this.#faultsEndedAt = this.#world.time.now
+    this.#all = all
+    this.setAll(0)
+  }
+
+  /** Sets or corrects all clocks after the fault phase. */
+  setAll(offsetMs: number): void {
+    if (offsetMs !== 0) this.#world.note(`all wall clocks are set off by ${offsetMs} ms, and later corrected`)
+    for (const computer of this.#all) {
+      if (offsetMs !== 0) this.#everWrong.add(computer.number)
+      this.#set(computer, offsetMs)
+    }
+    this.#faultsEndedAt = offsetMs === 0 ? this.#world.time.now : Infinity
+    this.#resumedAt = Infinity
   }
 
   configured({ voters }: ConfState): void {
@@ -111,7 +117,6 @@ export class Clocks {
           'Timestamps',
           `the timestamp decreased by ${previous - timestamp} ms at index ${index}`,
         )
-      this.#hasSteppedBack = true
       world.cover('timestamp followed the clocks backward')
     }
   }

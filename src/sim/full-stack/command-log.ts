@@ -77,6 +77,10 @@ export class CommandLog {
     this.#app = app
   }
 
+  get all(): readonly (TaggedCommand & EntryContext)[] {
+    return this.#commands
+  }
+
   /** The revision of the last command that was executed. */
   get lastRevision(): number {
     return this.#commands.at(-1)?.revision ?? 0

@@ -59,7 +59,7 @@ export class Healing {
     await this.#ensureGroup()
     await this.#checkSilence()
     await this.#serveAll()
-    await Promise.all(groups.active.map(async ({ running }) => running[0]?.machine.checkRecovery()))
+    for (const group of groups.active) await group.running[0]?.machine.checkRecovery()
     await this.#delayFollower()
     await this.#replaceLeader()
     // These steps take several seconds each.
@@ -541,6 +541,9 @@ export class Healing {
     await this.#until('removeHost() does not succeed', async () => {
       if (!host.hosts().some((other) => other.name === name)) return true
       await evacuate()
+      // The removal of the only voter is refused with this advice.
+      if (host.hosts().every((other) => other.name === name || other.role === 'learner'))
+        await this.#promoteLearners()
       await remove()
       return false
     })

@@ -3,28 +3,27 @@
 import type { Lock } from '../../../machines/built-in/lease.ts'
 import { locks } from '../../../machines/built-in/locks.ts'
 import { map } from '../../../machines/built-in/map.ts'
-import { type JobRun, scheduler } from '../../../machines/built-in/scheduler.ts'
 import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import { defineMachine } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { mix } from '../../env/rng.ts'
-import { type VirtualClock, wallEpoch } from '../../env/virtual-clock.ts'
-import type { Application, Machine } from '../application.ts'
+import type { VirtualClock } from '../../env/virtual-clock.ts'
+import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
+import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { toStateMachineOptions } from './options.ts'
-import type { MemberProcess, SimulatedMachines, SimulatedMember } from './simulated-machines.ts'
+import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
-  'job resumed after the time was set back',
+  'job followed wrong clocks and their correction',
   'lock granted after a holder was lost',
   'slot repeated',
   'watcher fell behind the history',
   'watcher resumed from another member',
 ]
 
-const slotMs = 700
 const ttlMs = 1000
 
 function createMachines(maxEvents: number) {
@@ -43,20 +42,9 @@ function createMachines(maxEvents: number) {
       },
       queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
     }),
-    /** The effect of the job. It is in the same log as the scheduler, so that a restore sets both back. */
-    slots: defineMachine({
-      state: (): { last: number | null } => ({ last: null }),
-      commands: {
-        record({ state }, slot: number) {
-          const { last } = state
-          state.last = Math.max(slot, last ?? slot)
-          return last
-        },
-      },
-    }),
     values: map<number>({ history: { maxEvents: 1 } }),
     locks: locks(),
-    jobs: scheduler(),
+    ...jobMachines(),
   }
 }
 
@@ -182,64 +170,4 @@ async function takeLocks({ machines, signal, sleep, random }: Member, process: M
       if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
     })
   }
-}
-
-/** The earliest slot that has started in each cluster or group. Without it, the loss of the first slots would go unnoticed. */
-const firstSlots = new WeakMap<object, number>()
-
-async function runJob(
-  { machines, signal, sleep, random }: Member,
-  { world, cluster }: MemberProcess,
-): Promise<void> {
-  const job = async (run: JobRun): Promise<void> => {
-    const first = Math.min(run.slot, firstSlots.get(cluster()) ?? Infinity)
-    firstSlots.set(cluster(), first)
-    await sleep(random.pick([1, 1, 200, 1200]))
-    // A job may end early without an error once it is aborted.
-    if (run.signal.aborted) return
-    if (random.between(0, 9) === 0) throw new Error('the job fails')
-    const last = await machines.slots.record(run.slot)
-    if (last !== null && run.slot <= last) world.cover('slot repeated')
-    const next = last === null ? first : last + slotMs
-    // A job that was rewound may return to the time at which it was first scheduled, which no recorded slot shows.
-    if (run.slot > next && !world.clocks.hasSteppedBack)
-      world.violated('NoLostSlot', `the slot ${run.slot} ran before the slot ${next}`)
-  }
-  while (!signal.aborted) {
-    const cancel = machines.jobs.schedule('job', { everyMs: slotMs, ttlMs }, job)
-    signal.addEventListener('abort', cancel)
-    await sleep(random.between(500, 5000))
-    signal.removeEventListener('abort', cancel)
-    cancel()
-  }
-}
-
-/** Once the clocks are correct again, the job must neither wait for a wrong date nor repeat the slots since one. */
-async function checkJobResumes(machine: Machine): Promise<void> {
-  const { attached, machines } = machine as unknown as SimulatedMachines
-  if (attached === null) throw new Error('Cannot check the job on a node that has not started')
-  const { world, fireTimers } = attached
-  const { time, clocks } = world
-  if (world.config.faults.clockJump === 0 || world.config.faults.skew > 0) return
-  const { jobs, slots } = machines as Member['machines']
-  const isInRun = (slot: number | null): boolean =>
-    slot !== null && slot >= wallEpoch && slot <= wallEpoch + time.now + slotMs
-  let hasResumed = false
-  const cancel = jobs.schedule('job', { everyMs: slotMs, ttlMs }, async ({ slot }) => {
-    const last = await slots.record(slot)
-    if (!clocks.isCorrectAt(time.now)) return
-    // A job that has never run at the true time cannot tell the slots since a wrong date from those of an outage.
-    hasResumed ||= isInRun(slot) || (slot < wallEpoch && !isInRun(last))
-  })
-  const resumes = async (): Promise<boolean> => {
-    // The lease of a holder that has crashed must expire.
-    await fireTimers().catch((error: unknown) => {
-      if (!isTemporary(error)) throw error
-    })
-    return hasResumed
-  }
-  if (!(await world.retry(resumes)))
-    world.violated('Liveness', 'the job does not resume at the true time after the faults')
-  cancel()
-  if (clocks.hasSteppedBack) world.cover('job resumed after the time was set back')
 }

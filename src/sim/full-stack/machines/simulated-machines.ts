@@ -14,6 +14,7 @@ import { promiseTry } from '../../../node/util/async.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { SimulatedClient, WorkloadRandom } from '../application.ts'
+import type { CommandLog } from '../command-log.ts'
 import type { World } from '../world.ts'
 
 /** The argument of the workload of machines. */
@@ -40,12 +41,12 @@ export interface SimulatedMember<M extends Machines> {
 }
 
 /** The process in which the machines run. */
-interface MachineProcess {
+export interface MachineProcess {
   readonly world: World
   readonly clock: VirtualClock
   readonly rng: Rng
-  /** Returns an object that identifies the cluster or the group of the node. */
-  readonly cluster: () => object
+  /** Returns the commands of the node's cluster or group. The object also identifies that cluster. */
+  readonly cluster: () => CommandLog
 }
 
 /** The process of a member that has started. */
@@ -75,7 +76,7 @@ export class SimulatedMachines extends MachineSet {
   readonly #machines: Machines
   readonly #onNodeStarted: OnNodeStarted | undefined
   /** Set once the node has started. After the faults, timers fire only through `fireTimers`. */
-  attached: { readonly world: World; readonly fireTimers: () => Promise<unknown> } | null = null
+  attached: (MachineProcess & { readonly fireTimers: () => Promise<unknown> }) | null = null
 
   constructor(machines: Machines, onNodeStarted?: OnNodeStarted) {
     super(machines)
@@ -135,7 +136,7 @@ export class SimulatedMachines extends MachineSet {
       lifecycle,
       stopHooks,
     })
-    this.attached = { world, fireTimers: () => handle.propose(fireTimers) }
+    this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
     if (signal.aborted) return
     const member = {
       machines: this.machines as MachineClients<Machines>,

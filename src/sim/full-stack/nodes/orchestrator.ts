@@ -154,22 +154,20 @@ export class Orchestrator {
     const { length } = this.#replicas
     // Twenty replicas under the load of the fault phase would take too long to simulate.
     const isLarge = !this.#world.faults.isActive && rng.below(30) === 0
-    const wanted = isLarge ? 20 : rng.pick([length - 1, length + 1, length + 1, 1, 3, 3, 5, 7])
-    const count = Math.max(wanted, isPersistent ? this.#minReplicas : 1)
+    const counts = [length - 1, length + 1, 1, 3, 3, 5, 7]
+      .map((wanted) => Math.max(wanted, isPersistent ? this.#minReplicas : 1))
+      .filter((wanted) => wanted !== length)
+    const count = isLarge && length < 20 ? 20 : rng.pick(counts)
     const excess = length - count
-    if (excess === 0) return
+    // A StatefulSet removes its highest ordinals. Otherwise the oldest replicas go, which are the most likely to vote.
+    const first = isPersistent && rng.below(3) === 0 ? count : 0
+    const kept = this.#replicas.toSpliced(first, excess)
     // `stop()` does not wait for a successor to catch up.
-    if (
-      isPersistent &&
-      excess > 0 &&
-      !this.#assume(this.#replicas.slice(0, count).every(this.#isReplicaReady))
-    )
-      return
+    if (isPersistent && excess > 0 && !this.#assume(kept.every(this.#isReplicaReady))) return
     this.#world.note(`the orchestrator scales from ${length} to ${count} replicas`)
     if (excess < 0) return this.#add(-excess)
     this.#change = 'scale-in'
-    // A StatefulSet removes its highest ordinals. Otherwise the oldest replicas go, which are the most likely to vote.
-    const removed = this.#replicas.splice(isPersistent ? count : 0, excess)
+    const removed = this.#replicas.splice(first, excess)
     if (isPersistent) this.#retained.unshift(...removed)
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
