@@ -74,7 +74,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'quorum-at-risk': 'Restore the unreachable voters first',
   'too-many-voters':
     'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
-  'no-voters-left': 'Start another member first',
+  'no-voters-left': 'Promote another member first. Start one if there is none',
   'host-in-use': 'Call `leave` on that host, or move its replicas with `moveReplica` first',
   'not-a-voter': 'Choose a voter; see members()',
   'transferee-not-ready': 'Retry later, or choose another voter',
