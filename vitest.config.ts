@@ -25,7 +25,7 @@ const extended = [
   'test/testing/runner.test.ts',
 
   // Each of these takes more than about 3 s.
-  'test/host/{operations,overload,placement,quiescence,unattended}.test.ts',
+  'test/host/{operations,overload,placement,plan,quiescence,unattended}.test.ts',
   'test/machines/built-in.test.ts',
   'test/node/{admission,autopilot,clones,expected-size,health,identity,join}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',

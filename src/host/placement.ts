@@ -121,6 +121,8 @@ class Draft {
       if (added === undefined) break
       hosts.push(added)
     }
+    // Four replicas of which one is down tolerate no failure. The spare host is kept, so that it can replace that replica.
+    if (hosts.length % 2 === 0 && !hosts.every(this.#works)) hosts.pop()
     // Two replicas stop if either fails. A second host that runs only briefly would otherwise end the group's quorum.
     const isPair = replicas.length > 0 && hosts.length === 2 && replicaCount > 2
     if (!isPair && hosts.length > this.hosts.length) this.hosts = hosts

@@ -11,24 +11,32 @@ const conditions = [
   { state: 'dead', isLeaving: false },
 ] as const
 
-function kindsOf(
-  zones: readonly (string | null)[],
-  states: readonly Omit<Kind, 'zone' | 'hasReplica'>[],
-): Kind[] {
-  return zones.flatMap((zone) =>
-    states.flatMap((state) => [true, false].map((hasReplica) => Object.assign({ zone, hasReplica }, state))),
-  )
+/** Yields each multiset of exactly `size` items once. */
+function* multisets<T>(items: readonly T[], size: number): Generator<readonly T[]> {
+  if (size === 0) return yield []
+  for (const [i, item] of items.entries())
+    for (const rest of multisets(items.slice(i), size - 1)) yield [item, ...rest]
 }
 
-/** Yields each cluster of up to `limit` hosts once. Hosts of the same kind are interchangeable. */
-function* clusters(
-  kinds: readonly Kind[],
-  limit: number,
-  chosen: readonly Kind[] = [],
-): Generator<readonly Kind[]> {
-  yield chosen
-  if (chosen.length < limit)
-    for (const [i, kind] of kinds.entries()) yield* clusters(kinds.slice(i), limit, [...chosen, kind])
+/** Yields each cluster of up to seven hosts once. Hosts of the same kind are interchangeable, and so are the zones. */
+function clusters(
+  zones: readonly (string | null)[],
+  states: readonly Omit<Kind, 'zone' | 'hasReplica'>[],
+): Iterable<readonly Kind[]> {
+  // What each zone can contain, smallest first and in the same order for all zones.
+  const contents = zones.map((zone) => {
+    const kinds = states.flatMap(({ state, isLeaving }) =>
+      [true, false].map((hasReplica) => ({ zone, hasReplica, state, isLeaving })),
+    )
+    return [0, 1, 2, 3, 4, 5, 6, 7].flatMap((size) => [...multisets(kinds, size)])
+  })
+  function* extend(chosen: readonly Kind[], zone: number, from: number): Generator<readonly Kind[]> {
+    const options = contents[zone]
+    if (options === undefined) return yield chosen
+    for (let i = from; chosen.length + (options[i]?.length ?? Infinity) <= 7; i++)
+      yield* extend([...chosen, ...(options[i] as Kind[])], zone + 1, i)
+  }
+  return extend([], 0, 0)
 }
 
 function settled(target: readonly string[], replicaCount: number, hosts: Hosts): GroupFacts {
@@ -65,6 +73,8 @@ function findViolation(initial: readonly string[], replicaCount: number, hosts: 
     if (added.some((name) => host(name).state !== 'serving' || host(name).isLeaving))
       return 'an unfit host is chosen'
     if (before.length === 1 && next.length === 2 && replicaCount > 2) return 'one replica becomes two'
+    if (next.length > before.length && next.length % 2 === 0 && working(next).length < next.length)
+      return 'the successor of a host that is down is used up'
     target = next
   }
   if (tolerance(target) < 0) return null
@@ -76,8 +86,9 @@ function findViolation(initial: readonly string[], replicaCount: number, hosts: 
   if (spares.length === 0) return null
   if (leaving.length > 0 || target.some((name) => host(name).state === 'dead'))
     return 'a successor is not used'
-  if (target.length < replicaCount && (target.length + spares.length > 2 || replicaCount === 2))
-    return 'the group stays too small'
+  const grown = Math.min(replicaCount, target.length + spares.length)
+  const mayBeEven = working(target).length === target.length && (grown > 2 || replicaCount === 2)
+  if (target.length < (mayBeEven || grown % 2 === 1 ? grown : grown - 1)) return 'the group stays too small'
   const most = Math.max(...target.map((name) => inZone(target, host(name).zone)))
   const canSpread = spares.some((name) => inZone(target, host(name).zone) + 1 < most)
   return canSpread && working(target).length === target.length ? 'the replicas are not spread' : null
@@ -86,27 +97,34 @@ function findViolation(initial: readonly string[], replicaCount: number, hosts: 
 test.for([
   {
     title: 'seven hosts in any state',
-    limit: 7,
-    counts: [1, 2, 3, 4, 5],
-    kinds: kindsOf([null], [...conditions, { state: 'suspect', isLeaving: true }]),
+    counts: [1, 2, 3, 4, 5, 6, 7],
+    zones: [null],
+    states: [...conditions, { state: 'suspect', isLeaving: true }] as const,
+  },
+  {
+    title: 'seven hosts in any state and three zones',
+    counts: [2, 3, 4, 5],
+    zones: ['x', 'y', 'z'],
+    states: conditions,
   },
   {
     title: 'seven serving hosts in four zones',
-    limit: 7,
     counts: [2, 3, 4, 5],
-    kinds: kindsOf([null, 'x', 'y', 'z'], conditions.slice(0, 1)),
-  },
-  {
-    title: 'four hosts in any state and three zones',
-    limit: 4,
-    counts: [2, 3],
-    kinds: kindsOf(['x', 'y', 'z'], conditions),
+    zones: [null, 'x', 'y', 'z'],
+    states: conditions.slice(0, 1),
   },
 ])(
   'no plan makes a group worse, and the plans reach a fixed point: up to $title',
-  ({ limit, counts, kinds }) => {
+  ({ counts, zones, states }) => {
     let checked = 0
-    for (const cluster of clusters(kinds, limit)) {
+    for (const cluster of clusters(zones, states)) {
+      // Nothing is planned for a group without a quorum, whatever the zones are.
+      const replicas = cluster.filter(({ hasReplica }) => hasReplica)
+      if (
+        zones.length > 1 &&
+        2 * replicas.filter(({ state }) => state === 'serving').length <= replicas.length
+      )
+        continue
       const hosts = new Map(
         cluster.map(({ zone, state, isLeaving }, i) => [
           `h${i}`,
@@ -121,7 +139,7 @@ test.for([
         checked++
       }
     }
-    expect(checked).toBeGreaterThan(20_000)
+    expect(checked).toBeGreaterThan(1000)
   },
 )
 

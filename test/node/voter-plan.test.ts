@@ -5,16 +5,26 @@ import { type ClusterFacts, type MemberFacts, planVoters } from '../../src/node/
 type Kind = Partial<MemberFacts>
 
 const voter: Kind = { isVoter: true }
-const defaults = {
-  zone: null,
-  state: 'serving',
-  departure: null,
-  isVoter: false,
-  mayVote: true,
-  isStable: true,
-  isAwaitingVote: false,
-  lag: 0,
-} as const
+
+/** All members get the same shape, which makes the exhaustive tests several times faster than spreading would. */
+function memberOf(kind: Kind, id: number, isVoter = kind.isVoter ?? false): MemberFacts {
+  return {
+    id,
+    zone: kind.zone ?? null,
+    state: kind.state ?? 'serving',
+    departure: kind.departure ?? null,
+    isVoter,
+    mayVote: kind.mayVote ?? true,
+    isStable: kind.isStable ?? true,
+    isAwaitingVote: kind.isAwaitingVote ?? false,
+    lag: 0,
+  }
+}
+
+/** The leader is in zone a, so b and c are interchangeable, and only the clusters in which b is at least as large are needed. */
+function isMirrored(members: readonly MemberFacts[]): boolean {
+  return members.filter(({ zone }) => zone === 'b').length < members.filter(({ zone }) => zone === 'c').length
+}
 
 /** Yields every multiset of at most `size` kinds. */
 function* multisets(kinds: readonly Kind[], size: number, from = 0): Generator<readonly Kind[]> {
@@ -57,7 +67,10 @@ function settle(start: ClusterFacts): ClusterFacts | string {
     if (!hasDeparture && after.length < Math.min(before.length, facts.voterCount)) return 'the voters shrink'
     if (!hasDeparture && before.length === 1 && after.length === 2 && facts.voterCount > 2)
       return 'two voters'
-    facts = { ...facts, members: facts.members.map((one) => ({ ...one, isVoter: next.includes(one.id) })) }
+    const hasSpare = facts.members.some((one) => !next.includes(one.id) && one.mayVote && works(one))
+    if (!hasDeparture && after.length > before.length && after.length % 2 === 0)
+      if (!after.every(isUp) && !hasSpare) return 'the successor of a voter that is down is used up'
+    facts = { ...facts, members: facts.members.map((one) => memberOf(one, one.id, next.includes(one.id))) }
   }
   return 'there is no fixed point'
 }
@@ -83,14 +96,11 @@ function checkAll(leaders: readonly Kind[], kinds: readonly Kind[], voterCounts:
   let count = 0
   for (const others of multisets(kinds, 6))
     for (const leader of leaders) {
-      const members = [...others, { ...voter, ...leader }].map((kind, i) => ({
-        ...defaults,
-        ...kind,
-        id: i + 1,
-      }))
+      const members = [...others, { ...voter, ...leader }].map((kind, i) => memberOf(kind, i + 1))
+      const voters = members.filter(({ isVoter }) => isVoter)
+      if (toleranceOf(voters, ({ state }) => state === 'serving') < 0 || isMirrored(members)) continue
       for (const voterCount of voterCounts) {
         const facts = { voterCount, suspectsExpire: true, leader: members.length, members }
-        if (toleranceOf(votersOf(facts), ({ state }) => state === 'serving') < 0) continue
         const settled = settle(facts)
         const problem = typeof settled === 'string' ? settled : checkOutcome(settled)
         if (problem !== null) expect.fail(`${problem}: ${JSON.stringify({ voterCount, leader, others })}`)
@@ -144,7 +154,7 @@ describe('the members that may become ready', () => {
     ['a vote is due to a ready learner', [voter, voter, suspect, {}, starting], []],
     ['a zone has no voter', [voter, voter, voter, { ...starting, zone: 'b' }], []],
   ])('%s', (_, kinds, expected) => {
-    const members = kinds.map((kind, i) => ({ ...defaults, ...kind, id: i + 1 }))
+    const members = kinds.map((kind, i) => memberOf(kind, i + 1))
     expect(planVoters({ voterCount: 3, suspectsExpire: true, leader: 1, members }).cleared.start).toEqual(
       expected,
     )

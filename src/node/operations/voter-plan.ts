@@ -96,9 +96,10 @@ function select(
   const replaceable = staying.filter(isReplaceable)
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
 
-  // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both.
+  // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both. An even
+  // `voterCount` is reached only with members that work, or the learner could not replace a voter that stays down.
   const usable = working.length + absent.length + learners.length
-  const grown = usable % 2 === 1 || usable >= voterCount ? usable : usable - 1
+  const grown = usable % 2 === 1 || usable - absent.length >= voterCount ? usable : usable - 1
   const present = Math.min(voters.length, staying.length + learners.length)
   const size = Math.min(voterCount, Math.max(grown, present))
 
