@@ -806,6 +806,13 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'const agreed = this.#options.clock.wallTime()',
   },
   {
+    id: 'N182',
+    description: 'a job waits for the date that wrong clocks have shown',
+    file: 'src/machines/built-in/scheduler.ts',
+    find: 'progress === undefined || progress[0] > timestamp + maxSkewMs',
+    replace: 'progress === undefined',
+  },
+  {
     id: 'N180',
     description: 'timestamps never decrease',
     file: 'src/node/state/applier.ts',
@@ -875,6 +882,20 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/operations/voter-plan.ts',
     find: "one.departure === 'leaving' && !one.isVoter",
     replace: "one.departure === 'leaving'",
+  },
+  {
+    id: 'N161',
+    description: 'the voters are chosen without regard to their zones',
+    file: 'src/node/operations/voter-plan.ts',
+    find: 'chosen.filter(({ zone }) => zone === member.zone).length',
+    replace: '0',
+  },
+  {
+    id: 'N162',
+    description: 'a voter stops without handing over a vote that the quorum needs',
+    file: 'src/node/operations/voter-plan.ts',
+    find: '!(one.isVoter && needsVoters)',
+    replace: 'true',
   },
   // Leader tasks, backups and named nodes.
   {
@@ -1342,6 +1363,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'commit < lastIndex ||',
     replace: '',
     suites: ['test/host/quiescence.test.ts'],
+  },
+  {
+    id: 'H64',
+    description: 'the target of a group without a quorum is changed when its host is dead',
+    file: 'src/host/placement.ts',
+    find: '!isNew && !hasQuorum(group)',
+    replace: 'false',
+    suites: ['test/host/plan.test.ts'],
+  },
+  {
+    id: 'H78b',
+    description: 'a group grows to four replicas while one is down, and has no host left to replace it',
+    file: 'src/host/placement.ts',
+    find: 'hosts.length % 2 === 0 && !hosts.every(this.#works)',
+    replace: 'false',
+    suites: ['test/host/plan.test.ts'],
   },
   {
     id: 'H78',
@@ -1852,13 +1889,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/node/operations/admin.ts',
     find: 'assertCanRemove !== null && removed.length > 0',
     replace: 'assertCanRemove !== null && false',
-  },
-  {
-    id: 'H64',
-    description: 'the target of a group without a quorum is changed when its host is dead',
-    file: 'src/host/placement.ts',
-    find: '!isNew && !hasQuorum(group)',
-    replace: 'false',
   },
 
   // The shared WAL.
