@@ -92,7 +92,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const conflicts = otherClusters(views)
   const findings = [
     ...conflicts,
-    ...copies.map((copy) => ofCopy(copy, members, best)),
+    ...copies.map((copy) => ofCopy(copy, members)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
       nextStep: 'Check again in a few seconds.',
@@ -152,17 +152,16 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
   ]
 }
 
-function ofCopy(copy: Reached, members: readonly MemberStatus[], best: Reached): Finding {
+function ofCopy(copy: Reached, members: readonly MemberStatus[]): Finding {
   const { name, endpoint } = copy
   const member = members.find((candidate) => candidate.name === name)
   const problem = `The process of ${name} at ${endpoint} is shut out, because its data was cloned or rolled back.`
   if (member === undefined) return { problem, nextStep: addAgain }
   if (member.isAlive)
     return { problem, nextStep: `Stop that process. The original is running at ${member.address}.` }
-  const when = best.leader === null ? ' once the others have a leader' : ''
   return {
     problem,
-    nextStep: `If it runs at ${member.address}, restart it${when}; it then sets its data aside and rejoins. Otherwise, stop it and start the original. If that is gone for good, start this one with an empty directory.`,
+    nextStep: `If it runs at ${member.address}, it stops once a leader reaches it there, and rejoins at its next start. Otherwise, stop it and start the original. If that is gone for good, start this one with an empty directory.`,
   }
 }
 

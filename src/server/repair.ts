@@ -17,7 +17,8 @@ import type { Log } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import { type Cluster, isSameCluster } from '../node/cluster/cluster-record.ts'
 import { readMetadata } from '../node/cluster/metadata.ts'
-import { OldDataError } from '../node/operations/old-data.ts'
+import { finalConfState } from '../node/operations/join.ts'
+import { type Directory, OldDataError, stopWhenReplaceable } from '../node/operations/old-data.ts'
 import type { Embedding, Rejoin } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import type { FileSystem } from '../storage/fs/file-system.ts'
@@ -45,6 +46,8 @@ export interface MemberKind<Storage, Member> {
   membershipLog(storage: Storage): AsyncStorage
   /** Returns an empty log that supersedes that one once it is written, if the storage has other logs to keep. */
   nextMembershipLog?(storage: Storage): AsyncStorage
+  /** Whether the storage has a group that cannot have a quorum without it. */
+  mayHoldOnlyCopy?(storage: Storage): boolean
   /** During a repair, `storage` may be called only after the member has joined. */
   start(storage: () => Storage, embedding: Embedding): Promise<Member>
 }
@@ -65,6 +68,8 @@ export function hostKind<Command, Result, Query, QueryResult>(
   return {
     membershipLog: (storage) => storage.log(catalogLogName(storage)),
     nextMembershipLog: (storage) => storage.log(catalogLogName(storage, 1)),
+    mayHoldOnlyCopy: (storage) =>
+      storage.logs().some((name) => !catalogLogs(storage).includes(name) && isNeededForQuorum(storage, name)),
     async start(current, embedding) {
       const storage: SharedStorage = {
         logs: () => current().logs(),
@@ -77,6 +82,15 @@ export function hostKind<Command, Result, Query, QueryResult>(
       for (const name of catalogLogs(storage).slice(0, -1)) storage.deleteLog(name).catch(() => {})
       return host
     },
+  }
+}
+
+function isNeededForQuorum(storage: SharedStorage, log: string): boolean {
+  try {
+    return [1, 2].includes(finalConfState(storage.log(log)).voters.length)
+  } catch {
+    // A damaged log gives no backup.
+    return false
   }
 }
 
@@ -99,12 +113,17 @@ export class MemberDirectory<Storage extends Closable> {
   async start<Member>(kind: MemberKind<Storage, Member>): Promise<Member> {
     const { path, name, log, open } = this.#settings
     let hasListened = false as boolean
-    const start = (rejoin: Rejoin | null, peers?: readonly string[]): Promise<Member> =>
+    const directory = (): Directory => ({
+      peers: this.#record?.peers ?? [],
+      mayHoldOnlyCopy: () => kind.mayHoldOnlyCopy?.(this.#storage as Storage) === true,
+    })
+    const start = (rejoin: Rejoin | null, checksData = false): Promise<Member> =>
       kind.start(() => this.#storage as Storage, {
         rejoin,
-        peers,
+        directory: checksData ? directory() : undefined,
         onStarted: (node) => {
           hasListened = true
+          stopWhenReplaceable(node.config, node, directory())
           keepRecordCurrent(
             node,
             () => this.#record,
@@ -118,7 +137,7 @@ export class MemberDirectory<Storage extends Closable> {
       this.#storage = storage
       const hasCluster = (readMetadata(kind.membershipLog(storage), { name })?.cluster ?? null) !== null
       // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty log.
-      if (!(await this.#run(this.#load())) || hasCluster) return await start(null, this.#record?.peers ?? [])
+      if (!(await this.#run(this.#load())) || hasCluster) return await start(null, true)
     } catch (error) {
       // A transport starts only once. The next start finds the same damage before it listens.
       if (!(isCorruption(error) || error instanceof OldDataError) || hasListened) throw error

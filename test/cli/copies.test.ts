@@ -74,11 +74,11 @@ test('a member that was reverted while the others had no quorum rejoins at a res
   const reverted = await c.open()
   await untilStatus(
     a.address,
-    `If it runs at ${c.address}, restart it once the others have a leader; it then sets its data aside and rejoins.`,
+    `If it runs at ${c.address}, it stops once a leader reaches it there, and rejoins at its next start.`,
   )
   await untilStatus(c.address, 'Next: Start them again')
-  await (await b.open()).barrier()
-  await reverted.stop()
+  await b.open()
+  await expect(reverted.stopped).rejects.toMatchObject({ code: 'ERR_OLD_DATA' })
   expect(await (await c.open()).read(null)).toBe(3)
   await untilStatus(c.address, 'HEALTHY')
 })

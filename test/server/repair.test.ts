@@ -419,6 +419,11 @@ describe('a member with old data', () => {
     await rig.sleep(4000)
   }
 
+  async function expectStopForRepair(rig: Rig, member: TestNode | TestHost): Promise<void> {
+    const outcome = await Promise.race([member.stopped.catch((error: unknown) => error), rig.sleep(30_000)])
+    expect(outcome).toMatchObject({ code: 'ERR_OLD_DATA' })
+  }
+
   for (const role of ['leader', 'follower'])
     rigTest(`is replaced at its recorded address if it was the ${role}, and keeps that data`, async (rig) => {
       const [a, b, old] = await rig.grow()
@@ -452,12 +457,13 @@ describe('a member with old data', () => {
         }
       }
       const copy = await rig.node('c2', { transport })
-      await rig.until(() => copy.health() === 'shut-out')
+      await rig.sleep(30_000)
+      expect(copy.health()).toBe('shut-out')
       expect(ids(a)).toContain(original.id)
       expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
     })
 
-  rigTest('gives backups while the others have no quorum, and is replaced at a later start', async (rig) => {
+  rigTest('gives backups until the others have a quorum, and then stops to be replaced', async (rig) => {
     const [a] = await rig.grow()
     const revert = rig.copy('c')
     await writeThrough(rig, a, 'later')
@@ -466,8 +472,83 @@ describe('a member with old data', () => {
     const old = await rig.node('c', {})
     await rig.until(() => old.health() === 'shut-out')
     expect(await concatChunks(old.backup({ consistency: 'local' }))).not.toHaveLength(0)
-    await (await rig.node('b', {})).barrier()
+    await rig.node('b', {})
+    await expectStopForRepair(rig, old)
     expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+  })
+
+  for (const isCutOff of [false, true])
+    rigTest(
+      `is replaced if it is from before a repair${isCutOff ? ', and starts cut off' : ''}`,
+      async (rig) => {
+        const [a] = await rig.grow()
+        const revert = rig.copy('c')
+        rig.corrupt('c', /\.wal$/)
+        await writeThrough(rig, await rig.node('c', {}), 'later')
+        revert()
+        if (isCutOff) {
+          for (const peer of ['a', 'b']) rig.network.cut('c', peer)
+          const old = await rig.node('c', {})
+          rig.network.heal()
+          await expectStopForRepair(rig, old)
+        }
+        const c = await rig.node('c', {})
+        expect(await c.read(null)).toEqual(['kept', 'later'])
+        await rig.until(() => a.status().confState.voters.includes(c.id))
+      },
+    )
+
+  for (const kind of ['node', 'host'] as const)
+    rigTest(
+      `completes the repair of a ${kind} after a crash that follows the removal of its id`,
+      async (rig) => {
+        const start = (name: string) => rig[kind](name)
+        const [a, , old] = await Promise.all([start('a'), start('b'), start('c')])
+        if ('createGroup' in a) await a.createGroup('solo', { hosts: ['c'] })
+        await rig.sleep(4000)
+        const listed = () => a.clusterStatus().members.find(({ name }) => name === 'c')?.id
+        const [revert, oldId] = [rig.copy('c'), listed()]
+        await old.stop()
+        await start('c')
+        await rig.sleep(4000)
+        revert()
+        void start('c')
+        while (listed() === oldId) await rig.sleep(1)
+        expect(rig.files('c', /raft\.old/)).toEqual({})
+        rig.kill('c')
+        await rig.sleep(60_000)
+        const c = await start('c')
+        await rig.until(() => c.health() === 'ready')
+      },
+    )
+
+  rigTest('is not replaced after an operator has removed it', async (rig) => {
+    const [a] = await rig.grow()
+    const revert = rig.copy('c')
+    await writeThrough(rig, a, 'later')
+    await a.changeMembership({ remove: 'c' })
+    revert()
+    const c = await rig.node('c', {})
+    await rig.sleep(30_000)
+    expect([c.health(), ids(a).length]).toEqual(['removed', 2])
+  })
+
+  rigTest('is replaced if it is a host from before a repair, whose groups do not need it', async (rig) => {
+    const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
+    await a.createGroup('g')
+    await writeThrough(rig, await a.group('g'), 'kept')
+    const revert = rig.copy('c')
+    rig.corrupt('c', /MANIFEST$/)
+    await rig.host('c')
+    await rig.sleep(10_000)
+    revert()
+    for (const peer of ['a', 'b']) rig.network.cut('c', peer)
+    const old = await rig.host('c')
+    rig.network.heal()
+    await expectStopForRepair(rig, old)
+    const c = await rig.host('c')
+    await rig.until(() => c.health() === 'ready')
+    expect(await (await c.group('g')).read(null)).toEqual(['kept'])
   })
 
   rigTest('is replaced with all its replicas if it is a host', async (rig) => {

@@ -280,7 +280,7 @@ export class ShutOutError extends RaftError {
       `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
       "Its data is kept, and `backup({ consistency: 'local' })` reads it. " +
         (typeof node === 'string'
-          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, a restart of `openNode` or `openHost` is enough while the others have a leader'
+          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, `openNode` and `openHost` stop with `ERR_OLD_DATA` once a restart is enough'
           : 'Start this machine with an empty storage, and add it under a new id'),
       node,
     )

@@ -45,6 +45,8 @@ interface NonMember {
   readonly advertised: string | null
   /** Its id, if it has joined a cluster but has not received the membership yet. */
   readonly joinedAs?: NodeId | undefined
+  /** Whether it has been shut out or removed. */
+  readonly staysOut?: boolean | undefined
   /** Its `members` option, if it is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
   /** Its state, if it may bootstrap a cluster of an expected size. */
@@ -86,8 +88,8 @@ export function describeCluster(
   // The node records its address only after it has started.
   if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
   const members = membersOf({ ...membership, addresses })
-  const isRunning =
-    lifecycle.isActive && !lifecycle.isRemoved && lifecycle.shutOut === null && !lifecycle.hasStopped()
+  const staysOut = lifecycle.isRemoved || lifecycle.shutOut !== null
+  const isRunning = lifecycle.isActive && !staysOut && !lifecycle.hasStopped()
   const description =
     isRunning && cluster !== null && members.length > 0
       ? {
@@ -101,6 +103,7 @@ export function describeCluster(
           id,
           advertised: transport.advertisedAddress ?? null,
           joinedAs: isRunning && cluster !== null ? id : undefined,
+          staysOut,
           initialMembers: cluster === null ? initialMembers : null,
           candidate: parts.candidacy?.self ?? null,
           inviter: parts.formation.inviter,

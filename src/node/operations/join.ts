@@ -322,9 +322,13 @@ function handleDiscovery(
       peers.introduce(members.filter((member) => member.id === id))
   }
   if (peers.activeLeader !== options.id) return
-  // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
-  for (const member of membersOf(parts.applier.membership)) {
+  for (const member of membersOf(parts.applier.membership).filter(({ id }) => !peers.isActive(id))) {
+    // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
-    if (typeof address === 'string' && !peers.isActive(member.id)) peers.introduce([{ ...member, address }])
+    if (typeof address === 'string') peers.introduce([{ ...member, address }])
+    // The process at the member's address may have old data. See `stopWhenReplaceable`.
+    const recorded = member.address
+    if (recorded !== null && nonMembers.some((one) => one.staysOut === true && one.advertised === recorded))
+      discover({ ...options, seeds: [recorded] }, undefined, true).catch(() => {})
   }
 }

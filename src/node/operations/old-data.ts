@@ -7,37 +7,47 @@
  * member's recorded address.
  */
 
+import { RaftError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import { isSameCluster } from '../cluster/cluster-record.ts'
 import { includes } from '../cluster/incarnation.ts'
 import { lineageOf, readMetadata } from '../cluster/metadata.ts'
 import { noQuorumTimeouts } from '../cluster/peers.ts'
+import type { Parts } from '../driver/parts.ts'
 import { type Description, discover } from '../formation/discovery.ts'
-import type { Config } from '../runtime/config.ts'
+import type { Config, NodeConfig } from '../runtime/config.ts'
 import { findMember, type Membership } from '../state/membership.ts'
 
-type Options = Config<'transport' | 'clock' | 'electionTimeoutMs'>
+/** What the owner of a member's directory knows about it. */
+export interface Directory {
+  /** The addresses of the other members. */
+  readonly peers: readonly string[]
+  /** Whether it may have data that no other member has, which an operator must be able to save. */
+  mayHoldOnlyCopy(): boolean
+}
 
-/** Ends a start before it has any effect, so that the owner of the directory can replace the member. */
-export class OldDataError extends Error {
+/** Ends a start before it has any effect, or stops a member that stays out, so that the member can be replaced. */
+export class OldDataError extends RaftError {
+  /** The id under which the cluster lists the member. */
   readonly id: NodeId
 
-  constructor(id: NodeId) {
-    super('the data of this member is older than what the cluster has seen of it')
+  constructor(name: string, id: NodeId) {
+    super(
+      'ERR_OLD_DATA',
+      `The data of node ${name} is older than what the cluster has seen of it`,
+      'Start it again. It then sets that data aside and rejoins',
+    )
     this.id = id
   }
 }
 
 /**
- * Asks the peers about this member before it starts. Once it runs, it can only be shut out.
+ * Asks the peers whether this member must be replaced.
  * @throws OldDataError if the data is old, and the cluster has a leader that may reach this process as the member
  */
-export async function assertCurrentData(
-  options: Options & Config<'id' | 'storage' | 'seeds'>,
-  peers: readonly string[],
-): Promise<void> {
-  const { id, storage, transport, clock, electionTimeoutMs } = options
+export async function assertCurrentData(options: NodeConfig, directory: Directory): Promise<void> {
+  const { id, name, storage, transport, clock, electionTimeoutMs } = options
   const metadata = readMetadata(storage, {})
   if (metadata === null || metadata.cluster === null) return
   const { cluster } = metadata
@@ -47,28 +57,57 @@ export async function assertCurrentData(
     )
     return responses.find((response) => response.id !== id) ?? Promise.reject(new Error('no member responds'))
   }
+  const seeds = [...new Set([...directory.peers, ...options.seeds])]
   // If this member was the leader, the others need some time to elect another.
   const deadline = clock.now() + noQuorumTimeouts * electionTimeoutMs
   while (clock.now() < deadline) {
     // The first response decides, so that a machine that is down does not delay every restart of the others.
-    const response = await Promise.any([...new Set([...peers, ...options.seeds])].map(ask)).catch(() => null)
-    const recorded = response?.members.find((member) => member.id === id)
+    const response = await Promise.any(seeds.map(ask)).catch(() => null)
+    // The member has another id if it has been replaced since this data was written, or if its repair was interrupted.
+    const recorded = response?.members.find((member) => member.name === name)
     if (response === null || recorded === undefined) return
-    const seen = response.incarnations.find(([member]) => member === id)?.[1]
+    const seen = response.incarnations.find(([member]) => member === recorded.id)?.[1]
     const isCurrent = seen === undefined || includes(lineageOf(metadata), seen)
-    if (isCurrent && metadata.shutOutFor === undefined) return
+    if (recorded.id === id && isCurrent && metadata.shutOutFor === undefined) return
+    // A host that has run once without its volume has been replaced, although the volume has the latest data of its groups.
+    if (recorded.id !== id && seen !== undefined && directory.mayHoldOnlyCopy()) return
     if ((transport.advertisedAddress ?? recorded.address) !== recorded.address) return
-    if (response.leader !== null && response.leader !== id) throw new OldDataError(id)
+    if (response.leader !== null && response.leader !== recorded.id)
+      throw new OldDataError(recorded.name, recorded.id)
     await new Promise<void>((resolve) => clock.setTimer(electionTimeoutMs / 2, resolve))
   }
 }
 
 /**
- * Checks on the leader that node `joiner`, which has the old data of node `replaced`, may take its place.
+ * Stops a member that stays out as soon as its next start can replace it. A running node cannot be replaced in place,
+ * because the application's state machine has applied the old data.
+ *
+ * The leader's invitation shows that it reaches this process at a recorded address. Without that condition, a clone that only
+ * advertises the address would restart forever, instead of giving its status and backups.
+ */
+export function stopWhenReplaceable(
+  options: NodeConfig,
+  { lifecycle, formation }: Parts,
+  directory: Directory,
+): void {
+  let isChecking = false
+  formation.onInvitation = () => {
+    if (isChecking || !lifecycle.isRunning || lifecycle.isServing) return
+    isChecking = true
+    void assertCurrentData(options, directory)
+      .catch((error: unknown) => {
+        if (lifecycle.isRunning && error instanceof OldDataError) lifecycle.fail(error)
+      })
+      .finally(() => (isChecking = false))
+  }
+}
+
+/**
+ * Checks on the leader that node `joiner`, which has old data, may take the place of the member with the id `replaces`.
  * @throws RefusedError unless the joiner responds at the recorded address of that member
  */
 export async function assertReachesJoiner(
-  options: Options,
+  options: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
   membership: Membership,
   joiner: NodeId,
   { name, replaces }: { readonly name: string; readonly replaces: NodeId },

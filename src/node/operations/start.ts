@@ -26,7 +26,7 @@ import {
   soleMemberCluster,
   watchPeers,
 } from './join.ts'
-import { assertCurrentData } from './old-data.ts'
+import { assertCurrentData, type Directory } from './old-data.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 
@@ -46,7 +46,7 @@ export interface Rejoin {
   readonly seeds: readonly string[]
   readonly isOwnCluster: (description: Description) => boolean
   /**
-   * The member's id, if its data is old and not corrupt. After a `JoinError`, the transport is then still running, so that
+   * The member's id in the cluster, if its data is old and not corrupt. After a `JoinError`, the transport is then still running, so that
    * the member can start on that data.
    */
   readonly replaces?: NodeId | undefined
@@ -55,8 +55,8 @@ export interface Rejoin {
 /** The hooks of the code that owns a member's directory. */
 export interface Embedding {
   readonly rejoin: Rejoin | null
-  /** The addresses of the other members. If they are given, the start rejects with an `OldDataError` if the data is old. */
-  readonly peers?: readonly string[] | undefined
+  /** If this is given, the start rejects with an `OldDataError` if the member can be replaced because its data is old. */
+  readonly directory?: Directory | undefined
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: StartedNode) => void
 }
@@ -109,7 +109,7 @@ export async function startNode(
 export async function startMember(
   given: NodeConfig,
   { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
-  { rejoin, peers, onStarted }: Embedding,
+  { rejoin, directory, onStarted }: Embedding,
   createTicker?: CreateTicker,
 ): Promise<StartedNode> {
   const unassigned = rejoin === null ? given : { ...given, storage: rejoin.storage, initialMembers: null }
@@ -117,7 +117,7 @@ export async function startMember(
   let hasStarted = false
   const onStopped = (): void | Promise<void> => (hasStarted ? given.onStopped() : undefined)
   const config = { ...unassigned, ...(await assignId(unassigned)), expectedSize, onStopped }
-  if (peers !== undefined) await assertCurrentData(config, peers)
+  if (directory !== undefined) await assertCurrentData(config, directory)
   // The database of an on-disk state machine belongs to the old log. It is ignored until the leader's snapshot replaces it.
   if (rejoin !== null) await (await Identity.open(config)).setRestoring(true)
   const isNew = rejoin === null && config.storage.lastIndex() === 0
