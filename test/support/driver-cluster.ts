@@ -154,6 +154,9 @@ export class TestCluster {
   resolve = (name: string, _from: NodeId): Promise<readonly string[]> =>
     Promise.resolve(this.network.resolve(name))
 
+  /** Delays or fails a discovery. */
+  discover = (send: () => Promise<Uint8Array>): Promise<Uint8Array> => send()
+
   readonly #hosts = new Map<NodeId, Host>()
   readonly #conditions = new Set<() => boolean>()
   readonly #random: () => number
@@ -363,7 +366,7 @@ export class TestCluster {
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
       advertisedAddress: transport.advertisedAddress,
-      discover: (...args) => transport.discover(...args),
+      discover: (...args) => this.discover(() => transport.discover(...args)),
       resolve: (address) => this.resolve(address, from),
       setRevoked: (names) => void (host.revoked = names),
       start(self, handler) {

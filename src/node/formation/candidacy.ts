@@ -50,7 +50,10 @@ interface Parts {
 /** A new ballot, the cluster to start, or the reason to wait. */
 type Step = Ballot | Cluster | string
 
-/** The election timeouts after which a candidate withdraws its vote for a set that has not voted unanimously. */
+/**
+ * A candidate withdraws its vote for a set that has not voted unanimously after this many election timeouts, and at least
+ * as many polls. One poll of a large set can take longer than all those timeouts.
+ */
 const voteTimeouts = 5
 
 export class Candidacy {
@@ -59,6 +62,7 @@ export class Candidacy {
   #sees: readonly number[] | null = null
   /** The time of the last change of the ballot, or of the start. */
   #changedAt: number
+  #pollsSinceChange = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -95,6 +99,7 @@ export class Candidacy {
     const nominees =
       identity.ballot.vote?.cluster.initialMembers.flatMap(({ address }) => address ?? []) ?? []
     const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees] }).catch(withoutFix)
+    this.#pollsSinceChange++
     const { self } = this
     if (!lifecycle.isRunning || self === null) return
     const running = typeof found === 'string' ? [] : found.responses.map(({ cluster }) => cluster)
@@ -111,6 +116,7 @@ export class Candidacy {
     } else if ('round' in step) {
       await tasks.spawn(identity.setBallot(step))
       this.#changedAt = clock.now()
+      this.#pollsSinceChange = 0
     } else formation.bootstrap(step)
   }
 
@@ -202,11 +208,9 @@ export class Candidacy {
     )
     if (isInitial && vote.phase === 'voted') {
       if (prepared.length > 0 || isUnanimous) return { round, vote: { ...vote, phase: 'prepared' } }
+      const waited = Math.min((clock.now() - this.#changedAt) / electionTimeoutMs, this.#pollsSinceChange)
       // A candidate that withdrew alone could no longer help a majority to prepare.
-      if (
-        clock.now() - this.#changedAt >= voteTimeouts * electionTimeoutMs &&
-        2 * voted.length >= members.length
-      )
+      if (waited >= voteTimeouts && 2 * voted.length >= members.length)
         return { round, vote: { ...vote, phase: 'withdrawn' } }
     }
     const missing = members.filter((member) => !voted.includes(member))

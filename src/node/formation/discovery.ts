@@ -73,6 +73,12 @@ export interface Discovery {
  */
 const maxMemberListBytes = 24 * 1024
 
+/**
+ * Each request needs a TLS handshake. If many replicas that start together all asked each other at once, they would be too
+ * busy to respond in time, and each retry would fail in the same way.
+ */
+const maxRequestsPerSeed = 4
+
 /** Returns this node's response to `Transport.discover`. */
 export function describeCluster(
   { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
@@ -190,7 +196,11 @@ export async function discover(
       const resolved = promiseTry(async () => (addresses = (await transport.resolve?.(seed)) ?? []))
       await settlesWithin(clock, timeoutMs, resolved)
     }
-    await Promise.all((addresses.length > 0 ? addresses : [seed]).map(ask))
+    const queue = addresses.length > 0 ? [...addresses] : [seed]
+    const askNext = async (): Promise<void> => {
+      while (queue.length > 0) await ask(queue.shift() as string)
+    }
+    await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
   }
   await Promise.all(seeds.map(askAll))
   const [rejection] = rejections
