@@ -208,6 +208,9 @@ function peerOptions({
 
 function toServiceOptions(options: StartOptions): ServiceOptions {
   const { name, cluster, listen, secretFile } = options
+  // Not an argument, because other users of the machine can read the command line.
+  const text = secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8')
+  const secrets = text?.trim().split(/\r?\n/)
   const { tlsCa: ca, tlsCert: cert, tlsKey: key } = options
   const tls = ca !== undefined && cert !== undefined && key !== undefined ? { ca, cert, key } : undefined
   if (tls === undefined && (ca ?? cert ?? key) !== undefined)
@@ -218,8 +221,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     ...peerOptions(options),
     listen,
     tls,
-    // Not an argument, because other users of the machine can read the command line.
-    secret: secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8').trim(),
+    secret: secrets?.length === 1 ? secrets[0] : secrets,
     faults: options.faults,
     appVersion: options.appVersion,
     directory: options.data,
