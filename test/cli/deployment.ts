@@ -83,6 +83,14 @@ class Machine<Kind extends 'node' | 'host'> {
     return this.instance.stop({ transfer: false, timeoutMs: 0 })
   }
 
+  /** Stops a member whose disk or state machine hangs. Those operations end only after it has stopped, as with its process. */
+  async kill(): Promise<void> {
+    const stopped = this.stop()
+    await vi.waitFor(() => expect(this.instance.status().state).toBe('stopped'), 30_000)
+    for (const gate of [this.disk, this.apply]) gate.open()
+    await stopped
+  }
+
   async restart(options: object = {}): Promise<void> {
     await this.stop()
     await this.start(options)

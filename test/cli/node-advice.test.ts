@@ -85,6 +85,24 @@ describe('a member that is not ready', () => {
     await cluster.untilHealthy()
   })
 
+  test('is restarted if its state machine hangs, and replaced if its disk does', async () => {
+    const { cluster, a, b } = await withLearner()
+    b.apply.close()
+    await a.instance.propose(1)
+    await cluster.untilAdvice('b is waiting for its state', 'Check what `apply` waits for, or restart it.')
+    await b.kill()
+    await b.start()
+    await cluster.untilHealthy()
+
+    b.disk.close()
+    await a.instance.propose(2)
+    await cluster.untilAdvice('b is waiting for a write', 'Check that disk, or replace the machine.')
+    await b.kill()
+    const replacement = await cluster.join('b', { role: 'learner' })
+    await cluster.untilHealthy()
+    expect([await replacement.instance.read(null), a.instance.members().length]).toEqual([3, 2])
+  })
+
   test('is started again, or removed, and added again', async () => {
     const { cluster, a, b } = await withLearner()
     // It takes four election timeouts until a stopped member counts as down.
