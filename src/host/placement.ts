@@ -129,7 +129,7 @@ class Draft {
   }
 
   /**
-   * Gives a new group with an even number of replicas one more, on a host that is down. That lowers no tolerance, and an
+   * Gives a new group with an even number of replicas one more, on a host that is down. That tolerates as many failures, and an
    * initial host that starts late then finds its replica.
    */
   addAbsentHost(): void {

@@ -102,7 +102,7 @@ export class Readiness {
     const plan = planReplicas(this.#observer.describe(group, hosts, this.#quorums), hosts)
     if (plan.type === 'blocked' && plan.reason === 'no-quorum') return false
     const { replicas, replicaCount } = this.#observer.describe(group, hosts)
-    // A lost replica is a danger until it has been removed: with two of four voters dead, a group has no quorum, although
+    // A lost replica is a voter until it has been removed: with two of four voters dead, a group has no quorum, although
     // one of the others is new.
     const isAtRisk =
       replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking) ||

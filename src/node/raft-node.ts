@@ -318,7 +318,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Leaves the cluster and stops. Use it if this node's disk will not return. The node announces its wish, and keeps serving
+   * Leaves the cluster and stops. Use it if this node's disk will not return. The node announces that, and keeps serving
    * until the leader has moved its vote to a member that stays, or has safely reduced the voters. The last voter waits for a
    * successor. The node then gives up its locks and jobs. Once the call resolves, the machine may be switched off.
    *

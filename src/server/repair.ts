@@ -190,7 +190,7 @@ export class MemberDirectory<Storage extends Closable> {
     const { name, log, open } = this.#settings
     const record = { name, cluster, peers: this.#record?.peers ?? [], index: 0 }
     let storage = this.#storage
-    // A corrupt catalog leaves the groups of a host intact, but those beside an old one are old too.
+    // If only the catalog of a host is corrupt, its groups are intact. If the catalog is old, the groups are old too.
     if (state === 'corrupt' && storage !== null && kind.nextMembershipLog !== undefined)
       return kind.nextMembershipLog(storage)
     if (state !== 'empty' || storage === null) {

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { MemNetwork, MemTransport, type RaftNodeOptions, seededRandom } from 'quorate'
 import { SharedWal, WalStorage } from 'quorate/wal'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { hostKind, MemberDirectory, nodeKind } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
@@ -567,6 +567,31 @@ describe('a member with old data', () => {
     )
     expect(await (await c.group('g')).read(null)).toEqual(['kept', 'later'])
   })
+})
+
+describe('a current copy', () => {
+  for (const role of ['leader', 'follower'])
+    rigTest(`succeeds a ${role} that is cut off, which is shut out when it returns`, async (rig) => {
+      const [a] = await rig.grow()
+      const transport = new MemTransport(rig.network, { address: 'c' })
+      const start = vi.spyOn(transport, 'start')
+      const original = await rig.node('c', { transport })
+      await rig.until(() => original.health() === 'ready')
+      await a.transferLeadership(role === 'leader' ? 'c' : 'a')
+      await original.propose('before')
+      // A cut of the network would apply to both processes, because they have the same id.
+      await transport.stop()
+      rig.copy('c', 'c2')
+      const outcome = original.propose('cut off').catch(() => 'failed')
+      const copy = await rig.node('c2', { join: ['a'] })
+      await rig.until(() => copy.health() === 'ready')
+      await copy.propose('after')
+      expect(await outcome).toBe('failed')
+      await transport.start(...start.mock.calls[0]!)
+      await rig.sleep(20_000)
+      expect([original.health(), copy.health()]).toEqual(['shut-out', 'ready'])
+      for (const node of [a, copy]) expect(await node.read(null)).toEqual(['kept', 'before', 'after'])
+    })
 })
 
 describe('a copy of the whole cluster', () => {

@@ -27,7 +27,7 @@ export type RefusalReason =
   | 'invalid-conf-change'
   /** The change would give the cluster more voters than its `voterCount`. */
   | 'too-many-voters'
-  /** The change would remove the last voter, or the last voter has waited in vain for a successor. */
+  /** The change would remove the last voter, or `leave` on the last voter has found no successor in time. */
   | 'no-voters-left'
   /** The host to remove has replicas. */
   | 'host-in-use'

@@ -5,7 +5,7 @@
  * leaders of one term, or complete a quorum on each side of a partition. A process on an old copy could help to elect a
  * leader that lacks committed entries.
  *
- * Each member therefore accepts one process of every other member, and ignores whatever another process with that id says.
+ * Each member therefore accepts one process of every other member, and ignores any other process with that id.
  * It accepts a successor only if that has all the data that was seen of the member, and answers a hello that was sent to the
  * member. While the original runs, it gets those hellos itself.
  */
@@ -68,7 +68,7 @@ export class Incarnations {
   #progress = 0
   /** Whether a peer has accepted this process. */
   #isAccepted = false
-  /** The token of the latest copy that this process has left behind by raising its progress. */
+  /** The token of the latest copy because of which this process has raised its progress. */
   #lastRival: number | null = null
   /** The earliest time for the next periodic write. */
   #saveAt = 0

@@ -15,8 +15,7 @@ export interface MemberParts extends Parts {
 }
 
 /**
- * Asks each leader in turn until one grants the clearance, or `isFutile` returns true. The request changes nothing that a
- * repetition could change again.
+ * Asks each leader in turn until one grants the clearance, or `isFutile` returns true. The request is idempotent.
  * @throws RefusedError if the request is cancelled, or this node has been removed or is a host with replicas
  */
 export async function awaitClearance(
@@ -54,6 +53,6 @@ export async function awaitClearance(
     return false
   }
   await tasks.until(isDone, context, (cancellation) =>
-    refusalError('The leader has not released it', cancellation),
+    refusalError('The leader has not granted the request', cancellation),
   )
 }

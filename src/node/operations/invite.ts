@@ -2,7 +2,7 @@
  * Lets the empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
  *
  * Their `members` or `join` option may not list that node, for example because it has replaced an initial member. They would
- * then take their start for the first one, and bootstrap an empty cluster beside it. The node therefore contacts the
+ * then assume that no cluster exists, and bootstrap an empty cluster beside it. The node therefore contacts the
  * addresses in its own options and those of the old cluster's initial members, and an empty node there joins it.
  */
 

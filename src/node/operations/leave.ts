@@ -48,7 +48,7 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
       ? stillNeeded(parts, context, error)
       : error
   }
-  // Locks and jobs are given up only now, so that a refused call does not cost them.
+  // Locks and jobs are given up only now, so that the node keeps them if the call is refused.
   await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
   try {
     const timeoutMs = Math.max(1, Math.min(5 * electionTimeoutMs, context.deadline - clock.now()))
@@ -81,7 +81,7 @@ function stillNeeded(
     )
   }
   const loss = learners.includes(config.id)
-    ? 'It last knew itself to be a learner, so a stop probably loses nothing'
+    ? 'It is a learner in its latest configuration, so a stop probably loses nothing'
     : `It still votes with ${others.map((id) => peers.nameOf(id)).join(', ')}. If it stops for good, they may never have a quorum again`
   return new RefusedError('timeout', `${what}. ${withoutFix(cause)}. ${loss}`, null, cause)
 }

@@ -16,9 +16,9 @@ export interface MemberFacts {
   readonly isVoter: boolean
   /** Whether it may be promoted. */
   readonly mayVote: boolean
-  /** Whether it has been serving for a while. A member in a crash loop must not take the vote of one that works. */
+  /** Whether it has been serving for several election timeouts. A member in a crash loop must not take the vote of one that works. */
   readonly isStable: boolean
-  /** Whether it is not `ready` until the plan lets it start. */
+  /** Whether it has caught up, and remains `starting` until the plan clears it. */
   readonly isAwaitingVote: boolean
   readonly lag: number
 }
@@ -38,7 +38,7 @@ export interface VoterPlan {
   readonly next: readonly NodeId[] | null
   /** If only the leader's own vote is left to move: the voters that may take over its leadership. */
   readonly successors: readonly NodeId[]
-  /** The members that may become `ready`, stop, and leave. Each list has only members that have announced that wish. */
+  /** The members that may become `ready`, stop, and leave. Each list has only members that have asked for that. */
   readonly cleared: Readonly<Record<'start' | 'stop' | 'leave', readonly NodeId[]>>
 }
 
@@ -69,17 +69,17 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const { leader, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
   // A voter that is only restarting keeps its vote, unless the others would have no quorum without it.
-  const patient = select(facts, ({ state }) => state === 'dead')
-  if (hasQuorum(patient)) return patient
-  const urgent = select(facts, (member) => !works(member))
-  if (hasQuorum(urgent)) return urgent
+  const withoutDead = select(facts, ({ state }) => state === 'dead')
+  if (hasQuorum(withoutDead)) return withoutDead
+  const withoutAbsent = select(facts, (member) => !works(member))
+  if (hasQuorum(withoutAbsent)) return withoutAbsent
   const staying = voters.filter(({ departure }) => departure !== 'leaving')
   if (staying.length === voters.length) return voters
   // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so the one
   // that is down must give up its vote as well.
-  const working = urgent.filter(works)
+  const working = withoutAbsent.filter(works)
   if (working.length > 0)
-    return [...working, ...urgent.filter((one) => !works(one)).slice(0, working.length - 1)]
+    return [...working, ...withoutAbsent.filter((one) => !works(one)).slice(0, working.length - 1)]
   // Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a successor.
   return 2 * staying.length > voters.length ? voters : voters.filter(({ id }) => id === leader)
 }

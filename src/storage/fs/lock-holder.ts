@@ -106,7 +106,7 @@ export function stateOf(holder: Holder, directory: string, env: Environment): Ho
 /** Given that the holder ran under another kernel, returns whether that kernel can no longer be using the directory. */
 function isKernelGone(holder: Holder, env: Environment): boolean {
   if (holder.bootId === null || env.bootId === null) return false
-  // The volume is mounted here, so that kernel has lost it, whether the machine has rebooted or the volume has moved.
+  // A local volume is mounted by one kernel at a time, so a process of another boot cannot be using it.
   if (holder.isLocalDisk && env.isLocalDisk) return true
   // On a shared volume, require both the machine id and the host name to match. Containers on two machines have the same
   // machine id if it comes from their image, and a container that is rescheduled to another machine keeps its host name.
