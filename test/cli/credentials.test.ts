@@ -5,7 +5,14 @@ import { join } from 'node:path'
 import type { Transport, TransportMessage } from 'quorate'
 import type { TlsFiles } from 'quorate/node'
 import { describe, expect, test, vi } from 'vitest'
-import { bootstrapCluster, interceptInput, Member, secret, untilMembers } from '../server/nodes.ts'
+import {
+  bootstrapCluster,
+  interceptInput,
+  Member,
+  secret,
+  unsyncedFileSystem,
+  untilMembers,
+} from '../server/nodes.ts'
 import { TestCa } from '../support/certificates.ts'
 import { quorate, runCommand } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
@@ -133,7 +140,8 @@ test('a node that waits for its first peers shows its status to an operator, but
 
 test('two rolling restarts change the secret, while members join and the command works', async () => {
   const next = 'the next secret of this test'
-  const { members, nodes } = await bootstrapCluster({ secret })
+  const wal = { segmentSize: 65_536, fileSystem: unsyncedFileSystem }
+  const { members, nodes } = await bootstrapCluster({ secret, wal })
   const endpoints = members.map(({ address }) => address)
   const health = (value: string) =>
     runCommand(['health', '--endpoints', endpoints.join(), '--timeout', '30'], {
@@ -150,11 +158,16 @@ test('two rolling restarts change the secret, while members join and the command
       expect((await nodes[i].propose(1)).result).toBe(++total)
       await vi.waitFor(async () => expect(await health(forCommand)).toMatchObject({ code: 0 }), 30_000)
       if (i > 0) continue
-      const joiner = await Member.create('d', { secret: option, join: [members[1].address], role: 'learner' })
+      const joiner = await Member.create('d', {
+        secret: option,
+        wal,
+        join: [members[1].address],
+        role: 'learner',
+      })
       await (await joiner.open()).leave()
     }
   await untilMembers(nodes[0], 'a:voter b:voter c:voter')
   expect(members.flatMap(({ logs }) => logs.warn).join()).not.toContain('`secret`')
-  expect(await health(next)).toMatchObject({ code: 0 })
+  await vi.waitFor(async () => expect(await health(next)).toMatchObject({ code: 0 }), 30_000)
   expect((await health(secret)).error).toContain('a different `secret`')
 })

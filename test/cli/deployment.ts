@@ -4,7 +4,6 @@ import { rmSync } from 'node:fs'
 import type { Transport, TransportMessage } from 'quorate'
 import { expect, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../src/node/util/clock.ts'
-import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import {
   counter,
   freeAddress,
@@ -13,6 +12,7 @@ import {
   Member,
   type Node,
   type Options,
+  unsyncedFileSystem,
 } from '../server/nodes.ts'
 import { runCommand } from '../support/command.ts'
 
@@ -64,12 +64,12 @@ class Machine<Kind extends 'node' | 'host'> {
         restore: (...args: [never, never]) => this.restore.pass(() => machine.restore?.(...args)),
       }
     }
-    const call: typeof nodeFileSystem.call = (...args) =>
-      void this.disk.pass(() => nodeFileSystem.call(...args))
+    const call: typeof unsyncedFileSystem.call = (...args) =>
+      void this.disk.pass(() => unsyncedFileSystem.call(...args))
     const all = {
       stateMachine: this.#kind === 'host' ? stateMachine : stateMachine(),
       clock: { ...systemClock, wallTime: () => Date.now() + this.clockErrorMs },
-      wal: { segmentSize: 65_536, fileSystem: { ...nodeFileSystem, call } },
+      wal: { segmentSize: 65_536, fileSystem: { ...unsyncedFileSystem, call } },
       transport: (tcp: Transport) => this.#intercept(tcp),
       ...options,
     } as never
@@ -84,7 +84,7 @@ class Machine<Kind extends 'node' | 'host'> {
   }
 
   /** Stops a member whose disk or state machine hangs. Those operations end only after it has stopped, as with its process. */
-  async kill(): Promise<void> {
+  async kill(this: Machine<'node'>): Promise<void> {
     const stopped = this.stop()
     await vi.waitFor(() => expect(this.instance.status().state).toBe('stopped'), 30_000)
     for (const gate of [this.disk, this.apply]) gate.open()

@@ -173,7 +173,7 @@ test('a cluster gets a leader once its members run and reach each other', async 
 })
 
 test('a lost quorum returns with its voters, or is recovered from a survivor', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment('node', { electionTimeoutMs: 500 })
   const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
   await a.instance.propose(7)
   const advice =
@@ -210,7 +210,7 @@ test('of two clusters, the one that was not restored is stopped', async () => {
 })
 
 test('a member whose state has diverged is replaced', async () => {
-  const cluster = new Deployment('node', { checksumIntervalMs: 100 })
+  const cluster = new Deployment('node', { electionTimeoutMs: 500, checksumIntervalMs: 100 })
   const withChecksum = (error = 0) => {
     const machine = counter()
     const checksum = () => String(Number(machine.query?.(null, { version: 1 })) + error)

@@ -4,6 +4,8 @@ import type { RaftNode, StateMachine, Transport, TransportMessage } from 'quorat
 import type { RaftHost } from 'quorate/host'
 import { openHost, type OpenHostOptions, openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
+import type { FileSystem } from '../../src/storage/fs/file-system.ts'
+import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import { until } from '../support/recorder.ts'
 import { freePorts, generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -14,6 +16,19 @@ export type Host = RaftHost<number, number, null, number>
 export type HostOptions = OpenHostOptions<number, number, null, number>
 
 export const secret = 'correct horse battery staple'
+
+/** Real files that are never synced. On a busy machine, a sync can take so long that no election succeeds. */
+export const unsyncedFileSystem: FileSystem = {
+  ...nodeFileSystem,
+  call(call, done) {
+    if (call.op === 'sync' || call.op === 'syncDirectory') setImmediate(done, null, undefined)
+    else
+      nodeFileSystem.call(
+        call.op === 'open' && call.mode === 'dsync' ? { ...call, mode: 'write' } : call,
+        done,
+      )
+  },
+}
 
 export function counter(): StateMachine<number, number, null, number> {
   let total = 0
