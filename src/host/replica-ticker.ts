@@ -290,7 +290,7 @@ export class ReplicaTicker extends HostTicker {
 
   /** On a leader, decides which heartbeats are needed. Returns whether it may quiesce. */
   #lead(now: number, work: PendingWork, status: Status): boolean {
-    const { electionTimeoutMs, probePacer } = this.#options
+    const { heartbeatIntervalMs, probePacer } = this.#options
     const { peers } = this.#parts
     const { id: self, commit, applied, lastIndex, progress, transferee, confState } = status
     // An inactive follower contacts the leader when it returns.
@@ -303,7 +303,7 @@ export class ReplicaTicker extends HostTicker {
     // The entries of a busy group carry its commit index. The last one needs a message whose loss the link would detect.
     const isAnnouncing = match === lastIndex && this.#announced < lastIndex
     if (match >= (this.#awaited?.index ?? 0))
-      this.#awaited = match < lastIndex ? { index: lastIndex, dueAt: now + electionTimeoutMs / 2 } : null
+      this.#awaited = match < lastIndex ? { index: lastIndex, dueAt: now + heartbeatIntervalMs } : null
     const isOverdue = now >= (this.#awaited?.dueAt ?? Infinity)
     if (this.#isTicking ? !wasTicking : isAnnouncing || this.#hasRead) this.#heartbeat()
     // Entries may have been lost, and only the response to a heartbeat makes the core send them again.

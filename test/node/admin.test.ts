@@ -207,13 +207,15 @@ describe('changeMembership', () => {
       cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
       await leader.changeMembership({ remove: 4 })
       cluster.crash(1)
+      const elected = cluster.host(await firstElected(cluster))
       const request = {
         type: 'changeMembership',
+        term: elected.node.status().term,
         change: { remove: 1 },
         expectedConfIndex: null,
         timeoutMs: 1000,
       } as const
-      const response = await forgeRequest(cluster.host(await firstElected(cluster)), 4, request)
+      const response = await forgeRequest(elected, 4, request)
       expect(response.error?.reason).toBe('removed')
     },
   )
@@ -228,7 +230,7 @@ describe('changeMembership', () => {
     },
   )
 
-  clusterTest('the outcome is unknown if the response is lost', async (cluster) => {
+  clusterTest('the outcome is unknown if every response is lost', async (cluster) => {
     await cluster.bootstrap(3)
     loseResponses(cluster, 'changeMembership')
     expect(await outcomeOf(cluster.node(2).changeMembership({ remove: 3 }))).toBe('OutcomeUnknownError')

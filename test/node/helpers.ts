@@ -118,11 +118,11 @@ export function recordRequests<Type extends RpcRequest['type']>(cluster: TestClu
   return requests as (Extract<RpcRequest, { type: Type }> & { from: NodeId; to: NodeId })[]
 }
 
-/** Delivers requests of one type, and loses their responses. */
+/** Delivers requests of one type, and loses their responses and those of all polls. */
 export function loseResponses(cluster: TestCluster, type: RpcRequest['type']): void {
   cluster.intercept = async (request, send) => {
     const response = await send()
-    if (request.type === type) throw new Error('connection reset')
+    if (request.type === type || request.type === 'poll') throw new Error('connection reset')
     return response
   }
 }

@@ -121,8 +121,8 @@ describe('forged input', () => {
       const { term, confState } = (await cluster.elect(1)).status()
       const requests: RpcRequest[] = [
         { type: 'propose', term },
-        { type: 'changeMembership', change: { remove: 3 }, expectedConfIndex: null, timeoutMs: 1000 },
-        { type: 'transferLeadership', target: 2, timeoutMs: 1000 },
+        { type: 'changeMembership', term, change: { remove: 3 }, expectedConfIndex: null, timeoutMs: 1000 },
+        { type: 'transferLeadership', term, target: 2, timeoutMs: 1000 },
         { type: 'readyToLead', index: 1, confIndex: 0, elapsed: 0 },
         {
           type: 'snapshot',
@@ -164,13 +164,14 @@ describe('forged input', () => {
     await expectNoEffect(cluster, async () => {
       const change = {
         type: 'changeMembership',
+        term,
         change: { add: 9 },
         expectedConfIndex: null,
         timeoutMs: 99,
       } as const
       await forgeRequest(cluster.host(1), 9, change)
       await forgeRequest(cluster.host(1), 9, { type: 'propose', term }, [command])
-      await forgeRequest(cluster.host(1), 9, { type: 'transferLeadership', target: 2, timeoutMs: 99 })
+      await forgeRequest(cluster.host(1), 9, { type: 'transferLeadership', term, target: 2, timeoutMs: 99 })
     })
   })
 })

@@ -1,7 +1,7 @@
 import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import { encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
+import { encodeErrorResponse, encodeResponse } from '../../src/node/cluster/request-envelope.ts'
 import { decodeEnvelopes } from '../../src/node/state/envelope.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import {
@@ -263,7 +263,7 @@ describe('timeouts and aborts', () => {
     cluster.host(2).diskLatencyMs = 100
     const refusal = encodeErrorResponse(new RefusedError('removed', 'Removed'))
     cluster.intercept = async (_, send) => {
-      cluster.intercept = () => Promise.resolve(refusal)
+      cluster.intercept = ({ type }) => Promise.resolve(type === 'poll' ? encodeResponse('unknown') : refusal)
       await send()
       throw new Error('connection reset')
     }

@@ -38,7 +38,7 @@ clusterTest('reads of one turn share a request, which is repeated only while the
   const requests = recordMessages(cluster, 'MsgReadIndex', false)
   await Promise.all(range(50).map(() => outcomeOf(cluster.node(2).read(null, { timeoutMs: 200 }))))
   await cluster.sleep(1000)
-  expect(requests).toHaveLength(2)
+  expect(requests).toHaveLength(3)
 })
 
 clusterTest('a response that takes longer than the retry interval confirms the read', async (cluster) => {

@@ -10,17 +10,35 @@ import {
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/codec/bytes.ts'
 import { decodeRequest, encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
-import { nodeRequests, RpcClient, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import { RpcClient } from '../../src/node/cluster/rpc-client.ts'
+import { nodeRequests, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import type { Tasks } from '../../src/node/runtime/tasks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { confState } from '../support/entries.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } from './helpers.ts'
 
 /** Sends a request through a transport whose `request` method is `respond`. */
 function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
+  let now = 0
+  const timeout: Tasks['timeout'] = (promise, ms, toError) =>
+    new Promise((resolve, reject) => {
+      promise.then(resolve, reject)
+      setImmediate(() => {
+        now += ms
+        reject(toError({ reason: 'timeout', message: 'timed out' }))
+      })
+    })
   const client = new RpcClient(
-    { transport: { request: respond } as never },
     {
-      tasks: { timeout: (promise) => promise },
+      transport: { request: respond },
+      clock: { now: () => now },
+      heartbeatIntervalMs: 50,
+      electionTimeoutMs: 150,
+    } as never,
+    1,
+    {
+      tasks: { timeout },
+      core: { leaderTerm: 1 },
       identity: { fingerprint: 1, incarnation: null },
       peers: { nameOf: String },
     },
@@ -127,15 +145,17 @@ describe('fuzzing', () => {
     // The last two may cause an election, after which `term` is out of date.
     return [
       { type: 'propose', term },
-      { type: 'applied', index: 1 },
+      { type: 'poll', id: [1, 2, 1], term },
+      { type: 'applied', id: [1, 2, 1], index: 1 },
       { type: 'readyToLead', index: 1, confIndex: 0, elapsed: 0 },
       {
         type: 'changeMembership',
+        term,
         change: { add: 9, as: 'learner', address: 'a' },
         expectedConfIndex: null,
         timeoutMs: 50,
       },
-      { type: 'transferLeadership', target: 1, timeoutMs: 50 },
+      { type: 'transferLeadership', term, target: 1, timeoutMs: 50 },
       {
         type: 'snapshot',
         transfer: 1,

@@ -48,7 +48,7 @@ clusterTest('a new member catches up from a snapshot that predates it', async (c
 })
 
 for (const fault of ['request', 'response'])
-  clusterTest(`a transfer starts again after a lost ${fault}`, async (cluster) => {
+  clusterTest(`a transfer continues after a lost ${fault}`, async (cluster) => {
     await startTransfer(cluster)
     cluster.intercept = async ({ type }, send) => {
       if (type !== 'snapshot') return send()
@@ -57,7 +57,7 @@ for (const fault of ['request', 'response'])
       throw new Error('connection reset')
     }
     expect(await cluster.converged()).toHaveLength(10)
-    expect(cluster.host(1).warnings).toEqual([expect.stringMatching(/could not send .*: connection reset$/)])
+    expect(cluster.host(1).warnings).toEqual([])
     await cluster.sleep(50)
     expect(cluster.host(3).snapshotFiles).toHaveLength(1)
   })
@@ -135,9 +135,11 @@ clusterTest('a follower applies its waiting entries before it restores a snapsho
 clusterTest('a chunk that does not continue the transfer is refused', async (cluster) => {
   const requests = await startTransfer(cluster)
   await cluster.sleep(20)
-  const next = { ...requests[2]!, offset: 30_000 }
+  // With its id, the request would get the cached response.
+  const { id: _, ...previous } = requests[2]!
+  const next = { ...previous, offset: 30_000 }
   for (const [from, request] of [
-    [1, requests[2]!],
+    [1, previous],
     [2, next],
     [1, { ...next, transfer: 1 }],
     [2, { ...next, offset: 0, term: next.term - 1 }],

@@ -522,6 +522,23 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'generation: generation + 1',
     replace: 'generation: Math.min(generation + 1, 2)',
   },
+  // Lost requests.
+  {
+    id: 'N230',
+    description: 'a request whose response was lost is reported as cancelled, and executed again',
+    file: 'src/node/cluster/response-cache.ts',
+    find: 'if (request !== undefined) return { response: decodeText(request) }',
+    replace: "if (request !== undefined) return 'cancelled'",
+  },
+  {
+    id: 'N231',
+    description: 'a lost proposal is not sent again',
+    file: 'src/node/cluster/rpc-client.ts',
+    find: "if (state === 'cancelled') return state",
+    replace:
+      "if (state === 'cancelled' && request.type === 'propose') throw this.#unknown(peer, 'it was lost')\n          if (state === 'cancelled') return state",
+  },
+
   // Reads.
   {
     id: 'N01',
@@ -1696,10 +1713,50 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'N110',
     description: 'the time on a slow link counts toward the timeout of a request',
-    file: 'src/node/cluster/rpc.ts',
-    find: 'if (outcome !== stillWaiting) return',
-    replace: 'if (outcome !== null) return',
+    file: 'src/node/cluster/rpc-client.ts',
+    find: 'if (isInTransit && !hasPolled && payloads.length > 0)',
+    replace: 'if (isInTransit && hasPolled && payloads.length > 0)',
     suites: ['test/node/slow-link.test.ts'],
+  },
+  {
+    id: 'N232',
+    description: 'a request is executed although it has been cancelled',
+    file: 'src/node/cluster/response-cache.ts',
+    find: '    sender.requests.set(sequence, null)\n',
+    replace: '',
+    suites: ['test/node/lost-messages.test.ts'],
+  },
+  {
+    id: 'N233',
+    description: 'a restarted leader reports that a request has not arrived',
+    file: 'src/node/cluster/response-cache.ts',
+    find: 'term !== null && sender.term === term && sequence >= sender.floor',
+    replace: 'sequence >= sender.floor',
+    suites: ['test/node/lost-messages.test.ts'],
+  },
+  {
+    id: 'N234',
+    description: 'a request whose response was evicted is reported as cancelled',
+    file: 'src/node/cluster/response-cache.ts',
+    find: '      sender.floor = Math.max(sender.floor, sequence + 1)\n',
+    replace: '',
+    suites: ['test/node/lost-messages.test.ts'],
+  },
+  {
+    id: 'N235',
+    description: 'a delayed administrative request is executed in a later term',
+    file: 'src/node/operations/rpc-server.ts',
+    find: 'if (!this.#leads(peer, request.term))',
+    replace: 'if (request.term === 0)',
+    suites: ['test/node/lost-messages.test.ts'],
+  },
+  {
+    id: 'N236',
+    description: 'a lost read index request is repeated only after an election timeout',
+    file: 'src/node/requests/reads.ts',
+    find: 'this.#retryDelay.after(round.retries++)',
+    replace: 'electionTimeoutMs',
+    suites: ['test/node/lost-messages.test.ts'],
   },
   {
     id: 'N130',

@@ -48,6 +48,10 @@ export interface Limits {
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
+  /** The processes of peers whose requests a node records. Half of them may have their forwarded calls resent in one term. */
+  readonly maxCachedSenders: number
+  /** The responses that a node keeps for one such process, which needs many only while one of its requests is slow. */
+  readonly maxCachedResponses: number
   /** Beyond this number, the leader evicts the learners that have been silent for the longest time. */
   readonly maxDeadLearners: number
   /** The size of the writes in flight to one disk, above which no entries are accepted. */
@@ -87,6 +91,8 @@ export const defaultLimits: Limits = {
   backupFrameBytes: 256 * 1024,
   maxDeadLearners: 32,
   maxGreetedPeers: 1024,
+  maxCachedSenders: 8192,
+  maxCachedResponses: 16_384,
   maxUnwrittenBytes: 64 * MIB,
   maxUnappliedBytes: 64 * MIB,
 }

@@ -14,7 +14,7 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { settlesWithin } from '../util/async.ts'
 import type { MemberReport, RelayedReport, ReportResponse } from './member-report.ts'
-import type { RpcClient } from './rpc.ts'
+import type { RpcClient } from './rpc-client.ts'
 
 type Options = Config<'id' | 'role' | 'zone' | 'clock' | 'electionTimeoutMs' | 'maxMessageBytes'>
 

@@ -26,6 +26,11 @@ export type RequestTable<Request extends { readonly type: string }> = Readonly<
   >
 >
 
+/** Identifies a request. `oldest` is the lowest sequence number for which the process still awaits a response from the recipient. */
+export type RequestId = readonly [process: number, sequence: number, oldest: number]
+
+export const isRequestId = (value: unknown): boolean =>
+  Array.isArray(value) && value.length === 3 && value.every(isUint)
 export const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
 export const isConfAtIndex = (value: unknown): boolean =>
   isObject(value) &&
@@ -47,7 +52,7 @@ export function encodeRequest({
   incarnation,
   payloads,
 }: RequestEnvelope<object>): Uint8Array {
-  let size = 128
+  let size = 192
   for (const payload of payloads) size += payload.length + 4
   const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint, incarnation }))
   for (const payload of payloads) writer.bytes(payload)
@@ -61,9 +66,10 @@ export function decodeRequest<Request extends { readonly type: string }>(
 ): RequestEnvelope<Request> {
   const reader = new ByteReader(bytes, RangeError)
   const fields = (JSON.parse(reader.text()) ?? {}) as Fields
-  const { type, fingerprint, incarnation } = fields
+  const { type, id, fingerprint, incarnation } = fields
   if (typeof type !== 'string' || !Object.hasOwn(table, type)) throw new RangeError('unknown request type')
-  if (!table[type as Request['type']].request(fields)) throw new RangeError(`malformed ${type} request`)
+  if (!table[type as Request['type']].request(fields) || (id !== undefined && !isRequestId(id)))
+    throw new RangeError(`malformed ${type} request`)
   const payloads: Uint8Array[] = []
   while (!reader.isAtEnd) payloads.push(reader.bytes())
   return { request: fields as unknown as Request, fingerprint, incarnation, payloads }

@@ -11,7 +11,7 @@ import { Monitor } from '../cluster/monitor.ts'
 import { Peers } from '../cluster/peers.ts'
 import type { Reports } from '../cluster/reports.ts'
 import { Revocations } from '../cluster/revocations.ts'
-import { RpcClient } from '../cluster/rpc.ts'
+import { RpcClient } from '../cluster/rpc-client.ts'
 import type { Strangers } from '../cluster/strangers.ts'
 import { Candidacy } from '../formation/candidacy.ts'
 import { Timekeeper } from '../cluster/timekeeper.ts'
@@ -116,7 +116,7 @@ export function createParts(
   const revocations = new Revocations(config, { applier })
   const peers = new Peers(config, { lifecycle, core, revocations })
   const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
-  const rpc = new RpcClient(config, { tasks, identity, peers })
+  const rpc = new RpcClient(config, incarnation, { tasks, core, identity, peers })
   const { reports, strangers } = profile.createWatchers(config, {
     lifecycle,
     core,

@@ -2,7 +2,7 @@
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import { argumentError, describeValue } from '../../core/errors.ts'
-import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
+import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import {
   IncompleteChangeError,
   isRetryable,
@@ -96,10 +96,10 @@ export class Admin {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
           local: () => this.changeAsLeader(change, expected, context),
-          remote: (leader, timeoutMs) =>
+          remote: (leader, term, timeoutMs) =>
             rpc.request(
               leader,
-              { type: 'changeMembership', change, expectedConfIndex: expected, timeoutMs },
+              { type: 'changeMembership', term, change, expectedConfIndex: expected, timeoutMs },
               context.timeoutMs,
             ),
         })
@@ -132,8 +132,12 @@ export class Admin {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
       local: () => this.transferAsLeader(target, context),
-      remote: (leader, timeoutMs) =>
-        this.#parts.rpc.request(leader, { type: 'transferLeadership', target, timeoutMs }, context.timeoutMs),
+      remote: (leader, term, timeoutMs) =>
+        this.#parts.rpc.request(
+          leader,
+          { type: 'transferLeadership', term, target, timeoutMs },
+          context.timeoutMs,
+        ),
     })
   }
 
@@ -287,7 +291,7 @@ export class Admin {
       /** Whether it may be sent to a new leader while the old one has not responded. */
       readonly isIdempotent: boolean
       readonly local: () => Promise<T>
-      readonly remote: (leader: NodeId, timeoutMs: number) => Promise<T>
+      readonly remote: (leader: NodeId, term: Term, timeoutMs: number) => Promise<T>
     },
   ): Promise<T> {
     const { tasks, core } = this.#parts
@@ -298,7 +302,7 @@ export class Admin {
       // The leader times out first, so that its response still arrives. JSON cannot represent Infinity.
       const timeoutMs = Math.min(Math.max(1, 0.9 * (context.deadline - clock.now())), 1e9)
       let hasResponded = false
-      const response = operation.remote(leader, timeoutMs).finally(() => {
+      const response = operation.remote(leader, core.status().term, timeoutMs).finally(() => {
         hasResponded = true
         tasks.wake()
       })

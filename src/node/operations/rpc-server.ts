@@ -1,7 +1,7 @@
 /** Serves the requests of peers. */
 
 import { isMember } from '../../core/conf-state.ts'
-import type { NodeId } from '../../core/types.ts'
+import type { NodeId, Term } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import {
   decodeRequest,
@@ -9,7 +9,8 @@ import {
   encodeResponse,
   type RequestEnvelope,
 } from '../cluster/request-envelope.ts'
-import { nodeRequests, type RpcRequest, type RpcResponses } from '../cluster/rpc.ts'
+import { ResponseCache } from '../cluster/response-cache.ts'
+import { isUrgent, leaderTermOf, nodeRequests, type RpcRequest, type RpcResponses } from '../cluster/rpc.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
@@ -17,13 +18,14 @@ import type { Admin } from './admin.ts'
 import type { Autopilot } from './autopilot.ts'
 import { assertReachesJoiner } from './old-data.ts'
 
-type Options = Config<'id' | 'kind' | 'transport' | 'clock' | 'electionTimeoutMs'>
+type Options = Config<'id' | 'kind' | 'transport' | 'clock' | 'electionTimeoutMs' | 'limits'>
 type Parts = Pick<
   AllParts,
   | 'revocations'
   | 'strangers'
   | 'lifecycle'
   | 'tasks'
+  | 'core'
   | 'applier'
   | 'peers'
   | 'formation'
@@ -40,6 +42,7 @@ export class RpcServer {
   readonly #driver: Driver
   readonly #admin: Admin
   readonly #autopilot: Autopilot
+  readonly #cache: ResponseCache
 
   constructor(options: Options, parts: Parts, driver: Driver, admin: Admin, autopilot: Autopilot) {
     this.#options = options
@@ -47,20 +50,39 @@ export class RpcServer {
     this.#driver = driver
     this.#admin = admin
     this.#autopilot = autopilot
+    this.#cache = new ResponseCache(options)
   }
 
   /** Returns the response to a request. Never rejects. */
   async serve(peer: NodeId, bytes: Uint8Array, peerName?: string): Promise<Uint8Array> {
     try {
-      return encodeResponse(await this.#dispatch(peer, decodeRequest(bytes, nodeRequests), peerName))
+      const { request, ...envelope } = decodeRequest<RpcRequest>(bytes, nodeRequests)
+      const term = leaderTermOf(request)
+      const ledTerm = term !== undefined && this.#leads(peer, term) ? term : null
+      // A poll needs no authorization, since it concerns only the sender's own request, which may have removed the sender.
+      if (request.type === 'poll')
+        return encodeResponse(this.#cache.poll(peer, request.id, ledTerm, term === undefined))
+      const execute = (): Promise<Uint8Array> =>
+        this.#dispatch(peer, { request, ...envelope }, peerName)
+          .then(encodeResponse)
+          .catch(encodeErrorResponse)
+      // An urgent request is cheap to repeat, and its response may be large.
+      if (request.id === undefined || isUrgent(request)) return await execute()
+      return await this.#cache.serve(peer, request.id, ledTerm, execute)
     } catch (error) {
       return encodeErrorResponse(error)
     }
   }
 
+  #leads(peer: NodeId, term: Term): boolean {
+    const { core, applier } = this.#parts
+    const status = core.status()
+    return status.role === 'leader' && status.term === term && isMember(applier.membership.confState, peer)
+  }
+
   async #dispatch(
     peer: NodeId,
-    { request, fingerprint, incarnation, payloads }: RequestEnvelope<RpcRequest>,
+    { request, fingerprint, incarnation, payloads }: RequestEnvelope<Exclude<RpcRequest, { type: 'poll' }>>,
     peerName: string | undefined,
   ): Promise<RpcResponses[RpcRequest['type']]> {
     const { lifecycle, tasks, applier, peers, formation, filter, snapshots, succession, reports } =
@@ -106,6 +128,12 @@ export class RpcServer {
       )
     if (request.type === 'propose') return this.#driver.receiveProposals(peer, request, payloads)
     if (request.type === 'prepareToStop') return this.#parts.stopHooks.run(request.timeoutMs).then(() => null)
+    // The sender may have had a delayed request cancelled by the leader of its term, which this process would not know.
+    if (!this.#leads(peer, request.term))
+      throw new RefusedError(
+        'not-leader',
+        `Node ${peers.nameOf(this.#options.id)} is not the leader of term ${request.term}`,
+      )
     const context = tasks.context(request.timeoutMs)
     return request.type === 'transferLeadership'
       ? this.#admin.transferAsLeader(request.target, context)

@@ -21,7 +21,8 @@ import {
 } from '../api/errors.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
-import type { ProposeRequest, RpcClient, RpcResponses } from '../cluster/rpc.ts'
+import type { RpcClient } from '../cluster/rpc-client.ts'
+import type { ProposeRequest, RpcResponses } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config, WindowShare } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -609,7 +610,10 @@ export class Proposals {
   async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
     const { tasks, peers, rpc } = this.#parts
     const { leader, term, proposals } = submission
-    const timeoutMs = 4 * this.#options.electionTimeoutMs
+    const { clock, electionTimeoutMs } = this.#options
+    // Only the leader can tell whether it has appended a command, so it is asked for as long as a caller waits.
+    const deadline = proposals.reduce((latest, { context }) => Math.max(latest, context.deadline), 0)
+    const timeoutMs = Math.max(4 * electionTimeoutMs, deadline - clock.now())
     const priority = submission.priorityWork > 0 ? 'high' : undefined
     try {
       const response = await rpc.request(leader, { type: 'propose', term, priority }, timeoutMs, entries)

@@ -7,6 +7,7 @@ import type { Revision } from '../api/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
+import { RetryDelay } from '../runtime/retry-delay.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Ticker } from '../runtime/ticker.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../runtime/waiters.ts'
@@ -24,6 +25,8 @@ interface Round {
   readonly context: Uint8Array
   readonly requireQuorum: boolean
   readonly reads: Set<Read>
+  readonly startedAt: number
+  retries: number
   retryAt: number
 }
 
@@ -42,7 +45,15 @@ interface Read extends Waiter {
 const minRunningQueries = 32
 
 type Options = Config<
-  'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'electionTimeoutMs' | 'limits' | 'overload'
+  | 'id'
+  | 'clock'
+  | 'random'
+  | 'tickMs'
+  | 'timeoutMs'
+  | 'heartbeatIntervalMs'
+  | 'electionTimeoutMs'
+  | 'limits'
+  | 'overload'
 >
 
 interface Parts {
@@ -71,6 +82,7 @@ export class Reads {
   readonly #window: Window
   readonly #admission: Admission
   readonly #refusals: Refusals
+  readonly #retryDelay: RetryDelay
   readonly #counts = { barrier: 0, query: 0 }
   #limitError: RefusedError | null = null
   #nextRound = 1
@@ -83,6 +95,7 @@ export class Reads {
     this.#window = new Window(options, options.limits.maxBacklogMs / 2)
     this.#admission = new Admission(options)
     this.#refusals = new Refusals(options, parts.tasks)
+    this.#retryDelay = new RetryDelay(options)
     parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
     parts.lifecycle.onShutOut((cancellation) => this.#cancelAll(cancellation))
   }
@@ -113,15 +126,17 @@ export class Reads {
   }
 
   /**
-   * Requests a read index for new reads, and repeats the requests that are unanswered after an election timeout. A retry keeps
+   * Requests a read index for new reads, and repeats the requests that may have been lost. A retry keeps
    * its context, because the first response is valid for reads that began before the first request. Part of each pass.
    *
    * A read never joins a request that is in flight. The leader may have chosen that read index already, and a write that
    * completed between that moment and the start of the read would be missing from the result.
    */
   submit(raw: CoreRequests): void {
-    const { clock, random, electionTimeoutMs } = this.#options
-    if (this.#parts.core.leader === null || !this.needsLeader) return
+    const { id, clock, random, electionTimeoutMs } = this.#options
+    const { leader } = this.#parts.core
+    if (leader === null || !this.needsLeader) return
+    const now = clock.now()
     for (const kind of ['linearizable', 'lease'] as const) {
       const reads = this.#queued[kind]
       if (reads.size === 0) continue
@@ -136,14 +151,16 @@ export class Reads {
         context,
         requireQuorum: kind !== 'lease',
         reads,
+        startedAt: now,
+        retries: 0,
         retryAt: -Infinity,
       })
     }
-    const now = clock.now()
     for (const [key, round] of this.#rounds) {
       if (round.reads.size === 0) this.#rounds.delete(key)
       else if (round.retryAt <= now) {
-        round.retryAt = now + electionTimeoutMs
+        // On the leader, the next heartbeat repeats a lost one.
+        round.retryAt = now + (leader === id ? electionTimeoutMs : this.#retryDelay.after(round.retries++))
         raw.readIndex(round.context, round.requireQuorum)
       }
     }
@@ -154,6 +171,7 @@ export class Reads {
     const round = this.#rounds.get(key)
     if (round === undefined) return
     this.#rounds.delete(key)
+    this.#retryDelay.record(this.#options.clock.now() - round.startedAt)
     for (const read of round.reads) {
       read.index = index
       move(read, this.#groupFor(read.kind, index))

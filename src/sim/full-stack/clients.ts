@@ -34,6 +34,11 @@ interface Service {
   readonly leaders: readonly Target[]
 }
 
+/** A cluster of single nodes, or a group, with its clients. */
+export interface Cluster extends Pick<Service, 'running' | 'leaders'> {
+  readonly clients: Clients
+}
+
 /** The session of a client that numbers its own requests, and may send them to any node. */
 interface RemoteSession {
   readonly id: number

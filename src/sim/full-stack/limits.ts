@@ -34,6 +34,8 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   backupFrameBytes: [64, 500],
   maxDeadLearners: [2],
   maxGreetedPeers: [8],
+  maxCachedSenders: [4, 8],
+  maxCachedResponses: [4, 16],
   maxUnwrittenBytes: [2_000, 20_000],
   maxUnappliedBytes: [1, 2_000],
   linkWindowBytes: [500, 5_000],

@@ -3,18 +3,12 @@
  * for responses (open loop). The cluster must keep its leaders, stay responsive, and recover once the load ends.
  */
 
-import { type Clients, isCallFailure, type Target } from './clients.ts'
+import { type Cluster, isCallFailure, type Target } from './clients.ts'
 import type { Computer, Deployment } from './computer.ts'
 import type { LoadKind } from './config.ts'
 import { probe } from './observed-machine.ts'
+import { checkSingleLosses } from './single-loss.ts'
 import type { World } from './world.ts'
-
-/** A cluster of single nodes, or a group. */
-interface Cluster {
-  readonly clients: Clients
-  readonly running: readonly Target[]
-  readonly leaders: readonly Target[]
-}
 
 const loadMs = 4_000
 const commandBytes = 2_000
@@ -69,6 +63,7 @@ export class Load {
       `the terms of the leaders have changed from ${before} to ${leaders()}`,
     )
     world.cover(`recovered from load: ${kind}`)
+    await checkSingleLosses(this.#deployment, this.#clusters[0] as Cluster)
   }
 
   /** Offers ten times as many commands as `apply` can execute, to one node or to all. */

@@ -33,6 +33,8 @@ export const commonCoverage: readonly string[] = [
   'key evicted by count',
   'key evicted by size',
   'new id taken without a restart',
+  'recovered from a lost packet',
+  'recovered from a reset',
   'recovered from load: slowApply',
   'recovered from load: slowLink',
   'recovered from load: stalledDisk',

@@ -56,6 +56,8 @@ export class Wire {
   /** The names that any node has revoked. */
   readonly revoked: Set<string> = new Set()
   readonly throttles: Map<number, Throttle> = new Map()
+  /** Sees each packet as it departs, and returns false to lose it. */
+  intercept: ((from: number, to: number, type: PacketType) => boolean) | null = null
   dns: Dns | null = null
   /** Returns the addresses of `serviceName`. */
   service: () => readonly string[] = () => []
@@ -307,8 +309,9 @@ export class SimulatedTransport implements Transport {
   }
 
   #depart(from: number, packet: Packet): void {
-    const { network, filters } = this.#wire
+    const { network, filters, intercept } = this.#wire
     if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
+    else if (intercept?.(from, packet.to, packet.type) === false) packet.lost()
     else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))
       this.#world.after(this.#rng.exponential(1_000), () => network.send(packet, from))
     else network.send(packet, from)

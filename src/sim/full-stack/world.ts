@@ -44,6 +44,7 @@ export type Invariant =
   | 'BoundedResources'
   | 'Liveness'
   | 'Overload'
+  | 'SingleLoss'
   | 'UnexpectedError'
 
 /** The number of calls of the workload by outcome. */

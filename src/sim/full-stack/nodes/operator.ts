@@ -346,8 +346,8 @@ export class Operator {
         commit,
       },
       { type: 'propose', term },
-      { type: 'changeMembership', change: { remove: to }, expectedConfIndex: null, timeoutMs },
-      { type: 'transferLeadership', target: null, timeoutMs },
+      { type: 'changeMembership', term, change: { remove: to }, expectedConfIndex: null, timeoutMs },
+      { type: 'transferLeadership', term, target: null, timeoutMs },
       { type: 'snapshot', transfer: 1, term: term + 1, index: 9, offset: 0, last: null },
     ])
     this.#world.note(`${sender} with the id ${from} sends a forged ${forged.type} to node ${to}`)

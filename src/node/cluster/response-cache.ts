@@ -1,0 +1,109 @@
+/** The receiver's record of requests, which lets a sender recover from a lost message without a second execution. */
+
+import { decodeText } from '../../codec/bytes.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import { RefusedError } from '../api/errors.ts'
+import type { Config } from '../runtime/config.ts'
+import type { RequestId } from './request-envelope.ts'
+import type { RpcResponses } from './rpc.ts'
+
+/** The requests of one process of a peer. */
+interface Sender {
+  /** By sequence number: the response, the promise of a request in progress, or `null` for a cancelled request. */
+  readonly requests: Map<number, Uint8Array | Promise<Uint8Array> | null>
+  /** Requests with lower sequence numbers may have been forgotten, so they are neither executed nor cancelled. */
+  floor: number
+  /** The latest term for which the record was pinned. */
+  term: Term | null
+}
+
+/**
+ * A request that must not be executed twice is valid for one term. The leader of that term pins the sender's record until a later
+ * term, so it knows whether it has executed the request. No other process ever executes it, because a node that restarts must
+ * win a new term before it leads again. The cache therefore need not be durable.
+ */
+export class ResponseCache {
+  readonly #options: Config<'limits'>
+  readonly #senders = new Map<string, Sender>()
+  /** The number of records that are pinned for the latest term. */
+  #pinned = { term: 0, count: 0 }
+
+  constructor(options: Config<'limits'>) {
+    this.#options = options
+  }
+
+  /**
+   * Executes a request, unless it has been executed or cancelled.
+   * @param term - the term of the request, if this node is its leader and the peer is a member
+   * @param execute - must not reject
+   * @throws RefusedError if it has been cancelled
+   */
+  async serve(
+    peer: NodeId,
+    id: RequestId,
+    term: Term | null,
+    execute: () => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    const [, sequence] = id
+    const { requests, floor } = this.#senderOf(peer, id, term)
+    const known = requests.get(sequence)
+    if (known === null)
+      throw new RefusedError('unreachable', 'The request has arrived after its cancellation')
+    if (known !== undefined) return known
+    if (sequence < floor) throw new Error('The request has arrived too late')
+    const execution = execute()
+    requests.set(sequence, execution)
+    const response = await execution
+    // The response to a long request moves to the end, so that it is not the next to be evicted.
+    if (requests.delete(sequence)) requests.set(sequence, response)
+    return response
+  }
+
+  /**
+   * Returns the state of a request, and cancels it if it has not arrived. It may only be delayed, and would otherwise be
+   * executed in addition to the request that the peer sends in its place.
+   * @param term - as for {@link ResponseCache.serve}
+   */
+  poll(peer: NodeId, id: RequestId, term: Term | null, isIdempotent: boolean): RpcResponses['poll'] {
+    const [, sequence] = id
+    const sender = this.#senderOf(peer, id, term)
+    const request = sender.requests.get(sequence)
+    if (request instanceof Promise) return 'pending'
+    if (request === null) return 'cancelled'
+    if (request !== undefined) return { response: decodeText(request) }
+    const isComplete = term !== null && sender.term === term && sequence >= sender.floor
+    if (!isComplete && !isIdempotent) return 'unknown'
+    sender.requests.set(sequence, null)
+    return 'cancelled'
+  }
+
+  /** Returns the record of a process, after it has made room for one more request. */
+  #senderOf(peer: NodeId, [process, , oldest]: RequestId, term: Term | null): Sender {
+    const { maxCachedSenders, maxCachedResponses } = this.#options.limits
+    const key = `${peer} ${process}`
+    const sender = this.#senders.get(key) ?? this.#addSender(key)
+    if (term !== null && sender.term !== term) {
+      if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
+      if (++this.#pinned.count <= maxCachedSenders / 2) sender.term = term
+    }
+    const { requests } = sender
+    sender.floor = Math.max(sender.floor, oldest)
+    for (const [sequence, request] of requests) {
+      if (sequence >= oldest && requests.size <= maxCachedResponses) break
+      if (sequence >= oldest && request instanceof Promise) continue
+      requests.delete(sequence)
+      sender.floor = Math.max(sender.floor, sequence + 1)
+    }
+    return sender
+  }
+
+  #addSender(key: string): Sender {
+    for (const [other, { term }] of this.#senders) {
+      if (this.#senders.size < this.#options.limits.maxCachedSenders) break
+      if (term !== this.#pinned.term) this.#senders.delete(other)
+    }
+    const sender: Sender = { requests: new Map(), floor: 0, term: null }
+    this.#senders.set(key, sender)
+    return sender
+  }
+}

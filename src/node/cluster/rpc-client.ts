@@ -1,0 +1,240 @@
+/**
+ * Sends requests, and recovers from the loss of a request or its response (docs/internals/adr/0029-lost-requests.md).
+ *
+ * If the transport reports a failure or the response is late, the client polls the peer with a small request. The peer repeats
+ * its response, reports that it is still working, or cancels the request. Only a cancelled request is sent again.
+ */
+
+import { encodeText } from '../../codec/bytes.ts'
+import type { NodeId } from '../../core/types.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import { RetryDelay } from '../runtime/retry-delay.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import { unknownOutcomeError } from '../runtime/waiters.ts'
+import { detached } from '../util/async-context.ts'
+import { promiseTry } from '../util/async.ts'
+import type { Identity } from './identity.ts'
+import type { Peers } from './peers.ts'
+import { decodeResponse, encodeRequest, type RequestId } from './request-envelope.ts'
+import { isUrgent, leaderTermOf, nodeRequests, type RpcRequest, type RpcResponses } from './rpc.ts'
+
+type Options = Config<'transport' | 'clock' | 'heartbeatIntervalMs' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly tasks: Pick<Tasks, 'timeout'>
+  readonly core: Pick<CoreHandle, 'leaderTerm'>
+  readonly identity: Pick<Identity, 'fingerprint' | 'incarnation'>
+  readonly peers: Pick<Peers, 'nameOf'>
+}
+
+interface Call {
+  readonly peer: NodeId
+  readonly request: RpcRequest
+  readonly payloads: readonly Uint8Array[]
+  readonly timeoutMs: number
+  deadline: number
+}
+
+/** One call of `Transport.request`. */
+interface Exchange {
+  readonly controller: AbortController
+  readonly size: number
+  /** Resolves with the response or the failure. */
+  readonly settled: Promise<Uint8Array | Error>
+}
+
+/** Ends one wait for a response. */
+const stillWaiting = new Error('The request has no response yet')
+/** The bandwidth that `Transport.isInTransit` requires of a transport without that method. */
+const minBytesPerTimeout = 256 * 1024
+/** A transport refuses requests for a moment while it reconnects. */
+const maxRetriesWhileUnreachable = 2
+
+export class RpcClient {
+  readonly #options: Options
+  readonly #process: number
+  readonly #parts: Parts
+  readonly #delay: RetryDelay
+  /** The recipient of each pending request, in the order of their sequence numbers. */
+  readonly #pending = new Map<number, NodeId>()
+  #sequence = 0
+
+  /** @param process - a random number for each start of the node */
+  constructor(options: Options, process: number, parts: Parts) {
+    this.#options = options
+    this.#process = process
+    this.#parts = parts
+    this.#delay = new RetryDelay(options)
+  }
+
+  /**
+   * Sends a request and resolves with the value of the response.
+   * @param timeoutMs - for a request with payloads, it starts when the request has arrived, which on a slow link may take minutes
+   * @throws RefusedError if the peer refused the request, or has certainly not executed it
+   * @throws IncompleteChangeError if the peer carried out part of a membership change
+   * @throws OutcomeUnknownError for any other failure
+   */
+  async request<Request extends RpcRequest>(
+    peer: NodeId,
+    request: Request,
+    timeoutMs: number,
+    payloads: readonly Uint8Array[] = [],
+  ): Promise<RpcResponses[Request['type']]> {
+    const { clock, heartbeatIntervalMs } = this.#options
+    const call: Call = { peer, request, payloads, timeoutMs, deadline: clock.now() + timeoutMs }
+    // The caller repeats a request to a leader by itself, because it knows the current leader and which calls are still waiting.
+    const isForLeader = leaderTermOf(request) !== undefined
+    let retries = isForLeader || isUrgent(request) ? 0 : maxRetriesWhileUnreachable
+    for (let resends = 0; ; resends++) {
+      const outcome = await this.#attempt(call, resends)
+      if (outcome === 'cancelled' && isForLeader)
+        throw new RefusedError(
+          'unreachable',
+          `The request to node ${this.#parts.peers.nameOf(peer)} was lost`,
+        )
+      if (outcome === 'cancelled') continue
+      if (!(outcome instanceof RefusedError))
+        return this.#decode<Request['type']>(peer, request.type, outcome)
+      if (retries-- === 0) throw outcome
+      await this.#wait(call, [], heartbeatIntervalMs)
+    }
+  }
+
+  /** Sends a request once, and polls until its outcome is known. Returns a refusal if the transport has not delivered it. */
+  async #attempt(call: Call, resends: number): Promise<Uint8Array | RefusedError | 'cancelled'> {
+    const { transport, clock, electionTimeoutMs } = this.#options
+    const { peer, request, payloads, timeoutMs } = call
+    const term = leaderTermOf(request)
+    const id = this.#nextId(peer)
+    const sentAt = clock.now()
+    /** The exchanges in progress. */
+    let original: Exchange | null = this.#send(call, { ...request, id }, payloads)
+    let poll: Exchange | null = null
+    // A poll that overtook a large request would cancel it, and its data would be sent twice.
+    const arrivedAt = sentAt + 2 ** resends * electionTimeoutMs * (original.size / minBytesPerTimeout)
+    let failure: Error | null = null
+    let unansweredSince = Infinity
+    let hasPolled = false
+    try {
+      for (let waits = resends; ;) {
+        const waitMs = this.#delay.after(waits++)
+        const [exchange, result] = await this.#wait(call, [original, poll], waitMs)
+        const now = clock.now()
+        if (exchange === null) {
+          const signal = (poll ?? original)?.controller.signal
+          const isInTransit = signal !== undefined && transport.isInTransit?.(peer, signal) === true
+          if (isInTransit && !hasPolled && payloads.length > 0)
+            call.deadline = now + this.#delay.after(waits) + timeoutMs
+          if (now >= call.deadline) throw this.#unknown(peer, `timed out after ${Math.round(timeoutMs)} ms`)
+          if (isInTransit || (original !== null && now < arrivedAt)) continue
+          // A leader is polled for as long as it leads, because the caller has nobody else to ask.
+          const isGone = term === undefined ? failure !== null : this.#parts.core.leaderTerm > term
+          if (isGone && now - unansweredSince >= electionTimeoutMs)
+            throw failure ?? this.#unknown(peer, 'the node does not respond, and is no longer the leader')
+        } else if (exchange === original) {
+          original = null
+          if (!(result instanceof Error) && request.type === 'propose') this.#delay.record(now - sentAt)
+          if (!(result instanceof Error) || result instanceof RefusedError) return result
+          waits = 0
+        } else {
+          poll = null
+          const state = this.#decodePoll(peer, result)
+          if (state === 'cancelled') return state
+          if (state === 'unknown') throw this.#unknown(peer, 'the node no longer has a record of it')
+          if (state === 'pending') unansweredSince = Infinity
+          else if (!(state instanceof Error)) return encodeText(state.response)
+          failure = state === 'pending' ? null : state
+          waits = 0
+          continue
+        }
+        poll?.controller.abort()
+        poll = this.#send(call, { type: 'poll', id, term })
+        hasPolled = true
+        unansweredSince = Math.min(unansweredSince, now)
+      }
+    } finally {
+      this.#pending.delete(id[1])
+      original?.controller.abort()
+      poll?.controller.abort()
+    }
+  }
+
+  #nextId(peer: NodeId): RequestId {
+    let oldest = ++this.#sequence
+    this.#pending.set(oldest, peer)
+    for (const [sequence, recipient] of this.#pending) {
+      oldest = sequence
+      if (recipient === peer) break
+    }
+    return [this.#process, this.#sequence, oldest]
+  }
+
+  /** A poll has the urgency of its request, so that it follows the request on the same connection. */
+  #send(call: Call, request: RpcRequest, payloads: readonly Uint8Array[] = []): Exchange {
+    const { peer } = call
+    const { identity, peers } = this.#parts
+    const { fingerprint, incarnation } = identity
+    const bytes = encodeRequest({ request, fingerprint, incarnation: incarnation?.token, payloads })
+    const controller = new AbortController()
+    const send = () =>
+      this.#options.transport.request?.(
+        peer,
+        bytes,
+        controller.signal,
+        isUrgent(call.request),
+      ) as Promise<Uint8Array>
+    // A connection that this request opens outlives the caller.
+    const settled = promiseTry(() => detached(send)).catch((error: unknown) => {
+      const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
+      const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
+      return mayHaveArrived === false
+        ? new RefusedError('unreachable', problem, null, error)
+        : new OutcomeUnknownError(problem, error)
+    })
+    return { controller, size: bytes.length, settled }
+  }
+
+  /** Returns the first exchange that settles within `ms` and before the deadline, with its result. Throws if this node stops. */
+  #wait(
+    { peer, deadline }: Call,
+    exchanges: readonly (Exchange | null)[],
+    ms: number,
+  ): Promise<readonly [Exchange, Uint8Array | Error] | readonly [null, null]> {
+    const { tasks, peers } = this.#parts
+    const first = new Promise<readonly [Exchange, Uint8Array | Error]>((resolve) => {
+      for (const exchange of exchanges) void exchange?.settled.then((result) => resolve([exchange, result]))
+    })
+    return tasks
+      .timeout(first, Math.min(ms, deadline - this.#options.clock.now()), (cancellation) =>
+        cancellation.reason === 'timeout'
+          ? stillWaiting
+          : unknownOutcomeError(`The request was sent to node ${peers.nameOf(peer)}`, cancellation),
+      )
+      .catch((error: unknown) => {
+        if (error !== stillWaiting) throw error
+        return [null, null]
+      })
+  }
+
+  #decode<Type extends RpcRequest['type']>(peer: NodeId, type: Type, bytes: Uint8Array): RpcResponses[Type] {
+    const name = this.#parts.peers.nameOf(peer)
+    return decodeResponse(bytes, name, nodeRequests[type].response) as RpcResponses[Type]
+  }
+
+  /** The refusal of a poll says nothing about the request, so any failure becomes an unknown outcome. */
+  #decodePoll(peer: NodeId, result: Uint8Array | Error): RpcResponses['poll'] | OutcomeUnknownError {
+    try {
+      if (result instanceof Error) throw result
+      return this.#decode(peer, 'poll', result)
+    } catch (error) {
+      return new OutcomeUnknownError(withoutFix(error), error)
+    }
+  }
+
+  #unknown(peer: NodeId, message: string): Error {
+    const what = `The request was sent to node ${this.#parts.peers.nameOf(peer)}`
+    return unknownOutcomeError(what, { reason: 'timeout', message })
+  }
+}

@@ -1,0 +1,68 @@
+import { describe, expect, test } from 'vitest'
+import { outcomeOf } from '../node/helpers.ts'
+import type { TestNode } from '../support/driver-cluster.ts'
+import { HostCluster } from '../support/host-cluster.ts'
+
+/** Loses the batch, request or response at `position` among those from now on. Returns a description once it is lost. */
+function loseOne(cluster: HostCluster, position: number, isReported: boolean): () => string | null {
+  let [count, lost] = [0, null as string | null]
+  const lose = (): Promise<never> =>
+    isReported ? Promise.reject(new Error('connection reset')) : new Promise(() => {})
+  for (const [name, { transport }] of cluster.machines) {
+    const passes = (what: string, bytes: Uint8Array): boolean => {
+      if (count++ !== position) return true
+      lost = `${what} ${position} of ${name}: ${/"type":"(\w+)"/.exec(Buffer.from(bytes).toString())?.[1]}`
+      return false
+    }
+    const [request, notify] = [transport.request.bind(transport), transport.notify.bind(transport)]
+    transport.notify = (to, bytes) => void (passes('notification', bytes) && notify(to, bytes))
+    transport.request = async (to, bytes, signal) => {
+      if (!passes('request', bytes)) return lose()
+      const response = await request(to, bytes, signal)
+      return passes('response to request', bytes) ? response : lose()
+    }
+  }
+  return () => lost
+}
+
+const calls: Record<string, (follower: TestNode) => Promise<unknown>> = {
+  'a proposal': (follower) => follower.propose('a'),
+  'a read': (follower) => follower.read(null),
+}
+
+describe.each([
+  ['silent', 3],
+  ['reported', 3],
+  ['silent', 2],
+  ['reported', 2],
+])('a %s loss between %i running hosts', (kind, running) => {
+  test.each(Object.entries(calls))(
+    'delays %s in a quiesced group by at most four heartbeat intervals',
+    async (name, call) => {
+      const delays: { lost: string | null; ms: number }[] = []
+      const run = async (cluster: HostCluster): Promise<void> => {
+        await cluster.bootstrap(['g'])
+        const leader = cluster.leader('g')
+        const [follower, spare] = cluster.replicas('g').filter((node) => node !== leader)
+        if (running === 2) {
+          const host = cluster.hosts.find((one) => one.replicas().some(({ node }) => node === spare))
+          cluster.crash(host!.name)
+          await cluster.sleep(4000)
+        }
+        const lost = loseOne(cluster, delays.length, kind === 'reported')
+        const startedAt = cluster.time.now
+        expect([await outcomeOf(call(follower!)), lost()]).toEqual(['ok', lost()])
+        delays.push({ lost: lost(), ms: cluster.time.now - startedAt })
+        await cluster.sleep(500)
+        expect(await follower!.read(null)).toEqual(name === 'a read' ? [] : ['a'])
+      }
+      // The last run loses nothing.
+      while (delays.at(-1)?.lost !== null) {
+        const cluster = new HostCluster()
+        await cluster.time.settle(run(cluster), 600_000)
+      }
+      expect(delays.length).toBeGreaterThan(4)
+      expect(delays.filter(({ ms }) => ms > delays.at(-1)!.ms + 400)).toEqual([])
+    },
+  )
+})
