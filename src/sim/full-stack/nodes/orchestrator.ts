@@ -32,8 +32,10 @@ export class Orchestrator {
   #failedZone: string | undefined
   #pendingActions = 0
   #isRollingOut = false
-  /** The recipe for persistent disks never scales below the voters that the service may have had. */
+  /** The voters that the service may have had. With persistent disks, their number is lowered before a scale-in below it. */
   #minReplicas = 0
+  /** Whether the operator is lowering the number of voters. No other action begins meanwhile. */
+  #isLoweringVoters = false
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
   /** Whether the recipe's assumptions have held, so that the quorum must survive. */
@@ -138,7 +140,7 @@ export class Orchestrator {
   }
 
   #begin(action: (rng: Rng) => void | Promise<void>, rng: Rng): void {
-    if (this.#deployment.all.length >= maxComputers) return
+    if (this.#deployment.all.length >= maxComputers || this.#isLoweringVoters) return
     this.#pendingActions++
     this.#world.spawn(Promise.resolve(action(rng)).then(() => this.#pendingActions--))
   }
@@ -149,13 +151,15 @@ export class Orchestrator {
     return holds || this.#world.faults.isActive
   }
 
-  #scale(rng: Rng): void {
+  async #scale(rng: Rng): Promise<void> {
     const { isPersistent } = this.#settings
     const { length } = this.#replicas
     // Twenty replicas under the load of the fault phase would take too long to simulate.
     const isLarge = !this.#world.faults.isActive && rng.below(30) === 0
+    // The later checks must know the number of voters, which a call with an unknown outcome would leave open.
+    const canLowerVoters = !this.#world.faults.isActive && this.#pendingActions === 1 && this.#isReady
     const counts = [length - 1, length + 1, 1, 3, 3, 5, 7]
-      .map((wanted) => Math.max(wanted, isPersistent ? this.#minReplicas : 1))
+      .map((wanted) => Math.max(wanted, isPersistent && !canLowerVoters ? this.#minReplicas : 1))
       .filter((wanted) => wanted !== length)
     const count = isLarge && length < 20 ? 20 : rng.pick(counts)
     const excess = length - count
@@ -167,10 +171,24 @@ export class Orchestrator {
     this.#world.note(`the orchestrator scales from ${length} to ${count} replicas`)
     if (excess < 0) return this.#add(-excess)
     this.#change = 'scale-in'
+    if (isPersistent && count < this.#minReplicas && !(await this.#lowerVoters(count, rng))) return
     const removed = this.#replicas.splice(first, excess)
     if (isPersistent) this.#retained.unshift(...removed)
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
+  }
+
+  /** Takes the first step of the procedure for scaling down, and returns whether it has succeeded. */
+  async #lowerVoters(count: number, rng: Rng): Promise<boolean> {
+    const process = rng.pick(this.#replicas).running as RunningProcess
+    this.#world.note(`the operator lowers the number of voters to ${count}`)
+    this.#world.cover('voters lowered before a scale-in')
+    this.#isLoweringVoters = true
+    const isLowered = await this.#operator.attempt(this.#operator.voters.setCount(process, count))
+    this.#isLoweringVoters = false
+    if (isLowered) this.#minReplicas = count
+    else this.#isGuaranteed = false
+    return isLowered
   }
 
   /** Replaces the replicas in turn, and goes on whenever all are ready. */

@@ -13,6 +13,7 @@ export class VoterChecks {
   /** The cluster that works after the faults, once that is known. */
   working: History | null = null
   readonly #leavers = new Set<NodeComputer | undefined>()
+  #hasSetCount = false
 
   constructor(deployment: NodeDeployment) {
     this.#deployment = deployment
@@ -24,9 +25,18 @@ export class VoterChecks {
     const { node, voters, faults } = this.#world.config
     const { leaders, running, hasOperatorMistake } = this.#deployment
     const atBootstrap = node.voterCount ?? Math.max(3, faults.dnsChange > 0 ? 0 : voters)
-    if (faults.membership === 0 && !hasOperatorMistake) return atBootstrap
+    if (faults.membership === 0 && !hasOperatorMistake && !this.#hasSetCount) return atBootstrap
     const member = [...leaders, ...running].find(({ history }) => history === (this.working ?? history))
     return member?.node.clusterStatus().voterCount ?? atBootstrap
+  }
+
+  /** Declares the number of voters. It does not wait for the votes to move. */
+  async setCount(process: RunningProcess, voterCount: number): Promise<void> {
+    const timeoutMs = 10 * this.#world.config.node.electionTimeoutMs
+    this.#hasSetCount = true
+    await process.call('changeMembership()', timeoutMs, () =>
+      process.node.changeMembership({ voterCount }, { timeoutMs }),
+    )
   }
 
   /** Calls `leave()`, and checks that the cluster no longer needs the node if that resolves. */
@@ -146,7 +156,7 @@ export class VoterChecks {
   /** Checks that the number of voters has moved away from the declared one only because a voter left or lost its storage. */
   checkCounts(): void {
     const { node, faults } = this.#world.config
-    if (faults.membership > 0) return
+    if (faults.membership > 0 || this.#hasSetCount) return
     for (const history of this.#deployment.histories) {
       const count = node.autopilot === false ? Infinity : history.cluster.voterCount
       let before: ConfState | null = null
