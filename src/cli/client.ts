@@ -189,6 +189,16 @@ export class Client {
     return { views: [best, ...others], failures }
   }
 
+  /** Asks a member until its view satisfies a condition or the timeout has passed, and returns its last view. */
+  async waitFor(endpoint: string, condition: (view: MemberView) => boolean): Promise<MemberView> {
+    const deadline = performance.now() + (this.#timeoutMs ?? confirmTimeoutMs)
+    for (;;) {
+      const view = await this.call(endpoint, { type: 'status' })
+      if (condition(view) || performance.now() >= deadline) return view
+      await sleep(100, null, { signal: this.#signal })
+    }
+  }
+
   /**
    * Like {@link Client.survey}, but waits to learn the state of the members that do not respond to this command.
    *

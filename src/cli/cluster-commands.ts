@@ -2,6 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { isVoterCount } from '../node/api/members.ts'
+import type { MemberView } from '../server/admin-protocol.ts'
 import { saveBackup } from './backup-file.ts'
 import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
@@ -129,7 +130,7 @@ export const clusterCommands: Commands = {
       const [name] = invocation.args
       const { client, views } = await connect(invocation)
       const { role } = findMember(views[0], name)
-      const voters = views[0].members.filter((member) => member.role === 'voter').length - 1
+      const voters = votersOf(views[0]).length - 1
       const effect =
         role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
       await invocation.terminal.confirm(
@@ -166,17 +167,24 @@ export const clusterCommands: Commands = {
     options: connectionOptions,
     summary: 'Set the number of voters',
     details:
-      'Three voters tolerate one failure, and five tolerate two. The leader then promotes or demotes members. Any further members are learners.',
+      'Three voters tolerate one failure, and five tolerate two. The leader then promotes or demotes members. Any further members are learners. The command waits for the demotions, and exits with 1 if they are not complete in time.',
     example: 'voters 5',
     async run(invocation) {
       const count = Number(invocation.args[0])
       if (!isVoterCount(count))
         throw usageError(`COUNT must be a positive integer, got ${invocation.args[0]}`)
       const { client, views } = await connect(invocation)
-      await client.call(views[0].endpoint, { type: 'setVoterCount', count })
+      const [{ endpoint }] = views
+      await client.call(endpoint, { type: 'setVoterCount', count })
+      const voters = votersOf(await client.waitFor(endpoint, (view) => votersOf(view).length <= count))
+      const sentences = [`The number of voters is set to ${count}. The voters are now: ${voters.join(', ')}.`]
+      if (voters.length < count) sentences.push('The leader promotes more when enough learners are ready.')
+      if (voters.length > count)
+        sentences.push('The leader has not demoted the rest yet, so do not stop any. See `quorate status`.')
       return {
-        json: { voterCount: count },
-        lines: [`The cluster keeps ${plural(count, 'voter')} from now on.`],
+        json: { voterCount: count, voters },
+        lines: wrap(sentences.join(' ')),
+        isFailure: voters.length > count,
       }
     },
   },
@@ -248,6 +256,10 @@ export const clusterCommands: Commands = {
       return { json: { version }, lines: [`Version ${version} is in effect.`] }
     },
   },
+}
+
+function votersOf({ members }: MemberView): string[] {
+  return members.filter(({ role }) => role === 'voter').map(({ name }) => name)
 }
 
 async function status(client: Client): Promise<Outcome> {

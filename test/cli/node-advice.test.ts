@@ -139,6 +139,17 @@ describe('a member that is not ready', () => {
   })
 })
 
+test('`voters` returns once the excess voters have been demoted', async () => {
+  const cluster = new Deployment('node')
+  const machines = await cluster.bootstrap('a', 'b', 'c')
+  const out = await cluster.run('voters 1')
+  const name = /The voters are now: (\w)\./.exec(out)?.[1] ?? expect.unreachable(out)
+  const voter = machines.find(({ instance }) => instance.name === name)!
+  await Promise.all(machines.filter((machine) => machine !== voter).map((machine) => machine.stop()))
+  await voter.instance.propose(1)
+  expect(await cluster.run('voters 3')).toContain('The leader promotes more when enough learners are ready')
+})
+
 test('a voter that is gone for good is replaced', async () => {
   const cluster = new Deployment('node')
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')

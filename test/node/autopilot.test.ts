@@ -246,6 +246,25 @@ describe('stop', () => {
         },
       )
 
+  for (const [size, kept] of [
+    [3, [1]],
+    [3, [3]],
+    [5, [1, 2, 3]],
+    [5, [3, 4, 5]],
+  ] as const)
+    clusterTest(
+      `${kept.join(', ')} of ${size} vote if the rest stop as the count is lowered`,
+      async (cluster) => {
+        const leader = await bootstrap(cluster, size, { autopilot, voterCount: size })
+        await expectAfter(cluster, 1000, `${cluster.ids.join('')}|`)
+        const stopping = cluster.ids.filter((host) => !kept.some((one) => one === host))
+        await leader.changeMembership({ voterCount: kept.length })
+        await Promise.all(stopping.map((host) => cluster.node(host).stop()))
+        await cluster.node(kept[0]).propose('b')
+        await expectAfter(cluster, 500, `${kept.join('')}|${stopping.join('')}`, kept[0])
+      },
+    )
+
   clusterTest('a cluster that is stopped as a whole does not wait, and starts again', async (cluster) => {
     await bootstrap(cluster, 5)
     const start = cluster.host(1).clock.now()

@@ -234,7 +234,8 @@ export class Admin {
       await this.#runSteps(steps, context)
       const result = { confState: applier.membership.confState, index: applier.index }
       // This includes a change without steps, which may be the retry of one whose outcome was unknown.
-      if (['remove', 'replace', 'revoke', 'reassign', 'evict'].some((kind) => kind in change))
+      // A voter that does not know a lower `voterCount` would stop without handing over its vote.
+      if (['remove', 'replace', 'revoke', 'reassign', 'evict', 'voterCount'].some((kind) => kind in change))
         await this.#awaitVoters(result, context)
       return result
     } finally {

@@ -12,11 +12,14 @@ import { awaitClearance, type MemberParts } from './clearance.ts'
  *
  * Votes move when voters are restarted, so any member may hold one. Suppose that two of the three votes are with the members
  * that an autoscaler stops. The three members that remain would have no quorum, although two of them are idle learners.
+ * Likewise, two of three voters must not stop before the leader has carried out a `voterCount` of one.
  */
 export async function handOverVote(parts: MemberParts, timeoutMs: number): Promise<void> {
   const { config, tasks, applier, reports } = parts
-  const { learners, votersOutgoing } = applier.membership.confState
-  if (config.autopilot === null || learners.length + votersOutgoing.length === 0 || timeoutMs === 0) return
+  const { confState, voterCount } = applier.membership
+  const { learners, votersOutgoing } = confState
+  const canVotesMove = learners.length + votersOutgoing.length > 0 || confState.voters.length > voterCount
+  if (config.autopilot === null || !canVotesMove || timeoutMs === 0) return
   // The leader promotes no member that is still catching up.
   if (learners.includes(config.id) && !parts.lifecycle.hasCaughtUp && !parts.lifecycle.isAwaitingVote) return
   const context = tasks.context(5 * Math.min(timeoutMs, config.electionTimeoutMs))
