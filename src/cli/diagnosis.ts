@@ -89,6 +89,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       ? member
       : { ...self, role: member.role, health: view.health }
   })
+  const evacuated = own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name)
   const conflicts = otherClusters(views)
   const findings = [
     ...conflicts,
@@ -99,7 +100,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     })),
     ...(best.leader === null
       ? withoutLeader(best, members)
-      : members.flatMap((member) => ofMember(best, member))),
+      : members.flatMap((member) => ofMember(best, member, evacuated.includes(member.name)))),
     ...ofGroups(own),
     ...ofVersions(best),
   ]
@@ -200,6 +201,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
 function ofMember(
   best: Reached,
   { name, role, health, silenceMs, clockOffsetMs, isLeaving }: MemberStatus,
+  isEvacuated: boolean,
 ): Finding[] {
   if (health === null) {
     const replace =
@@ -221,7 +223,12 @@ function ofMember(
     const { problem, nextStep } = healthFindings[health]
     findings.push({ problem: `${name} ${problem}.`, nextStep })
   }
-  if (isLeaving) {
+  if (isEvacuated)
+    findings.push({
+      problem: `${name} has been evacuated, and is given no replicas.`,
+      nextStep: `Stop it for good, or run \`quorate undrain ${name}\`.`,
+    })
+  else if (isLeaving) {
     const isLast = best.members.every((other) => other.role === 'learner' || other.isLeaving)
     findings.push(
       isLast && role === 'voter'

@@ -15,32 +15,63 @@ const surveyTimeouts = 2
 
 /** Takes this host out of the cluster, after which the caller must stop it. See `RaftHost.leave`. */
 export async function leaveCluster(parts: HostParts, context: RequestContext): Promise<void> {
+  await vacate(parts, context, () =>
+    parts.member.leave(context).then(
+      () => true,
+      (error: unknown) => {
+        if (error instanceof RefusedError && error.reason === 'host-in-use') return false
+        throw error
+      },
+    ),
+  )
+}
+
+/**
+ * Waits until this host has neither replicas nor a vote. See `RaftHost.evacuate`.
+ * @returns a function that withdraws the announcement that the host is leaving
+ */
+export function evacuate(parts: HostParts, context: RequestContext): Promise<() => void> {
+  const { catalog, member } = parts
+  return vacate(parts, context, async () => {
+    await member.giveUpVote(context)
+    return !catalog.load.has(member.config.name as string)
+  })
+}
+
+/**
+ * Announces that this host is leaving, waits until it has no replicas, and calls `finish`.
+ * @param finish - resolves with false if a replica has been placed on this host in the meantime
+ * @returns a function that withdraws the announcement. A failure withdraws it too
+ */
+async function vacate(
+  parts: HostParts,
+  context: RequestContext,
+  finish: () => Promise<boolean>,
+): Promise<() => void> {
   const { member, replicas } = parts
-  const withdraw = member.lifecycle.announceLeave()
+  const endAnnouncement = member.lifecycle.announceLeave()
+  const withdraw = (): void => {
+    endAnnouncement()
+    member.reports.refresh()
+  }
   member.reports.refresh()
   try {
-    for (;;) {
-      await evacuate(parts, context)
+    do {
+      await awaitMoves(parts, context)
       const deletions = Array.from(replicas.all.keys(), (name) => replicas.synchronize(name))
       await member.tasks.race(Promise.all(deletions), context, (cancellation) =>
         unknownOutcomeError('The replicas have moved, and are being deleted', cancellation),
       )
-      try {
-        return await member.leave(context)
-      } catch (error) {
-        // A replica has been placed on this host in the meantime.
-        if (!(error instanceof RefusedError && error.reason === 'host-in-use')) throw error
-      }
-    }
+    } while (!(await finish()))
+    return withdraw
   } catch (error) {
     withdraw()
-    member.reports.refresh()
     throw error
   }
 }
 
 /** Resolves once the current catalog lists no replica on this host. */
-async function evacuate(parts: HostParts, context: RequestContext): Promise<void> {
+async function awaitMoves(parts: HostParts, context: RequestContext): Promise<void> {
   const { catalog, member, replicas, balancer } = parts
   const { clock, electionTimeoutMs } = member.config
   const isEmpty = (): boolean => !catalog.load.has(member.config.name as string)

@@ -27,7 +27,7 @@ import {
 import type { DegradedGroup } from './host-health.ts'
 import { HostLifecycle } from './host-lifecycle.ts'
 import { type HostMetrics, metricsOf } from './host-metrics.ts'
-import { leaveCluster } from './leave.ts'
+import { evacuate, leaveCluster } from './leave.ts'
 import type { AnyHostOptions, RaftHostOptions } from './options.ts'
 import { type HostParts, startParts } from './parts.ts'
 
@@ -71,6 +71,7 @@ const defaultBalanceTimeoutMs = 60_000
 export class RaftHost<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
   readonly #parts: HostParts
   readonly #lifecycle: HostLifecycle
+  #endEvacuation: (() => void) | null = null
 
   private constructor(parts: HostParts, lifecycle: HostLifecycle) {
     this.#parts = parts
@@ -232,9 +233,32 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     return this.#parts.balancer.drain(context)
   }
 
-  /** Undoes {@link RaftHost.drain}, unless the host is stopping. {@link RaftHost.balanceLeaders} then gives it leaderships. */
+  /**
+   * Moves this host's replicas and its vote to hosts that stay, like {@link RaftHost.leave}, with the same timeout and errors.
+   * The host keeps running, so a supervisor does not restart it, and is given no replicas until a restart or `undrain`. Once the
+   * call resolves, the host may be stopped for good. The others then evict it.
+   */
+  async evacuate(options: CallOptions = {}): Promise<void> {
+    const context = this.#parts.member.beginRequest(options, callOptionNames, defaultMoveTimeoutMs)
+    const withdraw = await evacuate(this.#parts, context)
+    this.#endEvacuation?.()
+    this.#endEvacuation = withdraw
+  }
+
+  /** Whether {@link RaftHost.evacuate} has resolved, and has not been undone. */
+  get isEvacuated(): boolean {
+    return this.#endEvacuation !== null
+  }
+
+  /**
+   * Undoes {@link RaftHost.drain} and a completed {@link RaftHost.evacuate}, unless the host is stopping.
+   * {@link RaftHost.balanceLeaders} then gives it leaderships.
+   */
   undrain(): void {
-    if (!this.#lifecycle.isStopping) this.#parts.replicas.isDraining = false
+    if (this.#lifecycle.isStopping) return
+    this.#parts.replicas.isDraining = false
+    this.#endEvacuation?.()
+    this.#endEvacuation = null
   }
 
   /**

@@ -19,7 +19,7 @@ import { replicaProfile } from './driver/profiles.ts'
 import type { Admin } from './operations/admin.ts'
 import { beginRequest, callOptionNames, requestContext } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
-import { handOverVote, leaveCluster } from './operations/leave.ts'
+import { giveUpVote, handOverVote, leaveCluster } from './operations/leave.ts'
 import { type Embedding, type StartedNode, startMember, startNode } from './operations/start.ts'
 import { RaftNode } from './raft-node.ts'
 import type { Reads } from './requests/reads.ts'
@@ -106,6 +106,8 @@ export interface CatalogNode extends EmbeddedNode {
   shutOut(evidence: string): Promise<void>
   /** Takes this host out of the membership, after which the caller must stop the node. */
   leave(context: RequestContext): Promise<void>
+  /** Waits until this host, which has announced that it is leaving, no longer votes in the catalog. */
+  giveUpVote(context: RequestContext): Promise<void>
   /** Announces that this host is about to stop, and waits if the quorum of the catalog needs its vote. */
   handOverVote(timeoutMs: number): Promise<void>
   stop(timeoutMs: number, writeTimeoutMs: number): Promise<void>
@@ -269,6 +271,7 @@ export async function startCatalogNode(
     },
     shutOut: (evidence) => node.incarnations.shutOut(evidence),
     leave: (context) => leaveCluster(node, context),
+    giveUpVote: (context) => giveUpVote(node, context),
     handOverVote(timeoutMs) {
       lifecycle.announceStop()
       return handOverVote(node, timeoutMs)

@@ -16,6 +16,7 @@ export interface MemberView extends ClusterStatus {
   readonly groups: {
     readonly count: number
     readonly isDraining: boolean
+    readonly isEvacuated: boolean
     readonly degraded: readonly DegradedGroup[]
   } | null
 }
@@ -37,6 +38,7 @@ export interface AdminRequests {
   restoreGroup: { args: { group: string }; result: GroupInfo }
   deleteGroup: { args: { group: string }; result: null }
   drain: { args: object; result: readonly string[] }
+  evacuate: { args: object; result: null }
   undrain: { args: object; result: null }
   balance: { args: object; result: Readonly<Record<string, number>> }
 }

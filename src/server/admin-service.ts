@@ -38,6 +38,7 @@ const handlers: Handlers = {
           ? {
               count: member.groups().length,
               isDraining: member.metrics().isDraining,
+              isEvacuated: member.isEvacuated,
               degraded: member.degradedGroups(),
             }
           : null
@@ -113,6 +114,13 @@ const handlers: Handlers = {
         .then(() => null),
   },
   drain: { kind: 'change', run: (member, _, options) => hostOf(member).drain(options) },
+  evacuate: {
+    kind: 'change',
+    run: (member, _, options) =>
+      hostOf(member)
+        .evacuate(options)
+        .then(() => null),
+  },
   undrain: {
     kind: 'change',
     run(member) {

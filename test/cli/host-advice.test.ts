@@ -103,6 +103,22 @@ test('a drained host is restarted or undrained', async () => {
   }
 })
 
+test('an evacuated host is stopped for good, or undrained', async () => {
+  const { cluster, a, b, c } = await withGroup(['a', 'b', 'c'])
+  const advice = 'Stop it for good, or run `quorate undrain c`.'
+  await cluster.run('evacuate c')
+  await cluster.untilAdvice('c has been evacuated', advice)
+  await cluster.follow('undrain')
+  await vi.waitFor(async () => expect(await cluster.run('group list')).toContain('g a,b,c 3 ok'), 30_000)
+
+  await expect(cluster.run('evacuate a,b,c')).rejects.toThrow('no running host would stay')
+  await cluster.run('evacuate b,c')
+  await cluster.untilAdvice('c has been evacuated', advice)
+  await Promise.all([b.instance.stop(), c.instance.stop()])
+  expect(await read(a.instance)).toBe(7)
+  await vi.waitFor(() => expect(a.instance.hosts()).toHaveLength(1), 30_000)
+})
+
 test('the log explains a replica that cannot serve or take snapshots', async () => {
   const { cluster, a, b, c } = await withGroup(['a', 'b', 'c'])
   const fail = (): never => {

@@ -425,6 +425,37 @@ describe('leave', () => {
   })
 })
 
+describe('evacuate', () => {
+  for (const [gone, kept] of [
+    ['de', 'abc'],
+    ['ab', 'cde'],
+  ] as const)
+    hostTest(`all groups serve on ${kept} after ${gone} are evacuated and stopped`, async (cluster) => {
+      await cluster.bootstrap()
+      await add(cluster, 'd', 'e')
+      const named = (name: string): TestHost => cluster.hosts.find((one) => one.name === name)!
+      const host = named('c')
+      const groups = ['abc', 'abd', 'ade', 'cde']
+      for (const group of groups) {
+        await host.createGroup(group, { hosts: group.split('') })
+        await (await named(group.charAt(0)).group(group)).propose('x')
+      }
+      const leaving = gone.split('').map(named)
+      await Promise.all(leaving.map((one) => one.evacuate()))
+      await host.createGroup('late')
+      await cluster.sleep(3000)
+      expect(leaving.map((one) => [one.health(), one.replicas().length])).toEqual([
+        ['ready', 0],
+        ['ready', 0],
+      ])
+      await Promise.all(leaving.map((one) => one.stop()))
+      for (const group of groups)
+        expect(await (await named(kept.charAt(0)).group(group)).read(null)).toEqual(['x'])
+      await cluster.until(() => names(host) === kept)
+      expect(host.degradedGroups()).toEqual([])
+    })
+})
+
 describe('health', () => {
   hostTest('a stalled disk is noticed while the catalog is idle', async (cluster) => {
     const [a, b] = await cluster.bootstrap(['g'])

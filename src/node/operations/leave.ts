@@ -44,12 +44,10 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
   const withdraw = lifecycle.announceLeave()
   reports.refresh()
   try {
-    await awaitClearance(parts, 'leave', context)
+    await giveUpVote(parts, context)
   } catch (error) {
     withdraw()
-    throw error instanceof RefusedError && error.reason === 'timeout'
-      ? stillNeeded(parts, context, error)
-      : error
+    throw error
   }
   // Locks and jobs are given up only now, so that the node keeps them if the call is refused.
   await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
@@ -65,6 +63,18 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
     // The cluster does not depend on a learner, and the leader evicts one that has stopped while it was leaving.
     log('info', `stopping as a learner, before the eviction is confirmed: ${withoutFix(error)}`)
   }
+}
+
+/**
+ * Waits until this node, which has announced that it is leaving, no longer votes.
+ * @throws RefusedError if the cluster may still need this node
+ */
+export async function giveUpVote(parts: MemberParts, context: RequestContext): Promise<void> {
+  await awaitClearance(parts, 'leave', context).catch((error: unknown) => {
+    throw error instanceof RefusedError && error.reason === 'timeout'
+      ? stillNeeded(parts, context, error)
+      : error
+  })
 }
 
 /** Returns the error of a call to `leave` that has timed out. It says what a stop would lose. */
