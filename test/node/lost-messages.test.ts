@@ -149,6 +149,8 @@ describe('a request is executed at most once', () => {
 
   clusterTest('if it arrives between its cancellation and the second request', async (cluster) => {
     await cluster.bootstrap(3, timing)
+    // The follower must not apply the first copy before it sends the second.
+    cluster.host(2).diskLatencyMs = 200
     const deliver = delayRequest(cluster, 'propose')
     cluster.intercept = async ({ type }, send) => {
       const response = await send()
