@@ -59,8 +59,11 @@ export abstract class Computer<P extends Process = Process> {
     this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
   }
 
-  /** Starts once without the volume, which replaces the member, and then with it. `onSwap` runs before each change of it. */
-  async missVolume(onSwap: () => void = () => {}): Promise<void> {
+  /**
+   * Starts once without the volume, which replaces the member, and then with it, after which its health must become `outcome`.
+   * `onSwap` runs before each change of the volume.
+   */
+  async missVolume(outcome: Health, onSwap: () => void = () => {}): Promise<void> {
     const world = this.#world
     const restart = async (swap: () => void, health: Health): Promise<void> => {
       this.kill('powerLoss')
@@ -73,7 +76,7 @@ export abstract class Computer<P extends Process = Process> {
     this.wasWiped = true
     let mount = (): void => {}
     await restart(() => (mount = this.disk.unmount()), 'ready')
-    await restart(mount, 'removed')
+    await restart(mount, outcome)
   }
 
   protected abstract createProcess(rng: Rng): P

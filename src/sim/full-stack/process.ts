@@ -21,6 +21,7 @@ import type { World } from './world.ts'
 
 /** The computer that runs a process. */
 interface Supervisor {
+  readonly wasWiped: boolean
   readonly number: number
   readonly name: string | undefined
   readonly address: string
@@ -172,6 +173,7 @@ export abstract class Process implements DiskUser {
 
   /** Returns whether an injected fault justifies a fatal error. */
   protected isExpected(error: unknown): boolean {
+    if (isRaftError(error) && error.code === 'ERR_OLD_DATA') return this.#computer.wasWiped
     return this.#computer.disk.explains(error, this.service === null)
   }
 

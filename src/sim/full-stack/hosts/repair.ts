@@ -61,12 +61,17 @@ export function mustReplace({ groups }: HostDeployment, { host }: RunningHost, n
   return 2 * voters.filter((id) => group?.running.some((replica) => replica.id === id)).length > voters.length
 }
 
-/** Starts a host once without its volume, which replaces it. Back on that volume, it must give a backup of each group. */
+/**
+ * Starts a host once without its volume, which replaces it. Back on that volume, it must rejoin once more. If a group has no
+ * quorum without it, it must instead stay out and give a backup of each group.
+ */
 export async function missVolume({ world, running }: HostDeployment): Promise<void> {
   if (running.length < 3) return
   const { computer, host } = world.rng.fork('volume').pick(running)
   const stored = host.replicas().map(({ group }) => group)
-  await computer.missVolume()
+  const isNeeded = host.groups().some(({ name, hosts }) => stored.includes(name) && hosts.length < 3)
+  await computer.missVolume(isNeeded ? 'removed' : 'ready')
+  if (!isNeeded) return world.cover('old data repaired')
   const process = computer.running as RunningHost
   const backUp = async (group: string): Promise<void> => {
     const node = await process.host.group(group)
@@ -76,5 +81,5 @@ export async function missVolume({ world, running }: HostDeployment): Promise<vo
     })
   }
   for (const group of stored) await process.call('backup()', limitMs, () => backUp(group))
-  if (stored.length > 0) world.cover('backup from a replaced member')
+  world.cover('backup from a replaced member')
 }

@@ -18,6 +18,7 @@ import { Operator } from './operator.ts'
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
   ...commonCoverage,
+  'backup from a replaced member',
   'catalog restored at a start',
   'catalog snapshot installed',
   'corrupt replica replaced',

@@ -1,6 +1,5 @@
 /** Corrupt data and a missing volume on single nodes. A named node must repair itself whenever the others have a quorum. */
 
-import { concatChunks } from '../../../node/util/chunks.ts'
 import type { History } from '../history.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import { limitMs } from '../world.ts'
@@ -60,7 +59,7 @@ export async function awaitRepairs({ world, all }: NodeDeployment): Promise<void
     world.violated('Liveness', `node ${corrupt.find(isDown)?.number} does not repair its corrupt data`)
 }
 
-/** Starts a member once without its volume, which replaces it. Back on that volume, it must give a local backup. */
+/** Starts a member once without its volume, which replaces it. Back on that volume, it must rejoin once more. */
 export async function missVolume(deployment: NodeDeployment, history: History): Promise<void> {
   const { world, all, histories } = deployment
   const voters = all.filter(({ id, running }) => running !== null && history.isVoter(id ?? 0))
@@ -68,8 +67,6 @@ export async function missVolume(deployment: NodeDeployment, history: History): 
   const computer = world.rng.fork('volume').pick(voters)
   // The members that it first joined through may be gone.
   if (computer.contacts !== null) computer.contacts = voters
-  await computer.missVolume(() => computer.leaveHistory())
-  const process = computer.running
-  await process?.call('backup()', limitMs, () => concatChunks(process.node.backup({ consistency: 'local' })))
-  world.cover('backup from a replaced member')
+  await computer.missVolume('ready', () => computer.leaveHistory())
+  world.cover('old data repaired')
 }
