@@ -20,6 +20,8 @@ export interface Diagnosis {
   readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
   readonly members: readonly MemberStatus[]
+  /** The names of the hosts' groups that cannot serve requests, although the catalog can. */
+  readonly groupsWithoutQuorum: readonly string[]
   /** The most urgent first. */
   readonly findings: readonly Finding[]
 }
@@ -54,7 +56,9 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
 
-const groupFindings: Readonly<Record<NonNullable<DegradedGroup['underReplicated']>, Finding>> = {
+type GroupState = NonNullable<DegradedGroup['underReplicated']>
+
+const groupFindings: Readonly<Record<GroupState, Finding>> = {
   'no-quorum': {
     problem: 'without a quorum',
     nextStep: `Start their hosts again. If those are lost, ${saveGroups}. Then run \`quorate group delete GROUP\` and \`quorate group restore GROUP FILE\`.`,
@@ -90,10 +94,17 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       : { ...self, role: member.role, health: view.health }
   })
   const evacuated = own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name)
+  // A host that is cut off from the leader takes all other hosts for dead.
+  const degraded = own
+    .filter(({ leader }) => leader !== null || best.leader === null)
+    .flatMap(({ groups }) => groups?.degraded ?? [])
+  const groupsWithoutQuorum = best.leader === null ? [] : groupsIn('no-quorum', degraded)
   const conflicts = otherClusters(views)
   const findings = [
     ...conflicts,
     ...copies.map((copy) => ofCopy(copy, members)),
+    // Nothing can move off a host while its groups have no quorum, so this precedes the advice to replace the host.
+    ...(best.leader === null ? [] : ofGroups(['no-quorum'], degraded)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
       nextStep: 'Check again in a few seconds.',
@@ -101,7 +112,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     ...(best.leader === null
       ? withoutLeader(best, members)
       : members.flatMap((member) => ofMember(best, member, evacuated.includes(member.name)))),
-    ...ofGroups(own),
+    ...(best.leader === null ? ofGroups(['no-quorum'], degraded) : []),
+    ...ofGroups(['no-spare-host', 'waiting', 'copying'], degraded),
+    ...ofHosts(own),
     ...ofVersions(best),
   ]
   const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
@@ -129,9 +142,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
         problem: `${name} has been removed, but is still running.`,
         nextStep: addAgain,
       })
-  if (conflicts.length > 0) return { verdict: 'split', members, findings }
-  if (best.leader === null) return { verdict: 'unavailable', members, findings }
-  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings }
+  if (conflicts.length > 0) return { verdict: 'split', members, groupsWithoutQuorum, findings }
+  if (best.leader === null) return { verdict: 'unavailable', members, groupsWithoutQuorum, findings }
+  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, groupsWithoutQuorum, findings }
 }
 
 /** Returns a finding if the members that responded do not all belong to one cluster. */
@@ -247,24 +260,28 @@ function ofMember(
   return findings
 }
 
-function ofGroups(views: readonly Reached[]): Finding[] {
-  const list = (names: readonly string[]): string =>
-    `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
-  const degraded = views.flatMap(({ groups }) => groups?.degraded ?? [])
-  // A replica that has failed on a live host is reported below, with other advice.
+function list(names: readonly string[]): string {
+  return `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
+}
+
+function groupsIn(state: GroupState, degraded: readonly DegradedGroup[]): string[] {
+  return [...new Set(degraded.filter((group) => group.underReplicated === state).map(({ name }) => name))]
+}
+
+function ofGroups(states: readonly GroupState[], degraded: readonly DegradedGroup[]): Finding[] {
+  // A replica that has failed on a live host is reported with that host, with other advice.
   const failed = new Set(degraded.filter(({ stale }) => stale === 'failed').map(({ name }) => name))
-  const findings = Object.entries(groupFindings).flatMap(([state, { problem, nextStep }]) => {
-    const names = [
-      ...new Set(
-        degraded
-          .filter((group) => group.underReplicated === state && !failed.has(group.name))
-          .map(({ name }) => name),
-      ),
-    ]
+  return states.flatMap((state) => {
+    const { problem, nextStep } = groupFindings[state]
+    const names = groupsIn(state, degraded).filter((name) => !failed.has(name))
     return names.length === 0
       ? []
       : { problem: `${plural(names.length, 'group')} ${problem}: ${list(names)}.`, nextStep }
   })
+}
+
+function ofHosts(views: readonly Reached[]): Finding[] {
+  const findings: Finding[] = []
   for (const { name, groups } of views) {
     if (groups?.isDraining === true)
       findings.push({

@@ -1,7 +1,7 @@
 /** Formats the output of `quorate status`, in 80 columns. */
 
-import type { ClusterStatus, MemberStatus } from '../node/operations/cluster-status.ts'
-import type { Survey } from './client.ts'
+import type { MemberStatus } from '../node/operations/cluster-status.ts'
+import type { Reached, Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
 import { formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
 
@@ -12,13 +12,16 @@ const maxNameLength = 26
 
 export function formatStatus(
   { views, failures }: Survey,
-  { verdict, members, findings }: Diagnosis,
+  { verdict, members, groupsWithoutQuorum, findings }: Diagnosis,
 ): string[] {
   const [{ clusterId, createdAt, leader, version, groups }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
-    degraded: tolerance,
+    degraded:
+      groupsWithoutQuorum.length === 0
+        ? tolerance
+        : `${groupsWithoutQuorum.length} of ${plural(groups?.count ?? 0, 'group')} cannot serve requests, for lack of a quorum.`,
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
     split: 'The members belong to more than one cluster. One of them follows.',
   }[verdict]
@@ -74,15 +77,17 @@ export function formatStatus(
 }
 
 function describeTolerance(
-  { failureTolerance, voterCount, toleratesZoneLoss }: ClusterStatus,
+  { failureTolerance, voterCount, toleratesZoneLoss, groups }: Reached,
   members: readonly MemberStatus[],
 ): string {
   const voters = members.filter(({ role }) => role === 'voter')
   const sentences = [
-    `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,
+    `The ${groups === null ? 'cluster' : 'catalog'} tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,
   ]
   if (toleratesZoneLoss !== null)
-    sentences.push(`It ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`)
+    sentences.push(
+      `${groups === null ? 'It' : 'The cluster'} ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`,
+    )
   if (voterCount !== null && voters.length < voterCount)
     sentences.push(`It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are ready.`)
   if (voters.length === 1) sentences.push(`${voters[0]?.name} alone holds the latest writes.`)

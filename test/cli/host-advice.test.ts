@@ -63,6 +63,13 @@ test('a group without a quorum returns with its host, or is restored from a repl
     'Start their hosts again. If those are lost, save each group with `quorate group backup GROUP FILE --local --endpoints ADDRESS`, where ADDRESS is that of a host with a replica. Then run `quorate group delete GROUP` and `quorate group restore GROUP FILE`.'
   await b.stop()
   await cluster.untilAdvice('without a quorum: g', advice)
+  await vi.waitFor(
+    async () =>
+      expect(await cluster.run('status')).toMatch(
+        /^DEGRADED: 1 of 1 group cannot serve requests.* without a quorum: g.* b has been down/,
+      ),
+    30_000,
+  )
   await b.start()
   await cluster.untilHealthy()
 
