@@ -192,7 +192,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
   if (2 * down.length >= voters.length) {
     const recovery =
       best.groups === null
-        ? 'stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log'
+        ? 'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
         : `${saveGroups}. Then stop all hosts, start them with empty directories, and run \`quorate group restore GROUP FILE\``
     return [
       {

@@ -188,7 +188,7 @@ test('a lost quorum returns with its voters, or is recovered from a survivor', a
   const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
   await a.instance.propose(7)
   const advice =
-    'Start them again or restore their network; nothing is lost then. If their disks are gone for good, stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log.'
+    'Start them again or restore their network; nothing is lost then. If their disks are gone for good, first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead.'
   await Promise.all([b.stop(), c.stop()])
   await cluster.untilAdvice('The quorum is lost', advice)
   await Promise.all([b.start(), c.start()])
@@ -196,9 +196,17 @@ test('a lost quorum returns with its voters, or is recovered from a survivor', a
 
   await Promise.all([b.stop(), c.stop()])
   await cluster.untilAdvice('The quorum is lost', advice)
+  const FILE = join(temporaryDirectory(), 'backup')
+  const values = { FILE, ADDRESS: a.member.address, DIRECTORY: a.member.directory, NAME: 'a' }
+  await cluster.follow('backup', values)
   await a.stop()
-  for (const command of ['inspect', 'recover'])
-    await cluster.follow(command, { DIRECTORY: a.member.directory })
+  for (const command of ['inspect', 'recover']) await cluster.follow(command, values)
+  expect(await (await a.start()).read(null)).toBe(7)
+  await cluster.untilHealthy()
+
+  await a.stop()
+  a.emptyDirectory()
+  await cluster.follow('restore', values)
   expect(await (await a.start()).read(null)).toBe(7)
   await cluster.untilHealthy()
 })
