@@ -89,9 +89,13 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       copy.name === member.name && (!member.isAlive || copy === best || copy.endpoint === member.address)
     if (view === undefined && copies.some(isInItsPlace))
       return { ...member, isAlive: false, health: 'shut-out' as const }
-    return view === undefined || self === undefined
-      ? member
-      : { ...self, role: member.role, health: view.health }
+    if (view !== undefined && self !== undefined) return { ...self, role: member.role, health: view.health }
+    // A process that is joining does not list itself yet. It may have lost this member's disk, so `isAlive` is left as it is.
+    const isJoining = views.some(
+      ({ name, clusterId, health }) =>
+        name === member.name && health === 'starting' && (clusterId ?? best.clusterId) === best.clusterId,
+    )
+    return isJoining ? { ...member, health: 'starting' as const } : member
   })
   const evacuated = own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name)
   // A host that is cut off from the leader takes all other hosts for dead.

@@ -66,9 +66,10 @@ export function formatStatus(
     lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
   for (const { endpoint, error } of failures) {
     const member = members.find(({ address }) => address === endpoint)
-    if (member?.isAlive === false) continue
+    const isStarting = error.code === 'ERR_REFUSED'
+    if (member?.isAlive === false && !isStarting) continue
     const advice =
-      member === undefined && members.length > 0
+      member === undefined && members.length > 0 && !isStarting
         ? '. No member has this address. If its member was removed, delete it from --endpoints.'
         : ''
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))

@@ -1,0 +1,79 @@
+/** Checks the output of `quorate status` for states that are too brief to catch in a running cluster. */
+
+import { expect, test } from 'vitest'
+import type { Reached, Survey } from '../../src/cli/client.ts'
+import { diagnose } from '../../src/cli/diagnosis.ts'
+import { fromFailure } from '../../src/cli/errors.ts'
+import { formatStatus } from '../../src/cli/status.ts'
+import type { MemberStatus } from '../../src/node/operations/cluster-status.ts'
+
+const voter: MemberStatus = {
+  id: 1,
+  name: 'a',
+  address: 'a:7100',
+  role: 'voter',
+  zone: null,
+  isLeaving: false,
+  isAlive: true,
+  silenceMs: 0,
+  health: 'ready',
+  isOverloaded: false,
+  lagEntries: 0,
+  diskLatencyMs: 1,
+  version: 1,
+  clockOffsetMs: 0,
+}
+const silent: MemberStatus = {
+  ...voter,
+  id: 2,
+  name: 'b',
+  address: 'b:7100',
+  role: 'learner',
+  isAlive: false,
+  silenceMs: 48_000,
+  health: null,
+}
+const leader: Reached = {
+  endpoint: 'a:7100',
+  name: 'a',
+  health: 'ready',
+  clusterId: 'x',
+  createdAt: 0,
+  term: 1,
+  leader: 'a',
+  failureTolerance: 0,
+  voterCount: 3,
+  toleratesZoneLoss: null,
+  version: 1,
+  blockedBy: [],
+  revoked: [],
+  members: [voter, silent],
+  stateMismatches: 0,
+  snapshotFailures: 0,
+  groups: null,
+}
+
+const format = (survey: Survey): string =>
+  formatStatus(survey, diagnose(survey, [])).join(' ').replaceAll(/\s+/g, ' ')
+
+test.each(['x', null])('a joiner with the cluster id %s that responds is not down', (clusterId) => {
+  const joiner: Reached = {
+    ...leader,
+    endpoint: 'b:7100',
+    name: 'b',
+    health: 'starting',
+    clusterId,
+    leader: null,
+    members: [],
+  }
+  const out = format({ views: [leader, joiner], failures: [] })
+  expect(out).toContain('b is starting or catching up')
+  expect(out).not.toContain('down')
+})
+
+test.each(['b:7100', 'c:7100'])('%s is not taken for a removed member while it joins', (endpoint) => {
+  const error = fromFailure({ code: 'ERR_REFUSED', reason: 'starting', message: 'It is still joining' })
+  const out = format({ views: [leader], failures: [{ endpoint, error }] })
+  expect(out).toContain('It is still joining')
+  expect(out).not.toContain('No member has this address')
+})
