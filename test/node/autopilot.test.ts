@@ -425,6 +425,23 @@ describe('leave', () => {
     expect(await cluster.converged([4, 5, 6])).toEqual(['a', 'b'])
   })
 
+  for (const successors of [[4], [4, 5, 6]])
+    clusterTest(
+      `the last voter shares its vote only briefly with ${successors.join(', ')}`,
+      async (cluster) => {
+        await bootstrap(cluster, 3)
+        const left = Promise.all([1, 2, 3].map((host) => cluster.node(host).leave({ timeoutMs: 30_000 })))
+        await expectAfter(cluster, 2000, '1|')
+        const added = successors.map((host) => add(cluster, host))
+        await cluster.until(() => !roles(cluster).startsWith('1|'))
+        const start = cluster.host(1).clock.now()
+        await cluster.until(() => !roles(cluster).startsWith('1'))
+        // No step waits for the leader's periodic check.
+        expect(cluster.host(1).clock.now() - start).toBeLessThan(75)
+        await Promise.all([left, ...added])
+      },
+    )
+
   clusterTest(
     'without a quorum, it waits until its deadline and says what a stop would lose',
     async (cluster) => {
