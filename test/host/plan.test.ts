@@ -13,9 +13,10 @@ const conditions = [
 
 /** Yields each multiset of exactly `size` items once. */
 function* multisets<T>(items: readonly T[], size: number): Generator<readonly T[]> {
-  if (size === 0) return yield []
-  for (const [i, item] of items.entries())
-    for (const rest of multisets(items.slice(i), size - 1)) yield [item, ...rest]
+  if (size === 0) yield []
+  else
+    for (const [i, item] of items.entries())
+      for (const rest of multisets(items.slice(i), size - 1)) yield [item, ...rest]
 }
 
 /** Yields each cluster of up to seven hosts once. Hosts of the same kind are interchangeable, and so are the zones. */
@@ -28,13 +29,14 @@ function clusters(
     const kinds = states.flatMap(({ state, isLeaving }) =>
       [true, false].map((hasReplica) => ({ zone, hasReplica, state, isLeaving })),
     )
-    return [0, 1, 2, 3, 4, 5, 6, 7].flatMap((size) => [...multisets(kinds, size)])
+    return [0, 1, 2, 3, 4, 5, 6, 7].flatMap((size) => Array.from(multisets(kinds, size)))
   })
   function* extend(chosen: readonly Kind[], zone: number, from: number): Generator<readonly Kind[]> {
     const options = contents[zone]
-    if (options === undefined) return yield chosen
-    for (let i = from; chosen.length + (options[i]?.length ?? Infinity) <= 7; i++)
-      yield* extend([...chosen, ...(options[i] as Kind[])], zone + 1, i)
+    if (options === undefined) yield chosen
+    else
+      for (let i = from; chosen.length + (options[i]?.length ?? Infinity) <= 7; i++)
+        yield* extend([...chosen, ...(options[i] as Kind[])], zone + 1, i)
   }
   return extend([], 0, 0)
 }

@@ -101,7 +101,7 @@ export async function checkJobResumes(machine: Machine): Promise<void> {
     if (!(await world.retry(poll))) world.violated('Liveness', `the job ${problem}`)
   }
 
-  let isCatchingUp = false
+  let isCatchingUp = false as boolean
   await expectSlot((slot) => {
     // A job that was first scheduled at a wrong time cannot tell the slots since a wrong date from those of an outage.
     const [first = wallEpoch] = progressIn(cluster()).starts
