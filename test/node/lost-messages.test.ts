@@ -162,6 +162,17 @@ describe('a request is executed at most once', () => {
     expect(await cluster.converged()).toEqual(['a'])
   })
 
+  clusterTest('if its response is lost', async (cluster) => {
+    await cluster.bootstrap(3, timing)
+    cluster.host(2).diskLatencyMs = 200
+    cluster.intercept = async ({ type }, send) => {
+      const response = await send()
+      return type === 'propose' ? lose(true) : response
+    }
+    await cluster.node(2).propose('a')
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
   clusterTest('if the transport duplicates it', async (cluster) => {
     await cluster.bootstrap(3, timing)
     cluster.intercept = (_, send) => send().then(send)

@@ -524,13 +524,6 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   // Lost requests.
   {
-    id: 'N230',
-    description: 'a request whose response was lost is reported as cancelled, and executed again',
-    file: 'src/node/cluster/response-cache.ts',
-    find: 'if (request !== undefined) return { response: decodeText(request) }',
-    replace: "if (request !== undefined) return 'cancelled'",
-  },
-  {
     id: 'N231',
     description: 'a lost proposal is not sent again',
     file: 'src/node/cluster/rpc-client.ts',
@@ -1717,6 +1710,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'if (isInTransit && !hasPolled && payloads.length > 0)',
     replace: 'if (isInTransit && hasPolled && payloads.length > 0)',
     suites: ['test/node/slow-link.test.ts'],
+  },
+  {
+    id: 'N230',
+    description: 'a request whose response was lost is reported as cancelled, and executed again',
+    file: 'src/node/cluster/response-cache.ts',
+    find: 'if (request !== undefined) return { response: decodeText(request) }',
+    replace: "if (request !== undefined) return 'cancelled'",
+    suites: ['test/node/lost-messages.test.ts'],
   },
   {
     id: 'N232',
