@@ -17,6 +17,7 @@ const maxSkewMs = 5000
 const monthMs = 30 * 86_400_000
 const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 
+// oxlint-disable-next-line typescript/explicit-module-boundary-types -- the types of machines are inferred from their handlers
 export function jobMachines() {
   return {
     /** The effect of the job. It is in the same log as the scheduler, so that a restore sets both back. */
