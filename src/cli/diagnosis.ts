@@ -97,7 +97,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     )
     return isJoining ? { ...member, health: 'starting' as const } : member
   })
-  const evacuated = own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name)
+  const evacuated = new Set(own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name))
   // A host that is cut off from the leader takes all other hosts for dead.
   const degraded = own
     .filter(({ leader }) => leader !== null || best.leader === null)
@@ -115,7 +115,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     })),
     ...(best.leader === null
       ? withoutLeader(best, members)
-      : members.flatMap((member) => ofMember(best, member, evacuated.includes(member.name)))),
+      : members.flatMap((member) => ofMember(best, member, evacuated.has(member.name)))),
     ...(best.leader === null ? ofGroups(['no-quorum'], degraded) : []),
     ...ofGroups(['no-spare-host', 'waiting', 'copying'], degraded),
     ...ofHosts(own),
@@ -264,7 +264,7 @@ function ofMember(
   return findings
 }
 
-function list(names: readonly string[]): string {
+function listGroups(names: readonly string[]): string {
   return `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
 }
 
@@ -280,7 +280,7 @@ function ofGroups(states: readonly GroupState[], degraded: readonly DegradedGrou
     const names = groupsIn(state, degraded).filter((name) => !failed.has(name))
     return names.length === 0
       ? []
-      : { problem: `${plural(names.length, 'group')} ${problem}: ${list(names)}.`, nextStep }
+      : { problem: `${plural(names.length, 'group')} ${problem}: ${listGroups(names)}.`, nextStep }
   })
 }
 
@@ -298,7 +298,7 @@ function ofHosts(views: readonly Reached[]): Finding[] {
       ) ?? []
     if (stale.length > 0)
       findings.push({
-        problem: `${name} has ${plural(stale.length, 'replica')} that cannot serve: ${list(stale.map((group) => `${group.name} (${group.stale})`))}.`,
+        problem: `${name} has ${plural(stale.length, 'replica')} that cannot serve: ${listGroups(stale.map((group) => `${group.name} (${group.stale})`))}.`,
         nextStep: stale.some((group) => group.stale === 'failed')
           ? 'Its log has the error. Correct the cause, and restart it.'
           : 'If this persists, check its log.',
