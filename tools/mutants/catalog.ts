@@ -1319,6 +1319,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/server/repair.test.ts'],
   },
   {
+    id: 'N152',
+    description: 'a host that was replaced sets aside the only copy of a group',
+    file: 'src/node/operations/old-data.ts',
+    find: 'directory.mayHoldOnlyCopy()',
+    replace: 'false',
+    suites: ['test/server/repair.test.ts'],
+  },
+  {
     id: 'N68',
     description: 'a host accepts the group traffic of an old copy of another host',
     file: 'src/host/multiplexer.ts',
