@@ -66,19 +66,19 @@ test.each([
 )
 
 clusterTest(
-  'twenty replicas form a cluster on a machine that needs seconds for their polls',
+  'twelve replicas form a cluster on a machine that needs seconds for their polls',
   async (cluster) => {
     // Each request costs a TLS handshake on the shared CPU, even if its sender has stopped waiting.
     let idleAt = 0
     cluster.discover = async (send) => {
-      idleAt = Math.max(idleAt, cluster.time.now) + 10
+      idleAt = Math.max(idleAt, cluster.time.now) + 60
       await cluster.sleep(idleAt - cluster.time.now)
       return send()
     }
-    publish(cluster, upTo(20))
-    await Promise.all(upTo(20).map((host) => start(cluster, host)))
+    publish(cluster, upTo(12))
+    await Promise.all(upTo(12).map((host) => start(cluster, host)))
     const isReady = (host: number): boolean => cluster.node(host).health() === 'ready'
-    await cluster.until(() => cluster.ids.every(isReady), 60_000)
+    await cluster.until(() => cluster.ids.every(isReady), 120_000)
     expect(clusterIds(cluster)).toHaveLength(1)
   },
 )

@@ -24,7 +24,7 @@ import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Candidate } from './candidate.ts'
-import { discover, type Discovery } from './discovery.ts'
+import { discover, type Discovery, discoveryTimeoutMs } from './discovery.ts'
 import type { Formation } from './formation.ts'
 
 type Options = Config<
@@ -63,6 +63,7 @@ export class Candidacy {
   /** The time of the last change of the ballot, or of the start. */
   #changedAt: number
   #pollsSinceChange = 0
+  #lastPollMs = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -98,7 +99,13 @@ export class Candidacy {
     // DNS may no longer list the initial members.
     const nominees =
       identity.ballot.vote?.cluster.initialMembers.flatMap(({ address }) => address ?? []) ?? []
-    const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees] }).catch(withoutFix)
+    // The candidates may be overloading each other, and agree only after a poll in which all of them respond in time.
+    const isSequential = this.#lastPollMs >= discoveryTimeoutMs(electionTimeoutMs)
+    const startedAt = clock.now()
+    const found = await discover({ ...this.#options, seeds: [...seeds, ...nominees], isSequential }).catch(
+      withoutFix,
+    )
+    this.#lastPollMs = clock.now() - startedAt
     this.#pollsSinceChange++
     const { self } = this
     if (!lifecycle.isRunning || self === null) return

@@ -79,6 +79,9 @@ const maxMemberListBytes = 24 * 1024
  */
 const maxRequestsPerSeed = 4
 
+/** Returns the time for which `discover` waits for each node. */
+export const discoveryTimeoutMs = (electionTimeoutMs: number): number => Math.max(2000, 3 * electionTimeoutMs)
+
 /** Returns this node's response to `Transport.discover`. */
 export function describeCluster(
   { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
@@ -139,7 +142,7 @@ function listMembers(
 }
 
 /**
- * Asks each node that the seeds resolve to for its description.
+ * Asks each node that the seeds resolve to for its description. With `isSequential`, it asks one address of a seed at a time.
  * @throws JoinError if a peer rejects this node permanently, and no other peer responds
  */
 export async function discover(
@@ -148,7 +151,8 @@ export async function discover(
     seeds,
     clock,
     electionTimeoutMs,
-  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>,
+    isSequential = false,
+  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'> & { readonly isSequential?: boolean },
   accepts: (description: Description) => boolean = () => true,
   isInvitation = false,
 ): Promise<Discovery> {
@@ -158,7 +162,7 @@ export async function discover(
   const obstacles: string[] = []
   const rejections: { readonly problem: string; readonly error: unknown }[] = []
   let isReachable = false as boolean
-  const timeoutMs = Math.max(2000, 3 * electionTimeoutMs)
+  const timeoutMs = discoveryTimeoutMs(electionTimeoutMs)
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
     const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
@@ -200,7 +204,7 @@ export async function discover(
     const askNext = async (): Promise<void> => {
       while (queue.length > 0) await ask(queue.shift() as string)
     }
-    await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
+    await Promise.all(Array.from({ length: isSequential ? 1 : maxRequestsPerSeed }, askNext))
   }
   await Promise.all(seeds.map(askAll))
   const [rejection] = rejections
