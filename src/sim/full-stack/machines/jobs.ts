@@ -1,9 +1,10 @@
 /** The job of the built-in application, and the checks that it loses no slot and follows the cluster's time. */
 
-import { type JobRun, scheduler } from '../../../machines/built-in/scheduler.ts'
+import { type JobRun, scheduler, type SchedulerClient } from '../../../machines/built-in/scheduler.ts'
 import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import type { MachineCall } from '../../../machines/call.ts'
-import { defineMachine } from '../../../machines/definition.ts'
+import type { MachineClient } from '../../../machines/client.ts'
+import { defineMachine, type Machine } from '../../../machines/definition.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { wallEpoch } from '../../env/virtual-clock.ts'
 import type { Machine } from '../application.ts'
@@ -17,8 +18,12 @@ const maxSkewMs = 5000
 const monthMs = 30 * 86_400_000
 const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 
-// oxlint-disable-next-line typescript/explicit-module-boundary-types -- the types of machines are inferred from their handlers
-export function jobMachines() {
+type JobMachines = {
+  slots: Machine<MachineClient<{ record(context: never, slot: number): void }>>
+  jobs: Machine<SchedulerClient>
+}
+
+export function jobMachines(): JobMachines {
   return {
     /** The effect of the job. It is in the same log as the scheduler, so that a restore sets both back. */
     slots: defineMachine({ state: () => ({}), commands: { record(_context, _slot: number) {} } }),
@@ -26,7 +31,7 @@ export function jobMachines() {
   }
 }
 
-type Member = SimulatedMember<ReturnType<typeof jobMachines>>
+type Member = SimulatedMember<JobMachines>
 
 /** Returns the slots that have completed, and the times from which the job has started: at first, and after backward steps. */
 function progressIn(log: CommandLog): { done: ReadonlySet<number>; starts: readonly number[] } {
