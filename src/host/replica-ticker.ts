@@ -65,6 +65,8 @@ export class ReplicaTicker extends HostTicker {
   #awaited: { readonly index: LogIndex; readonly dueAt: number } | null = null
   /** On a leader, the commit index that a heartbeat has carried to all active followers. */
   #announced: LogIndex = 0
+  /** The followers that have yet to answer that heartbeat, and the time at which it is repeated once. */
+  #unanswered: { readonly followers: Set<NodeId>; readonly dueAt: number } | null = null
   /** On a leader, whether the next timer repeats the heartbeats of a read, in case a follower is slow to confirm it. */
   #hasRead = false
   /** The time until which a leader sends heartbeats even to covered followers. */
@@ -216,6 +218,7 @@ export class ReplicaTicker extends HostTicker {
     // A response may extend the leader's lease. If the time before the heartbeat later counted toward the election timeout,
     // this replica could vote for another leader while that lease is still valid.
     if (type !== 'MsgPreVote') this.#tickedAt = this.lastTickAt
+    if (type === 'MsgHeartbeatResp') this.#unanswered?.followers.delete(from)
     if (type === 'MsgHeartbeatResp' && !covered && from !== core.leader) return peers.uncover(from)
     if ((type !== 'MsgHeartbeat' && type !== 'MsgHeartbeatResp') || !covered) return
     const { id, leader, term } = core.status()
@@ -233,6 +236,7 @@ export class ReplicaTicker extends HostTicker {
     this.#withdraw()
     peers.uncoverAllExcept(core.leader)
     this.#announced = 0
+    this.#unanswered = null
     this.#awaited = null
     if (core.leader !== null) this.#tieBreaker.recordLeader()
     // A leader that has stepped down while it was quiesced waits for its turn to campaign.
@@ -308,10 +312,25 @@ export class ReplicaTicker extends HostTicker {
     if (this.#isTicking ? !wasTicking : isAnnouncing || this.#hasRead) this.#heartbeat()
     // Entries may have been lost, and only the response to a heartbeat makes the core send them again.
     else if (!this.#isTicking && isOverdue) probePacer.add(this.#probe)
-    if (isAnnouncing && !this.#isTicking) this.#announced = lastIndex
+    if (isAnnouncing && !this.#isTicking) {
+      this.#announced = lastIndex
+      this.#unanswered = {
+        followers: new Set(followers.map(({ id }) => id)),
+        dueAt: now + heartbeatIntervalMs,
+      }
+    } else this.#repeatIfUnanswered(now)
     this.#hasRead = false
     const isReplicated = applied === lastIndex && (match === lastIndex || isOverdue)
-    return !this.#isTicking && isReplicated && !work.isWriting
+    return !this.#isTicking && isReplicated && !work.isWriting && this.#unanswered === null
+  }
+
+  /** The link notices a lost heartbeat only after an election timeout, for which a follower's callers would otherwise wait. */
+  #repeatIfUnanswered(now: number): void {
+    if (this.#unanswered === null) return
+    const { followers, dueAt } = this.#unanswered
+    if (followers.size > 0 && now < dueAt) return
+    if (followers.size > 0) this.#options.probePacer.add(this.#probe)
+    this.#unanswered = null
   }
 
   /** Returns whether a replica without a covered leader can do nothing until a peer returns, which resumes it. */

@@ -1,7 +1,7 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { outcomeOf } from '../node/helpers.ts'
 import type { TestNode } from '../support/driver-cluster.ts'
-import { HostCluster } from '../support/host-cluster.ts'
+import { HostCluster, hostTest } from '../support/host-cluster.ts'
 
 /** Loses the batch, request or response at `position` among those from now on. Returns a description once it is lost. */
 function loseOne(cluster: HostCluster, position: number, isReported: boolean): () => string | null {
@@ -65,4 +65,20 @@ describe.each([
       expect(delays.filter(({ ms }) => ms > delays.at(-1)!.ms + 400)).toEqual([])
     },
   )
+})
+
+hostTest('a lost announcement of a commit is repeated within three heartbeat intervals', async (cluster) => {
+  await cluster.bootstrap(['g'])
+  const leader = cluster.leader('g')!
+  const { transport } = [...cluster.machines.values()].find(
+    ({ host }) => host?.replicas()[0]?.node === leader,
+  )!
+  await leader.propose('a')
+  const notify = vi.spyOn(transport, 'notify').mockImplementation(() => {})
+  await cluster.sleep(10)
+  expect(notify).toHaveBeenCalled()
+  notify.mockRestore()
+  await cluster.sleep(300)
+  for (const node of cluster.replicas('g'))
+    expect(await node.read(null, { consistency: 'local' })).toEqual(['a'])
 })
