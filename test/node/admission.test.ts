@@ -245,9 +245,11 @@ async function burstWithPause(
   pauseAfterMs: number,
 ): Promise<void> {
   cluster.latencyMs = 5
-  void cluster.sleep(pauseAfterMs).then(async () => {
+  const pause = async (): Promise<void> => {
+    await cluster.sleep(pauseAfterMs)
     for (cluster.latencyMs = 120; cluster.latencyMs > 5; cluster.latencyMs--) await cluster.sleep(1)
-  })
+  }
+  void pause()
   const outcomes: Promise<string>[] = []
   for (const _ of range(parts)) {
     outcomes.push(...range(3000 / parts).map((i) => outcomeOf(node.propose(i, { timeoutMs }))))

@@ -48,7 +48,10 @@ describe('policy', () => {
       const { machine, clock } = cluster.host(1)
       const snapshot = machine.snapshot.bind(machine)
       machine.apply = () => clock.advance(20)
-      machine.snapshot = () => (clock.advance(100), snapshot())
+      machine.snapshot = () => {
+        clock.advance(100)
+        return snapshot()
+      }
       for (const [commands, snapshots] of [
         [9, 1],
         [1, 2],

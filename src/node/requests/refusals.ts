@@ -34,7 +34,7 @@ export class Refusals {
    * refused at its start, so that thousands of such callers still leave most of the time to the others. Later ones are not
    * retries. If they counted, a high rate of them would always cause the longest delay, and keep their callers in memory.
    */
-  reject(error: RefusedError): Promise<never> {
+  reject(refusal: RefusedError): Promise<never> {
     const { clock, tickMs, limits } = this.#options
     this.#count++
     if (this.#pending !== null) return this.#pending
@@ -50,7 +50,7 @@ export class Refusals {
     return (this.#pending = this.#tasks.when(isDue).then(() => {
       this.#pending = null
       this.#count = 0
-      throw error
+      throw refusal
     }))
   }
 }

@@ -2,7 +2,7 @@
 
 import type { PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
-import type { Peers } from '../cluster/peers.ts'
+import type { NodeId } from '../../core/types.ts'
 import type { Config } from './config.ts'
 import type { CoreHandle } from './core-handle.ts'
 import type { Lifecycle } from './lifecycle.ts'
@@ -15,7 +15,7 @@ export interface TickerParts {
   readonly lifecycle: Pick<Lifecycle, 'isActive' | 'shutOut'>
   readonly loop: Pick<Loop, 'rate' | 'setRate'>
   readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
-  readonly peers: Pick<Peers, 'lastSeen'>
+  readonly peers: { lastSeen(peer: NodeId): number }
 }
 
 /** A request that needs the leader. */

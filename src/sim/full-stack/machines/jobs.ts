@@ -6,8 +6,8 @@ import type { MachineCall } from '../../../machines/call.ts'
 import type { MachineClient } from '../../../machines/client.ts'
 import { defineMachine, type Machine } from '../../../machines/definition.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
+import type { AnyStateMachine } from '../../../node/api/state-machine.ts'
 import { wallEpoch } from '../../env/virtual-clock.ts'
-import type { Machine } from '../application.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { MachineProcess, SimulatedMachines, SimulatedMember } from './simulated-machines.ts'
 
@@ -79,7 +79,7 @@ export async function runJob(
  * Once the clocks are correct again, the job must neither wait for a wrong date nor repeat the slots since one. It is rarely
  * far ahead during the faults, so all clocks are then set a month ahead and a month back, and corrected each time.
  */
-export async function checkJobResumes(machine: Machine): Promise<void> {
+export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { attached, machines } = machine as unknown as SimulatedMachines
   if (attached === null) throw new Error('Cannot check the job on a node that has not started')
   const { world, cluster, fireTimers } = attached
