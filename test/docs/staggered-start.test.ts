@@ -41,7 +41,7 @@ test.each([
   await vi.waitFor(() => expect(errors()).toMatch(/waiting for a majority|Error/), 60_000)
   expect(errors()).not.toContain('Error')
   start(1)
-  await vi.waitFor(() => expect(output.size).toBeGreaterThan(0), 60_000)
+  await vi.waitFor(() => expect(output.size, errors()).toBeGreaterThan(0), 60_000)
   expect([...processes.values()].map(({ exitCode }) => exitCode)).toEqual([null, null])
 })
 

@@ -372,8 +372,7 @@ describe('a host', () => {
     // The catalog takes a snapshot after 10,000 entries.
     const names = Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(128, '-'))
     for (const name of names) await a.createGroup(name, { hosts: ['a'] })
-    for (let i = 0; i < 20; i++)
-      await Promise.all(Array.from({ length: 500 }, () => a.deleteGroup('unknown').catch(() => {})))
+    for (let i = 0; i < 10_000; i++) await a.deleteGroup('unknown').catch(() => {})
     await rig.sleep(1000)
     rig.corrupt('c', isCatalog)
     await start(rig, 'c').then((host) => rig.until(() => host.health() === 'ready'))
