@@ -73,8 +73,12 @@ export class Balancer {
     const ask = async (host: string): Promise<LeaderReport> => {
       const own = transfers.filter(({ from }) => from === host)
       if (host === self) return this.#execute(own, context)
-      const timeoutMs = own.length > 0 ? remainingMs : Math.min(remainingMs / 2, electionTimeoutMs)
-      return this.#multiplexer.ask(host, { type: 'balance', transfers: own, timeoutMs }, timeoutMs)
+      if (own.length === 0) return this.#askForReport(host, Math.min(remainingMs / 2, electionTimeoutMs))
+      return this.#multiplexer.ask(
+        host,
+        { type: 'balance', transfers: own, timeoutMs: remainingMs },
+        remainingMs,
+      )
     }
     const hosts = membersOf(catalog.view.applied.membership).filter(({ name }) =>
       this.#multiplexer.isReachable(name),
@@ -85,6 +89,21 @@ export class Balancer {
       (cancellation) => unknownOutcomeError('Leadership transfers were started', cancellation),
     )
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  }
+
+  /** Repeats the request after a connection reset, because a host without a report is given no leaderships. */
+  async #askForReport(host: string, timeoutMs: number): Promise<LeaderReport> {
+    const { lifecycle, tasks, config } = this.#catalog
+    const deadline = config.clock.now() + timeoutMs
+    for (let leftMs = timeoutMs; ;) {
+      try {
+        return await this.#multiplexer.ask(host, { type: 'balance', transfers: [], timeoutMs }, leftMs)
+      } catch (error) {
+        await tasks.sleep(config.heartbeatIntervalMs)
+        leftMs = deadline - config.clock.now()
+        if (leftMs <= 0 || !lifecycle.isRunning || !this.#multiplexer.isReachable(host)) throw error
+      }
+    }
   }
 
   async #execute(transfers: readonly Transfer[], context: RequestContext): Promise<LeaderReport> {

@@ -100,7 +100,7 @@ export class SharedWindow {
   }
 
   errorAtStart(context: RequestContext): RefusedError | null {
-    return this.#admission.errorAtStart(context, this.#window.used + this.#granted)
+    return this.#admission.errorAtStart(context, this.#window.used, this.#granted)
   }
 
   #grant(): void {

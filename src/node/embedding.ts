@@ -82,7 +82,7 @@ type Phase = Pick<Lifecycle, 'isRunning' | 'isServing' | 'shutOut' | 'failure' |
 /** The node of the catalog. Its members are the hosts, and it watches them on behalf of all replicas. */
 export interface CatalogNode extends EmbeddedNode {
   readonly lifecycle: Phase & Pick<Lifecycle, 'assertServing' | 'onRemoved' | 'departure' | 'announceLeave'>
-  readonly tasks: Pick<Tasks, 'context' | 'backgroundContext' | 'until' | 'race'>
+  readonly tasks: Pick<Tasks, 'context' | 'backgroundContext' | 'until' | 'race' | 'sleep'>
   readonly admin: Pick<Admin, 'changeMembership' | 'revoke' | 'transferAsLeader'>
   readonly reports: Pick<Reports, 'latest' | 'isAlive' | 'silenceMs' | 'hasStopped' | 'refresh'>
   readonly events: Pick<EventQueue, 'listen'>

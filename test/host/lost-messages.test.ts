@@ -82,3 +82,19 @@ hostTest('a lost announcement of a commit is repeated within three heartbeat int
   for (const node of cluster.replicas('g'))
     expect(await node.read(null, { consistency: 'local' })).toEqual(['a'])
 })
+
+hostTest('a host hands over its groups although a reset hits the requests of the drain', async (cluster) => {
+  await cluster.bootstrap(['g'])
+  const leader = cluster.leader('g')!
+  const { host, transport } = [...cluster.machines.values()].find(
+    (machine) => machine.host?.replicas()[0]?.node === leader,
+  )!
+  const request = transport.request.bind(transport)
+  const reset = new Set<unknown>()
+  transport.request = (to, bytes, signal) => {
+    if (reset.has(to) || !Buffer.from(bytes).includes('"balance"')) return request(to, bytes, signal)
+    reset.add(to)
+    return Promise.reject(new Error('connection reset'))
+  }
+  expect([await host!.drain(), reset.size]).toEqual([[], 2])
+})

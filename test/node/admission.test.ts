@@ -328,6 +328,50 @@ clusterTest('a burst is not judged by the cost of the commands that completed be
   await expect(fill(node, 10_000)).resolves.toHaveLength(10_000)
 })
 
+/** Makes the commands slower than their timeout for a while, and expects success afterwards although the callers never pause. */
+async function recoversFromSlowCommands(
+  cluster: { sleep(ms: number): Promise<void> },
+  node: TestNode,
+  setCost: (ms: number) => void,
+): Promise<void> {
+  const outcomes: Promise<string>[] = []
+  for (const step of range(400)) {
+    setCost(step < 200 ? 1800 : 0)
+    outcomes.push(outcomeOf(node.propose(step, { timeoutMs })))
+    await cluster.sleep(100)
+  }
+  expect(new Set((await Promise.all(outcomes)).slice(-100))).toEqual(new Set(['ok']))
+}
+
+clusterTest('a node accepts commands again after a period in which they were very slow', async (cluster) => {
+  const node = await cluster.bootstrap(1, options)
+  await recoversFromSlowCommands(cluster, node, (ms) => {
+    cluster.host(1).machine.apply = () => cluster.sleep(ms)
+  })
+})
+
+hostTest('a host accepts commands again after a period in which they were very slow', async (cluster) => {
+  let costMs = 0
+  const stateMachine = () => Object.assign(new ListMachine(), { apply: () => cluster.sleep(costMs) })
+  cluster.options = { stateMachine, raft: {}, ...withInternals({ limits: { maxBacklogMs: 200 } }) }
+  await cluster.bootstrap(['g'])
+  await recoversFromSlowCommands(cluster, cluster.leader('g')!, (ms) => (costMs = ms))
+})
+
+clusterTest(
+  'the callers of a session are not refused while they wait for their responses',
+  async (cluster) => {
+    const limits = { maxBacklogMs: 100, minWindow: 8, maxWindow: 8, maxStandingQueue: 16 }
+    const node = await cluster.bootstrap(1, { ...options, ...withInternals({ limits }) })
+    const session = await node.openSession()
+    slow(cluster, [1], 'apply', true, 5)
+    const caller = async () => {
+      for (const i of range(10)) await session.propose(i, { timeoutMs: 1000 })
+    }
+    await expect(Promise.all(range(60).map(caller))).resolves.toHaveLength(60)
+  },
+)
+
 clusterTest('a burst gets a larger window once the network has become slower', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)
   for (const i of range(10)) await node.propose(i)

@@ -97,7 +97,9 @@ export class SessionClient {
     for (;;) {
       const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
       try {
-        return await (proposals.refusal(context) ??
+        // A command with a timeout has passed this check on arrival. A second check would count it as another arrival.
+        const refusal = deadline < Infinity ? null : proposals.refusal(context)
+        return await (refusal ??
           proposals.propose({ type: 'command', requestId, idempotencyKey: null, command, version }, context))
       } catch (error) {
         // The node delays each refusal, so this loop needs no delay of its own.

@@ -88,9 +88,16 @@ export class Admission {
     return this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, arrivalMargin * ahead)
   }
 
-  /** Returns an error if a request should not start, given the work that it would be `running` with, or else `null`. */
-  errorAtStart(context: RequestContext, running: number): RefusedError | null {
-    return this.errorIfLate(context, startMargin * running)
+  /**
+   * Returns an error if a request should not start, or else `null`.
+   *
+   * It always starts if nothing is running. Only completed work corrects the estimate. After a period of very slow requests,
+   * every later one would otherwise be refused, however fast it is.
+   * @param running - the work in progress
+   * @param joining - further work that is about to start
+   */
+  errorAtStart(context: RequestContext, running: number, joining = 0): RefusedError | null {
+    return running === 0 ? null : this.errorIfLate(context, startMargin * (running + joining))
   }
 
   /** Returns an error if the work `ahead` of a request is expected to last beyond its deadline, or else `null`. */

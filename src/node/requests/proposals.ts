@@ -484,7 +484,11 @@ export class Proposals {
         const batch = Math.min(room.work, room.commands, work + this.#queue.size)
         const error =
           this.#share?.errorAtStart(proposal.context) ??
-          this.#admission.errorAtStart(proposal.context, this.#window.unappliedWork + Math.max(work, batch))
+          this.#admission.errorAtStart(
+            proposal.context,
+            this.#window.unappliedWork + work,
+            Math.max(0, batch - work),
+          )
         if (error !== null) {
           this.#refuse(proposal, error)
           return true
