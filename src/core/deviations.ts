@@ -61,11 +61,12 @@ export const allDeviations = {
    */
   separateTransferTimer: true,
   /**
-   * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat. etcd/raft
-   * does not, so if the message is lost or the target cannot campaign yet, it drops proposals for an election timeout.
+   * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat, and the target
+   * repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is lost or the target cannot
+   * campaign yet, the cluster drops proposals for an election timeout.
    * Test: features/transfer.test.ts
    */
-  repeatTimeoutNow: true,
+  repeatTransferMessages: true,
   /**
    * Liveness. A probe that is repeated after a heartbeat response has no entries. etcd/raft sends them again each time,
    * which is faster than a slow link can carry them.

@@ -82,6 +82,10 @@ const scenarios: Record<string, Scenario> = {
     },
   },
   'a leadership transfer': { call: (cluster) => cluster.node(2).transferLeadership(3) },
+  'a leadership transfer without a spare voter': {
+    prepare: (cluster) => cluster.stop(3),
+    call: (cluster) => cluster.node(1).transferLeadership(2),
+  },
   'a snapshot transfer': {
     prepare: (cluster) =>
       leaveBehind(cluster, 3, 3, 40)

@@ -46,30 +46,37 @@ export function isPromotable(raft: Raft): boolean {
  */
 export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): void {
   if (preVote) becomePreCandidate(raft, reason)
-  else becomeCandidate(raft)
+  else becomeCandidate(raft, reason)
   trace(raft, { type: 'electionStarted', reason, preVote })
+  const { id } = raft
+  const term = preVote ? raft.term + 1 : raft.term
+  const responseType = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
+  // Like any other vote, the candidate's own counts only once it is durable.
+  raft.outbox.sendAfterPersist({ type: responseType, from: id, to: id, term, reject: false, committed: null })
+  requestVotes(raft, raft.role as Candidate | PreCandidate)
+}
+
+/** Sends a vote or pre-vote request to each other voter that has not responded yet. */
+export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
   const { id, log, options } = raft
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
-  const term = preVote ? raft.term + 1 : raft.term
+  const preVote = self.name === 'pre-candidate'
   // Suppose that a request advertises entries that are not durable yet, and this node crashes and loses them along with
   // the new term. It restarts with a shorter log and campaigns in the same term again. The delayed grants for the first
   // request then elect a node that may lack committed entries (ADR 0008). With synchronous writes, the Ready already
   // holds the requests back until the write is durable.
   const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
-  const responseType = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
-  // Like any other vote, the candidate's own counts only once it is durable.
-  raft.outbox.sendAfterPersist({ type: responseType, from: id, to: id, term, reject: false, committed: null })
   for (const to of voterIds(raft.config)) {
-    if (to === id) continue
+    if (to === id || self.votes.has(to)) continue
     const request: MsgVote | MsgPreVote = {
       type: preVote ? 'MsgPreVote' : 'MsgVote',
       from: id,
       to,
-      term,
+      term: preVote ? raft.term + 1 : raft.term,
       lastLogIndex,
       lastLogTerm,
-      transfer: reason === 'transfer',
+      transfer: self.reason === 'transfer',
       priority: raft.priority,
       committed,
     }

@@ -27,6 +27,7 @@ export interface PreCandidate {
 /** Has incremented its term and is requesting votes (§5.2). */
 export interface Candidate {
   readonly name: 'candidate'
+  readonly reason: ElectionReason
   readonly votes: Map<NodeId, boolean>
 }
 

@@ -1,9 +1,9 @@
 /** The logical clock, which drives all timeouts of the core. */
 
 import { broadcastHeartbeat } from './heartbeat.ts'
-import { hup, isPromotable } from './election.ts'
+import { hup, isPromotable, requestVotes } from './election.ts'
 import { maybeLeaveJoint } from './membership.ts'
-import type { Leader } from './role.ts'
+import type { Candidate, Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
@@ -14,6 +14,17 @@ export function tick(raft: Raft): void {
   raft.electionElapsed++
   if (raft.role.name === 'leader') tickLeader(raft, raft.role)
   else if (raft.electionElapsed >= raft.randomizedElectionTimeout) onElectionTimeout(raft)
+  else if (raft.role.name === 'candidate') tickCandidate(raft, raft.role)
+}
+
+/**
+ * Repeats the vote requests of a leadership transfer. The cluster had a working leader until the transfer began, and one
+ * lost message would otherwise leave it without any until the election times out.
+ */
+function tickCandidate(raft: Raft, candidate: Candidate): void {
+  const { heartbeatTick, deviations } = raft.options
+  if (candidate.reason !== 'transfer' || !deviations.repeatTransferMessages) return
+  if (raft.electionElapsed % heartbeatTick === 0) requestVotes(raft, candidate)
 }
 
 /** Starts an election when the election timer expires (§5.2). */

@@ -46,7 +46,7 @@ export function continueTransfer(raft: Raft, leader: Leader, progress: Progress)
  * ready a moment later. A duplicate is harmless: once the target has campaigned, the message has a stale term.
  */
 export function repeatTimeoutNow(raft: Raft, leader: Leader, progress: Progress): void {
-  if (raft.options.deviations.repeatTimeoutNow) continueTransfer(raft, leader, progress)
+  if (raft.options.deviations.repeatTransferMessages) continueTransfer(raft, leader, progress)
 }
 
 /** Aborts the transfer in progress, so that the leader accepts proposals again. */

@@ -30,12 +30,12 @@ export function becomePreCandidate(raft: Raft, reason: ElectionReason): void {
 }
 
 /** Converts to candidate: increments the term and votes for itself (§5.2). */
-export function becomeCandidate(raft: Raft): void {
+export function becomeCandidate(raft: Raft, reason: ElectionReason = 'timeout'): void {
   invariant(raft.role.name !== 'leader', 'a leader does not campaign')
   setTerm(raft, raft.term + 1)
   resetTimers(raft)
   raft.vote = raft.id
-  setRole(raft, { name: 'candidate', votes: new Map() })
+  setRole(raft, { name: 'candidate', reason, votes: new Map() })
 }
 
 /** Converts a candidate that has won its election to leader. */

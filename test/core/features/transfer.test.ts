@@ -135,6 +135,21 @@ test('MsgTimeoutNow is repeated only to a target that has caught up, and only un
   expect(c.sentOf('MsgTimeoutNow').map(({ to }) => to)).toEqual([2, 2, 2, 2, 2, 2])
 })
 
+test('the target of a transfer repeats its vote requests to the voters that have not responded', () => {
+  const c = new Cluster({ electionTick: 10 })
+  c.elect(1)
+  const stopDropping = c.drop((m) => m.type === 'MsgVote')
+  c.node(1).transferLeadership(2)
+  c.stabilize()
+  const { role, term } = c.status(2)
+  expect(role).toBe('candidate')
+
+  stopDropping()
+  c.run(1, [2])
+
+  expect(c.status(2)).toMatchObject({ role: 'leader', term })
+})
+
 // Starting a transfer must not reset the checkQuorum timer.
 test('a leader without a quorum steps down despite repeated transfers', () => {
   const c = new Cluster({ checkQuorum: true, electionTick: 10 })
