@@ -63,8 +63,8 @@ export interface Transport {
    * A request must reach the peer's handler at most once, so a transport must not retry it. If the promise
    * rejects, the peer may still have handled the request. Set `mayHaveArrived: false` on the error only if
    * the request never reached the handler and never will; the caller can then retry it safely.
-   * @param signal - Cancels the request, and replaces any timeout of the transport. The caller may reuse the
-   * signal, so stop listening to it once the promise settles.
+   * @param signal - Cancels the request, and replaces any timeout of the transport. It may be aborted already.
+   * The caller may reuse the signal, so stop listening to it once the promise settles.
    * @param isUrgent - Marks a small request that should not wait behind large ones. `RaftHost` sends heartbeats and votes
    * this way. A transport may ignore it.
    */

@@ -237,6 +237,7 @@ export class SimulatedTransport implements Transport {
     return new Promise((resolve, reject) => {
       const fail = (message: string, mayHaveArrived = true): void =>
         reject(Object.assign(new Error(message), { mayHaveArrived }))
+      if (signal?.aborted === true) return fail('the request was aborted')
       const canConnect =
         this.#listener(address, to) !== undefined && this.#wire.network.isOpen(number, computer)
       if (!canConnect && this.#rng.below(2) === 0)

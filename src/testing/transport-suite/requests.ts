@@ -65,6 +65,12 @@ const cases: readonly TransportCase[] = [
     await fixture.waitQuiet()
     assertEqual('the number of handler calls', node2.requests.length, 1)
   }),
+  transportCase('fails a request whose signal is already aborted', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    node2.onRequest = neverRespond
+    const outcome = await startRequest(fixture, node1, 2, Uint8Array.of(4), AbortSignal.abort())()
+    assert('error' in outcome, 'the request to fail', 'a response')
+  }),
   transportCase('fails a pending request when it is aborted or either node stops', async (fixture) => {
     const [node1, original] = await startPair(fixture)
     const expectFailure = async (

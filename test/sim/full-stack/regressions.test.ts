@@ -161,3 +161,15 @@ test('a call that never settles is reported despite a pause', async () => {
   const run = runScript((scenario, first) => pauseAfterTimeout(scenario, first, () => undefined))
   await expect(run).rejects.toMatchObject({ actual: { invariant: 'RequestCompletion' } })
 })
+
+test('the simulated transport fails a request whose signal is already aborted', () =>
+  runScript(async ({ deployment, until }, first, second) => {
+    deployment.wire.filters.set(second.number, 'request')
+    const { transport } = first.process as NodeProcess
+    const errors: unknown[] = []
+    for (let i = 0; i < 20; i++)
+      transport
+        .request(nodeOf(second).id, Uint8Array.of(0), AbortSignal.abort())
+        .catch((error: unknown) => errors.push(error))
+    await until(() => errors.length === 20)
+  }))
