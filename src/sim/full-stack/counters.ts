@@ -18,16 +18,20 @@ interface Addition {
 }
 
 const keys = 4
+const hasChecksum = (seed: number): boolean => seed % 7 > 0
 
-export function builtInApplication({ seed, groups, machine: kind, load }: Config): Application {
+export function builtInApplication({ seed, groups, machine: kind, load, node }: Config): Application {
   // A load consists of additions.
   if (kind === 'machines' && load === null) return machinesApplication(seed)
   const hasVersions = seed % 11 > 2
+  const width = seed % 3 === 0 ? 600 : 8
+  // Only groups can be created from initial states that are serialized differently, if those fit in an entry or have a checksum.
+  const mayDiffer =
+    groups > 0 && (hasChecksum(seed) || keys * (width + 2) <= (node.maxCommandBytes ?? Infinity))
   const release =
     (number: 1 | 2): Application['stateMachine'] =>
     (disk) => {
-      // Only groups can be created from initial states that are serialized differently.
-      const counters = new Counters((seed % 3 === 0 ? 600 : 8) + (groups > 0 ? number : 0))
+      const counters = new Counters(width + (mayDiffer ? number : 0))
       const machine = {
         ...inMemory(counters, seed),
         ...(hasVersions && number === 2 && version2(counters, seed)),
@@ -92,7 +96,7 @@ function inMemory(counters: Counters, seed: number) {
     apply: (command: unknown, context: ApplyContext) => counters.add(command as Addition, context),
     query: (key: unknown) => counters.values[key as number],
     snapshot: snapshots[seed % 4] ?? snapshots[2],
-    ...(seed % 7 > 0 && { checksum: () => counters.values.join() }),
+    ...(hasChecksum(seed) && { checksum: () => counters.values.join() }),
     ...(seed % 4 < 3
       ? { restore: (snapshot: Uint8Array) => counters.restore(snapshot) }
       : {
@@ -109,7 +113,7 @@ function version2(counters: Counters, seed: number) {
     migrate: ({ revision }: ApplyContext) =>
       void (counters.values = counters.values.map((value) => value + (revision % 1000) + 1000)),
     // It differs from that of version 1 except for the initial state, which the initial members compare.
-    ...(seed % 7 > 0 && { checksum: () => counters.values.map((value) => 2 * value).join() }),
+    ...(hasChecksum(seed) && { checksum: () => counters.values.map((value) => 2 * value).join() }),
   }
 }
 
