@@ -67,6 +67,43 @@ describe.each([
   )
 })
 
+test('a reset that takes the link down delays a proposal by at most four heartbeat intervals', async () => {
+  const delays: number[] = []
+  const run = async (cluster: HostCluster, leadMs: number): Promise<void> => {
+    await cluster.bootstrap(['g'])
+    const follower = cluster.replicas('g').find((node) => node !== cluster.leader('g'))!
+    const { transport } = [...cluster.machines.values()].find(
+      ({ host }) => host?.replicas()[0]?.node === follower,
+    )!
+    await follower.propose('a')
+    await follower.propose('b')
+    await cluster.sleep(1000 + leadMs)
+    const request = transport.request.bind(transport)
+    const reset = new Map<string, unknown>()
+    // The proposal is lost silently, and the next keepalive to the same host fails.
+    transport.request = (to, bytes, signal) => {
+      const text = Buffer.from(bytes).toString()
+      if (reset.size === 0 && text.includes('"propose"')) {
+        reset.set('proposal', to)
+        return new Promise(() => {})
+      }
+      if (reset.size !== 1 || reset.get('proposal') !== to || !text.includes('"batch"'))
+        return request(to, bytes, signal)
+      reset.set('keepalive', to)
+      return Promise.reject(new Error('connection reset'))
+    }
+    const startedAt = cluster.time.now
+    await follower.propose('c')
+    delays.push(cluster.time.now - startedAt)
+    expect(reset.size).toBe(2)
+  }
+  for (let leadMs = 0; leadMs < 200; leadMs += 20) {
+    const cluster = new HostCluster()
+    await cluster.time.settle(run(cluster, leadMs), 600_000)
+  }
+  expect(delays.filter((ms) => ms > 400)).toEqual([])
+})
+
 hostTest('a lost announcement of a commit is repeated within three heartbeat intervals', async (cluster) => {
   await cluster.bootstrap(['g'])
   const leader = cluster.leader('g')!

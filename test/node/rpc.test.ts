@@ -37,7 +37,7 @@ function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
     } as never,
     1,
     {
-      tasks: { timeout },
+      tasks: { timeout, tickFor: () => {} },
       core: { leaderTerm: 1 },
       identity: { fingerprint: 1, incarnation: null },
       peers: { nameOf: String },

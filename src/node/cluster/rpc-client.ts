@@ -23,7 +23,7 @@ import { isUrgent, leaderTermOf, nodeRequests, type RpcRequest, type RpcResponse
 type Options = Config<'transport' | 'clock' | 'heartbeatIntervalMs' | 'electionTimeoutMs'>
 
 interface Parts {
-  readonly tasks: Pick<Tasks, 'timeout'>
+  readonly tasks: Pick<Tasks, 'timeout' | 'tickFor'>
   readonly core: Pick<CoreHandle, 'leaderTerm'>
   readonly identity: Pick<Identity, 'fingerprint' | 'incarnation'>
   readonly peers: Pick<Peers, 'nameOf'>
@@ -120,6 +120,7 @@ export class RpcClient {
     try {
       for (let waits = resends; ;) {
         const waitMs = this.#delay.after(waits++)
+        if (failure !== null && term !== undefined) this.#parts.tasks.tickFor(waitMs)
         const [exchange, result] = await this.#wait(call, [original, poll], waitMs)
         const now = clock.now()
         if (exchange === null) {

@@ -665,7 +665,9 @@ export class Proposals {
       for (const proposal of proposals) this.#refuse(proposal, error)
       return
     }
-    if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + delayMs
+    if (submission.leader !== this.#parts.core.leader) return
+    this.#submitAt = clock.now() + delayMs
+    this.#parts.tasks.tickFor(tickMs)
   }
 
   /** Handles the proposals in the first `entries` of a submission, whose indexes are within a restored snapshot. */

@@ -92,6 +92,11 @@ export class Tasks {
     return slept.finally(() => this.#longSleeps--)
   }
 
+  /** Runs the timer at every tick for `ms` milliseconds. On a host, a retry is otherwise up to a heartbeat interval late. */
+  tickFor(ms: number): void {
+    void this.sleep(ms)
+  }
+
   /** Resolves once `condition` holds, or when the node stops. Rejects if `condition` throws. */
   when(condition: () => boolean): Promise<void> {
     this.#loop.setRate('every-tick')

@@ -95,8 +95,10 @@ export class Load {
   async #overloadHosts(): Promise<void> {
     const clusters = this.#clusters
     let messages = 0
+    let isOverloaded = true
     for (const { node, clock } of clusters.flatMap(({ running }) => running))
       node.on('messageReceived', () => {
+        if (!isOverloaded) return
         messages++
         clock.advance(150 / clusters.length)
       })
@@ -105,6 +107,7 @@ export class Load {
       const failed = results.filter((isApplied) => !isApplied).length
       this.#require(failed === 0, `the writes to ${failed} of ${clusters.length} groups failed`)
     })
+    isOverloaded = false
     // A write takes up to three round trips to each follower: for its entry, its commit index and a heartbeat.
     this.#require(messages <= 16 * this.#succeeded, `${this.#succeeded} writes took ${messages} messages`)
   }
