@@ -75,7 +75,8 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'too-many-voters':
     'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
   'no-voters-left': 'Promote another member first. Start one if there is none',
-  'host-in-use': 'Call `leave` on that host, or move its replicas with `moveReplica` first',
+  'host-in-use':
+    'Call `leave` on that host, or first move its replicas with `moveReplica`. If no other host is free, lower the number of replicas with `setReplicas`',
   'not-a-voter': 'Choose a voter; see members()',
   'transferee-not-ready': 'Retry later, or choose another voter',
   'join-rejected': 'Correct the configuration of the joining node',

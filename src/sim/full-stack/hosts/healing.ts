@@ -588,6 +588,11 @@ export class Healing {
     // This is refused until the autopilot has moved all replicas away.
     for (const { name } of victims)
       await this.#until(`${name} keeps its replicas`, async () => {
+        // A group that wants more replicas than there are hosts grows instead, and then has no host left for a repair.
+        for (const group of last.host.groups().filter(({ target }) => target.length > running.length))
+          await this.#try(last, 'setReplicas()', () =>
+            last.host.setReplicas(group.name, running.length, { timeoutMs }),
+          )
         await this.#try(last, 'removeHost()', () => last.host.removeHost(name, { timeoutMs }))
         return !last.host.hosts().some((other) => other.name === name)
       })
