@@ -11,7 +11,7 @@ export class GroupError extends RaftError {
    * - `stopped`: this host's replica was stopped or has failed. The failure is the `cause`.
    * - `no-state-machine`: the `stateMachine` function returned `undefined` or threw. The replica's data is kept. Thrown by
    *   `startGroup`, and the `cause` of `stopped` otherwise.
-   * - `unknown-host`: a host is not a member of the cluster.
+   * - `unknown-host`: a host is not a member of the cluster, or has not finished joining it.
    * - `moving`: the host is still removing an earlier replica of the group.
    * - `move-failed`: a new replica has failed or made no progress, or its host is dead or leaving, so the move was undone. The message gives the cause.
    * - `already-hosted`: the destination of a move has a replica of the group.

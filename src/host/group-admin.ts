@@ -132,6 +132,14 @@ export class GroupAdmin {
     const hosts = (isRestored ? [...new Set([this.#name, ...names])] : names).map((host) =>
       this.#client.findHost(host),
     )
+    // If that host restarted, its replica would count as lost, and a group that needs it for a quorum could never replace it.
+    const joining = hosts.find(({ id }) => !this.#member.view.hasJoined(id))
+    if (joining !== undefined)
+      throw new GroupError(
+        'unknown-host',
+        `Cannot create group ${name} on host ${joining.name}, which has not finished joining the cluster`,
+        'Retry once that host has started, or choose another',
+      )
     this.#addPendingLoad(names, 1)
     try {
       await this.#client
@@ -288,7 +296,8 @@ export class GroupAdmin {
 
   /** The group gets a replica on this host if possible, so that `group` finds it here. */
   #planCreation(policy: Policy, isRestored: boolean): readonly string[] {
-    const members = [...this.#observe().values()].filter(({ id }) => id !== null)
+    const { view } = this.#member
+    const members = [...this.#observe().values()].filter(({ id }) => id !== null && view.hasJoined(id))
     const index = members.findIndex(({ name }) => name === this.#name)
     const self = members[index]
     if (self === undefined) return [this.#name]

@@ -12,6 +12,7 @@ import type { Health } from './api/health.ts'
 import type { Member } from './api/members.ts'
 import type { Metrics } from './api/metrics.ts'
 import type { CallOptions } from './api/options.ts'
+import { initialMemberOf } from './cluster/cluster-record.ts'
 import { Identity } from './cluster/identity.ts'
 import type { Peers } from './cluster/peers.ts'
 import type { Reports } from './cluster/reports.ts'
@@ -224,6 +225,13 @@ class NodeView {
 
   status(): Status {
     return this.#node.core.status()
+  }
+
+  /** Returns whether a member has completed its join. Until then, it takes a new id whenever it restarts. */
+  hasJoined(id: NodeId): boolean {
+    const { identity, applier } = this.#node
+    const isInitial = identity.cluster !== null && initialMemberOf(identity.cluster, id) !== undefined
+    return isInitial || applier.membership.storageIds.has(id)
   }
 
   isActive(peer: NodeId): boolean {

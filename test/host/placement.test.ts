@@ -37,6 +37,31 @@ describe('the wanted number of replicas', () => {
     expect(await (await c.group('g')).read(null)).toEqual(['x'])
   })
 
+  hostTest('a new group gets no replica on a host whose join is interrupted', async (cluster) => {
+    cluster.options = { members: undefined }
+    const a = await add(cluster, 'a')
+    track(cluster.start('b', { join: ['a'] }))
+    while (a.hosts().length < 2) await cluster.sleep(0.1)
+    cluster.crash('b')
+    await a.createGroup('g', { replicaCount: 2 })
+    await expect(a.createGroup('h', { hosts: ['a', 'b'] })).rejects.toThrow('has not finished joining')
+    await add(cluster, 'b', { join: ['a'] })
+    await (await a.group('g')).propose('x')
+    await cluster.until(areAllOn(a, 'ab'))
+  })
+
+  hostTest('a dead host without a successor can be removed as the refusal advises', async (cluster) => {
+    const [a] = await cluster.bootstrap()
+    for (const name of 'de') await add(cluster, name)
+    await a.createGroup('g', { replicaCount: 5 })
+    await cluster.quiesced()
+    cluster.crash('e')
+    await cluster.sleep(5000)
+    await expect(a.removeHost('e')).rejects.toThrow('`setReplicas`')
+    expect(await a.setReplicas('g', 4)).toMatchObject({ hosts: ['a', 'b', 'c', 'd'] })
+    await a.removeHost('e')
+  })
+
   hostTest('setReplicas takes a number', async (cluster) => {
     const [a] = await cluster.bootstrap(['g'])
     expect(await a.setReplicas('g', 5)).toMatchObject({ hosts: ['a', 'b', 'c'], replicaCount: 5 })
