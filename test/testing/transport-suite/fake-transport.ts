@@ -79,6 +79,7 @@ export class FakeTransport implements Transport {
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
       signal?.addEventListener('abort', () => reject(new Error('aborted')))
       this.failOnStop.push(reject)
       const target = this.network.running.get(to)
