@@ -8,8 +8,10 @@ import {
   type NodeComputer,
   NodeDeployment,
   type NodeProcess,
+  type RunningProcess,
 } from '../../../src/sim/full-stack/nodes/deployment.ts'
 import { Operator } from '../../../src/sim/full-stack/nodes/operator.ts'
+import { VoterChecks } from '../../../src/sim/full-stack/nodes/voters.ts'
 import { World } from '../../../src/sim/full-stack/world.ts'
 
 interface Scenario {
@@ -132,6 +134,26 @@ test('the checkers follow a node whose database is ahead of its stored commit in
       await ready(first)
     }
   }, 'disk'))
+
+test('a voter that has left accounts for the lower number of voters after its computer has a new id', () =>
+  runScript(async ({ deployment, ready }, leaver, other) => {
+    const checks = new VoterChecks(deployment)
+    // The checker compares each configuration change with the previous one.
+    const learner = deployment.add(null)
+    learner.start()
+    await ready(learner)
+    leaver.isOff = true
+    await checks.leave(leaver.running as RunningProcess, 5_000)
+    turnOff(leaver)
+    leaver.leaveHistory()
+    leaver.disk.wipe()
+    // Under the same name, the node would turn the eviction into a removal, which the checker accepts too.
+    leaver.name = 'renamed'
+    leaver.contacts = [other]
+    turnOn(leaver)
+    await ready(leaver)
+    checks.checkCounts()
+  }))
 
 /** Starts a call that takes `settle` to finish, and pauses its process just after the call's timeout. */
 async function pauseAfterTimeout(

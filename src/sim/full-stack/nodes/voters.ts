@@ -12,7 +12,8 @@ export class VoterChecks {
   readonly #world: World
   /** The cluster that works after the faults, once that is known. */
   working: History | null = null
-  readonly #leavers = new Set<NodeComputer | undefined>()
+  /** The processes that have called `leave()`. Their computers may have other ids by the end of the run. */
+  readonly #leavers = new Set<RunningProcess>()
   #hasSetCount = false
 
   constructor(deployment: NodeDeployment) {
@@ -42,7 +43,7 @@ export class VoterChecks {
   /** Calls `leave()`, and checks that the cluster no longer needs the node if that resolves. */
   async leave(process: RunningProcess, timeoutMs: number): Promise<void> {
     const { node } = process
-    this.#leavers.add(process.computer)
+    this.#leavers.add(process)
     try {
       // The limit includes the wait for the storage when the node stops.
       await process.call('stop() by leave()', timeoutMs + 12_000, () => node.leave({ timeoutMs }))
@@ -164,7 +165,7 @@ export class VoterChecks {
         const { voters } = before ?? after
         const dropped = voters.filter((id) => !after.voters.includes(id))
         const isRequested =
-          voters.some((id) => this.#leavers.has(this.#deployment.find(id, history))) ||
+          [...this.#leavers].some((leaver) => leaver.history === history && voters.includes(leaver.id)) ||
           dropped.some((id) => history.removedAt.has(id))
         if (after.voters.length < Math.min(count, voters.length) && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
