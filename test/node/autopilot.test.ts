@@ -379,6 +379,25 @@ describe('leave', () => {
     await leaving
   })
 
+  clusterTest('an operator cannot promote a member that has given up its vote', async (cluster) => {
+    const leader = await bootstrap(cluster, 4)
+    const node = cluster.node(4)
+    const { transport } = cluster.host(4)
+    const request = transport.request.bind(transport)
+    transport.request = (to, bytes, signal) =>
+      Buffer.from(bytes).includes('"eviction"')
+        ? Promise.reject(new Error('lost'))
+        : request(to, bytes, signal)
+    const leaving = node.leave()
+    await cluster.sleep(100)
+    const learners = [1, 2, 3].map((host) => cluster.node(host).id)
+    await expect(leader.changeMembership({ replace: { voters: [node.id], learners } })).rejects.toThrow(
+      /n4 is leaving/,
+    )
+    await leaving
+    await leader.propose('b')
+  })
+
   clusterTest('repeats a request whose connection was lost', async (cluster) => {
     await bootstrap(cluster, 3)
     const { transport } = cluster.host(2)

@@ -70,8 +70,8 @@ export type RpcRequest = { readonly id?: RequestId } &
       }
     | ProposeRequest
     | SnapshotRequest
-    /** Responds once the recipient has applied `index`. */
-    | { readonly type: 'applied'; readonly index: LogIndex }
+    /** Responds once the recipient has applied `index`. With `isPromotion`, a recipient that is leaving refuses. */
+    | { readonly type: 'applied'; readonly index: LogIndex; readonly isPromotion?: true }
     /** Announces the removal of the recipient, and responds once it has run its stop hooks. */
     | { readonly type: 'prepareToStop'; readonly timeoutMs: number }
     | { readonly type: 'report'; readonly report: MemberReport }
@@ -151,7 +151,10 @@ export const nodeRequests: RequestTable<RpcRequest> = {
       [transfer, term, index, offset].every(isUint) && (last === null || isConfAtIndex({ ...last, index })),
     response: isNull,
   },
-  applied: { request: ({ index }) => isUint(index), response: isNull },
+  applied: {
+    request: ({ index, isPromotion }) => isUint(index) && (isPromotion ?? true) === true,
+    response: isNull,
+  },
   prepareToStop: { request: ({ timeoutMs }) => isTimeout(timeoutMs), response: isNull },
   report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
   readyToLead: {

@@ -500,19 +500,22 @@ export class Admin {
     let round = newRound()
     let confirmed: LogIndex = 0
     let askAt = -Infinity
+    let refusal: RefusedError | null = null
     const ask = async (index: LogIndex): Promise<void> => {
       askAt = Infinity
       try {
-        await rpc.request(learner, { type: 'applied', index }, 3 * electionTimeoutMs)
+        await rpc.request(learner, { type: 'applied', index, isPromotion: true }, 3 * electionTimeoutMs)
         confirmed = index
         askAt = -Infinity
-      } catch {
+      } catch (error) {
+        if (error instanceof RefusedError && error.reason === 'invalid-conf-change') refusal = error
         askAt = clock.now() + electionTimeoutMs / 4
       }
       tasks.wake()
     }
     const hasCaughtUp = (): boolean => {
       this.#assertLeader()
+      if (refusal !== null) throw refusal
       const match = core.status().progress.find(({ id }) => id === learner)?.match
       if (match === undefined)
         throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)

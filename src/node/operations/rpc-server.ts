@@ -116,7 +116,16 @@ export class RpcServer {
       if (filter.isSameCluster(peer, fingerprint)) this.#driver.receiveSnapshot(message)
       return snapshots.discardIfRejected(message.snapshot).then(() => null)
     }
-    if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)
+    if (request.type === 'applied') {
+      await succession.confirmApplied(request.index)
+      // The leader may have told this node already that it can leave, and it would then stop as a voter.
+      if (request.isPromotion === true && lifecycle.departure === 'leaving')
+        throw new RefusedError(
+          'invalid-conf-change',
+          `Node ${peers.nameOf(this.#options.id)} is leaving, and cannot become a voter`,
+        )
+      return null
+    }
     if (request.type === 'report') return reports.respond(peer, request.report)
     if (request.type === 'readyToLead') return succession.confirmReady(request).then(() => null)
     // An evicted member asks again if the response was lost.

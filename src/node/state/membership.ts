@@ -35,7 +35,7 @@ export type MembershipChange<Reference = NodeId | string> =
       /** The member's transport address. */
       readonly address?: string | undefined
     }
-  /** Promotes a learner to a voter once it has caught up. The autopilot allows no more voters than `voterCount`. */
+  /** Promotes a learner to a voter once it has caught up, unless it is leaving. The autopilot allows no more voters than `voterCount`. */
   | { readonly promote: Reference }
   /** Sets the number of voters that the autopilot keeps. It then promotes or demotes members in the background. */
   | { readonly voterCount: number }
