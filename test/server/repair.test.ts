@@ -158,6 +158,15 @@ describe('a node with corrupt data', () => {
       }
     })
 
+  rigTest('serves no local read from the state that a corrupt snapshot has left behind', async (rig) => {
+    await rig.grow()
+    rig.corrupt('b', /\.snapshot$/)
+    const b = await rig.node('b', { join: ['a'] })
+    expect(b.status().applied).toBe(0)
+    const applied = b.read(null, { consistency: 'local' }).then(() => b.status().applied)
+    expect(await applied).toBeGreaterThan(0)
+  })
+
   rigTest('rejoins a cluster that lists its name if the record of its peers is corrupt too', async (rig) => {
     await rig.grow()
     rig.corrupt('b', /./)

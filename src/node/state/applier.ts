@@ -104,6 +104,8 @@ interface StoredIdentity {
   readonly stateId: number
   /** The version that the cluster is known to have reached, or that its initial members have agreed to start with. */
   readonly version: number
+  /** Whether the state machine's own contents are invalid until the next restore. */
+  readonly isRestoring: boolean
   setVersion(version: number): Promise<void>
   setRestoring(isRestoring: boolean): Promise<void>
 }
@@ -235,6 +237,9 @@ export class Applier {
 
   /** Whether the state is complete, so that a query may run. */
   get isReadable(): boolean {
+    // After a repair, the state machine holds a part of a corrupt snapshot, or the database of the old log, until the leader's
+    // snapshot arrives.
+    if (this.index === 0 && this.#identity.isRestoring) return false
     return this.#mode === 'idle' || this.#mode === 'capturing'
   }
 
