@@ -12,7 +12,10 @@ import type { TestHost } from '../support/host-cluster.ts'
 import { bootstrapCluster } from './nodes.ts'
 
 type Options = Partial<
-  Pick<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'members' | 'join' | 'stateMachine' | 'transport'>
+  Pick<
+    RaftNodeOptions<unknown, unknown, unknown, unknown>,
+    'members' | 'join' | 'stateMachine' | 'transport' | 'autopilot'
+  >
 >
 
 const members = { a: 'a', b: 'b', c: 'c' }
@@ -57,8 +60,8 @@ class Rig {
   }
 
   /** Starts a, then b and c with `join`, so that a has no peers in its options. */
-  async grow(): Promise<[TestNode, TestNode, TestNode]> {
-    const a = await this.node('a', {})
+  async grow(options: Options = {}): Promise<[TestNode, TestNode, TestNode]> {
+    const a = await this.node('a', options)
     const nodes = [a, await this.node('b', { join: ['a'] }), await this.node('c', { join: ['a'] })] as const
     await a.propose('kept')
     await this.until(() => nodes.every((node) => node.status().confState.voters.length === 3))
@@ -529,6 +532,52 @@ describe('a member with old data', () => {
         await rig.until(() => c.health() === 'ready')
       },
     )
+
+  /** Returns the leader, and a function that reverts the learner d to its data from before a repair. */
+  async function withRepairedLearner(rig: Rig): Promise<[TestNode, () => void]> {
+    const [a] = await rig.grow({ autopilot: { removalTimeoutMs: 10_000 } })
+    await writeThrough(rig, await rig.node('d', { join: ['a'] }), 'early')
+    const revert = rig.copy('d')
+    rig.copy('d', 'd2')
+    rig.corrupt('d', /\.wal$/)
+    await writeThrough(rig, await rig.node('d', {}), 'later')
+    return [a, revert]
+  }
+
+  for (const when of ['before its start', 'while it asks to join', 'while it stays out'])
+    rigTest(`is replaced if the member is evicted ${when}`, async (rig) => {
+      const [a, revert] = await withRepairedLearner(rig)
+      const evicted = rig.until(() => ids(a).length === 3)
+      revert()
+      const transport = new MemTransport(rig.network, { address: 'd' })
+      const request = transport.request.bind(transport)
+      if (when === 'before its start') await evicted
+      else if (when === 'while it asks to join') {
+        await rig.sleep(5000)
+        transport.request = (...args) => evicted.then(() => request(...args))
+      } else {
+        for (const peer of ['a', 'b', 'c']) rig.network.cut('d', peer)
+        const old = await rig.node('d', {})
+        await evicted
+        rig.network.heal()
+        await expectStopForRepair(rig, old)
+      }
+      const d = await rig.node('d', when === 'while it asks to join' ? { transport } : {})
+      expect(await d.read(null)).toEqual(['kept', 'early', 'later'])
+    })
+
+  rigTest('does not replace an evicted original from another address', async (rig) => {
+    const [a] = await withRepairedLearner(rig)
+    const before = ids(a)
+    rig.kill('d')
+    await rig.until(() => ids(a).length === 3)
+    const copy = await rig.node('d2', {})
+    await rig.sleep(30_000)
+    expect(copy.health()).toBe('removed')
+    await rig.node('d', {})
+    await rig.until(() => ids(a).length === 4)
+    expect(ids(a)).toEqual(before)
+  })
 
   rigTest('is not replaced after an operator has removed it', async (rig) => {
     const [a] = await rig.grow()

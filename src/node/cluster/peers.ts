@@ -79,7 +79,11 @@ export class Peers {
       if (!isMember(membership.confState, id)) this.#options.transport.releasePeer?.(id)
     for (const id of memberIds(membership.confState))
       if (!isMember(before.confState, id)) this.#addedAt.set(id, this.#options.clock.now())
-    this.introduce(membersOf(membership).filter(({ id, address }) => address !== before.addresses.get(id)))
+    this.introduce(
+      membersOf(membership).filter(
+        ({ id, address }) => !isMember(before.confState, id) || address !== before.addresses.get(id),
+      ),
+    )
     return before
   }
 

@@ -15,7 +15,7 @@ import { decodeResponse, encodeResponse, type Fields } from '../cluster/request-
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
-import { membersOf } from '../state/membership.ts'
+import { evictedOf, membersOf } from '../state/membership.ts'
 import { promiseTry, settlesWithin } from '../util/async.ts'
 import { type Candidate, isCandidate } from './candidate.ts'
 
@@ -36,6 +36,8 @@ export interface Description {
   readonly cluster: Cluster
   /** The responder, the leader, and as many other members as fit. See {@link listMembers}. */
   readonly members: readonly Member[]
+  /** As many evicted members as fit after `members`, the latest first. */
+  readonly evicted: readonly Member[]
   readonly incarnations: IncarnationList
 }
 
@@ -105,7 +107,7 @@ export function describeCluster(
           id,
           leader: peers.activeLeader,
           cluster,
-          members: listMembers(id, members, cluster, peers),
+          ...listMembers(id, members, evictedOf(membership), cluster, peers),
           incarnations: parts.incarnations.list,
         }
       : {
@@ -126,19 +128,23 @@ export function describeCluster(
  */
 function listMembers(
   self: NodeId,
-  all: readonly Member[],
+  members: readonly Member[],
+  evicted: readonly Member[],
   cluster: Cluster,
   peers: Parts['peers'],
-): Member[] {
+): Pick<Description, 'members' | 'evicted'> {
   const rank = ({ id, role }: Member): number => {
     if (id === self || id === peers.activeLeader) return 0
     if (initialMemberOf(cluster, id) !== undefined) return 1
     return role === 'voter' ? 2 : 3
   }
   let bytes = 0
-  return all
-    .toSorted((a, b) => rank(a) - rank(b))
-    .filter((member) => (bytes += encodeText(JSON.stringify(member)).length + 1) <= maxMemberListBytes)
+  const fits = (member: Member): boolean =>
+    (bytes += encodeText(JSON.stringify(member)).length + 1) <= maxMemberListBytes
+  return {
+    members: members.toSorted((a, b) => rank(a) - rank(b)).filter(fits),
+    evicted: evicted.filter(fits),
+  }
 }
 
 /**
@@ -221,8 +227,18 @@ export async function discover(
 }
 
 function isDescription(value: unknown): boolean {
-  const { id, leader, cluster, members, incarnations, advertised, initialMembers, candidate, inviter } =
-    (value ?? {}) as Fields
+  const {
+    id,
+    leader,
+    cluster,
+    members,
+    evicted,
+    incarnations,
+    advertised,
+    initialMembers,
+    candidate,
+    inviter,
+  } = (value ?? {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
@@ -234,6 +250,7 @@ function isDescription(value: unknown): boolean {
     (leader === null || isNodeId(leader)) &&
     isCluster(cluster) &&
     isMemberList(members) &&
+    isMemberList(evicted) &&
     isIncarnationList(incarnations)
   )
 }

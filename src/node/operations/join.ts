@@ -25,9 +25,10 @@ import type { Parts } from '../driver/parts.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
 import type { NodeConfig } from '../runtime/config.ts'
-import { membersOf } from '../state/membership.ts'
+import { evictedOf, membersOf } from '../state/membership.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 import { rejoinIfEvicted } from './leave.ts'
+import { inviteIfOut } from './old-data.ts'
 
 /**
  * Returns the id of a node, and no `initialMembers` if the node must join.
@@ -241,8 +242,18 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
   const { seeds, clock, electionTimeoutMs } = options
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
+  let { evicted } = applier.membership
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const { id: self } = options
+    // A process with old data does not count as contact, so its member may be evicted before a round has invited it.
+    // The leader therefore checks the address once more after an eviction.
+    for (const { id, address } of core.leader === self ? evictedOf(applier.membership) : [])
+      if (address !== null && !evicted.has(id))
+        discover({ ...options, seeds: [address] }).then(
+          (discovery) => inviteIfOut(options, address, discovery),
+          () => {},
+        )
+    evicted = applier.membership.evicted
     const isLeaderless = peers.activeLeader === null
     // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
     const watched = core.leader === self || isLeaderless ? membersOf(applier.membership) : []
@@ -270,9 +281,10 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
 function handleDiscovery(
   options: ResolvedNodeOptions,
   parts: Parts,
-  { responses, nonMembers, problems }: Discovery,
+  discovery: Discovery,
   isOverdue: boolean,
 ): void {
+  const { responses, nonMembers, problems } = discovery
   const { identity, formation, peers } = parts
   const { cluster } = identity
   if (cluster === null) {
@@ -326,9 +338,6 @@ function handleDiscovery(
     // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])
-    // The process at the member's address may have old data. See `stopWhenReplaceable`.
-    const recorded = member.address
-    if (recorded !== null && nonMembers.some((one) => one.staysOut === true && one.advertised === recorded))
-      discover({ ...options, seeds: [recorded] }, undefined, true).catch(() => {})
+    inviteIfOut(options, member.address, discovery)
   }
 }

@@ -15,9 +15,9 @@ import { includes } from '../cluster/incarnation.ts'
 import { lineageOf, readMetadata } from '../cluster/metadata.ts'
 import { noQuorumTimeouts } from '../cluster/peers.ts'
 import type { Parts } from '../driver/parts.ts'
-import { type Description, discover } from '../formation/discovery.ts'
+import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import type { Config, NodeConfig } from '../runtime/config.ts'
-import { findMember, type Membership } from '../state/membership.ts'
+import { evictedOf, type Membership, membersOf } from '../state/membership.ts'
 
 /** What the owner of a member's directory knows about it. */
 export interface Directory {
@@ -63,14 +63,16 @@ export async function assertCurrentData(options: NodeConfig, directory: Director
   while (clock.now() < deadline) {
     // The first response decides, so that a machine that is down does not delay every restart of the others.
     const response = await Promise.any(seeds.map(ask)).catch(() => null)
+    if (response === null) return
     // The member has another id if it has been replaced since this data was written, or if its repair was interrupted.
-    const recorded = response?.members.find((member) => member.name === name)
-    if (response === null || recorded === undefined) return
+    const recorded = [...response.members, ...response.evicted].find((member) => member.name === name)
+    if (recorded === undefined) return
     const seen = response.incarnations.find(([member]) => member === recorded.id)?.[1]
     const isCurrent = seen === undefined || includes(lineageOf(metadata), seen)
     if (recorded.id === id && isCurrent && metadata.shutOutFor === undefined) return
     // A host that has run once without its volume has been replaced, although the volume has the latest data of its groups.
-    if (recorded.id !== id && seen !== undefined && directory.mayHoldOnlyCopy()) return
+    const mayHaveRun = seen !== undefined || response.evicted.includes(recorded)
+    if (recorded.id !== id && mayHaveRun && directory.mayHoldOnlyCopy()) return
     if ((transport.advertisedAddress ?? recorded.address) !== recorded.address) return
     if (response.leader !== null && response.leader !== recorded.id)
       throw new OldDataError(recorded.name, recorded.id)
@@ -102,6 +104,16 @@ export function stopWhenReplaceable(
   }
 }
 
+/** Invites the process at a recorded address if it stays out, since it may have old data. See {@link stopWhenReplaceable}. */
+export function inviteIfOut(
+  options: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
+  address: string | null,
+  { nonMembers }: Discovery,
+): void {
+  if (address !== null && nonMembers.some((one) => one.staysOut === true && one.advertised === address))
+    discover({ ...options, seeds: [address] }, undefined, true).catch(() => {})
+}
+
 /**
  * Checks on the leader that node `joiner`, which has old data, may take the place of the member with the id `replaces`.
  * @throws RefusedError unless the joiner responds at the recorded address of that member
@@ -112,7 +124,8 @@ export async function assertReachesJoiner(
   joiner: NodeId,
   { name, replaces }: { readonly name: string; readonly replaces: NodeId },
 ): Promise<void> {
-  const member = findMember(membership, name)
+  // The member is silent, so the leader may evict it at any time.
+  const member = [...membersOf(membership), ...evictedOf(membership)].find((one) => one.name === name)
   // An earlier attempt has passed this check.
   if (member === undefined ? membership.removed.has(replaces) : member.id === joiner) return
   if (member?.id !== replaces || member.address === null)

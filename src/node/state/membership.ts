@@ -90,6 +90,7 @@ export interface Membership {
   readonly voterCount: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
+  /** The addresses of the members, including evicted ones. */
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
   /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. They are in order of admission. */
@@ -141,6 +142,16 @@ export function membersOf(membership: Membership): readonly Member[] {
   }))
 }
 
+/** Returns the evicted members as they were last recorded, the latest first. */
+export function evictedOf({ evicted, addresses }: Membership): readonly Member[] {
+  return Array.from(evicted, ([id, name]): Member => ({
+    id,
+    name,
+    address: addresses.get(id) ?? null,
+    role: 'learner',
+  })).toReversed()
+}
+
 export function findMember(membership: Membership, name: string): Member | undefined {
   return membersOf(membership).find((member) => member.name === name)
 }
@@ -183,7 +194,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     confIndex: change === null ? before.confIndex : index,
     voterCount,
     vacancies: vacanciesAfter(before, stepsOf(change), context),
-    addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(ofMember)),
+    addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
     evicted,
