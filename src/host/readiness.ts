@@ -78,14 +78,14 @@ export class Readiness {
     // A new host that restarts before it is ready has some replicas already.
     const isNew = this.#hasStartedEmpty || [...view.applied.membership.storageIds.keys()].at(-1) === config.id
     const observed = this.#observer.observe()
-    const ageMs = config.clock.now() - this.#startedAt
-    // A host that died just before this one started still appears to serve.
+    // A host that died just before this one started still appears to serve. Its last report may arrive after that start.
+    const confirmedWithinMs = config.clock.now() - this.#startedAt - config.electionTimeoutMs
     const isUnconfirmed = [...observed.values()].some(
       ({ id, state, load }) =>
         id !== null &&
         state === 'serving' &&
         load > 0 &&
-        (reports.latest(id) === null || reports.silenceMs(id) > ageMs),
+        (reports.latest(id) === null || reports.silenceMs(id) > confirmedWithinMs),
     )
     if (isNew && isUnconfirmed) return true
     const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs

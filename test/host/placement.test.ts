@@ -191,6 +191,24 @@ describe('readiness', () => {
     expect(placement(e)).toEqual(['abd', 'abd', 'abd', 'abd'])
   })
 
+  hostTest('a replacement is not misled by the last report of the dead host', async (cluster) => {
+    await cluster.bootstrap(['g'])
+    const { transport } = cluster.machine('c')
+    const request = transport.request.bind(transport)
+    cluster.latencyMs = 20
+    await new Promise<void>((resolve) => {
+      transport.request = (to, bytes, signal) => {
+        if (Buffer.from(bytes).includes('"type":"report"')) resolve()
+        return request(to, bytes, signal)
+      }
+    })
+    const replacement = add(cluster, 'd')
+    // This network drops the packets of a stopped transport, so the crash follows the arrival of the report.
+    await cluster.sleep(21)
+    cluster.crash('c')
+    expect(placement(await replacement)).toEqual(['abd'])
+  })
+
   hostTest('a host that restarts does not wait for a repair', async (cluster) => {
     cluster.options = { autopilot: { voterTimeoutMs: 60_000 } }
     const [a, b] = await cluster.bootstrap(['g'])
