@@ -9,7 +9,7 @@ import type {
   AdminType,
   MemberView,
 } from '../server/admin-protocol.ts'
-import { isAddress, parseAddress } from '../transport/tcp/address.ts'
+import { formatAddress, isAddress, lookupAll, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
@@ -48,6 +48,8 @@ export class Client {
   readonly #timeoutMs: number | undefined
   /** The members' addresses as of the previous survey, so that `status --watch` outlives its endpoints. */
   #known: readonly string[] = []
+  /** The addresses of the endpoints as of the previous survey. */
+  #given: readonly string[] = []
 
   /** @throws CommandError or OptionsError if an option is invalid, or a file cannot be read */
   constructor(options: Values, { io: { env }, signal }: Terminal) {
@@ -156,18 +158,17 @@ export class Client {
    */
   async survey(): Promise<Survey> {
     const views = new Map<string, Reached>()
-    const failures: Failure[] = []
+    const errors = new Map<string, CommandError>()
     const asked = new Set<string>()
+    const addressLists = await Promise.all(this.endpoints.map(addressesOf))
+    this.#given = addressLists.flat()
     const visit = async (endpoints: readonly string[]): Promise<void> => {
       const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
       await Promise.all(
         unasked.map(async (endpoint) => {
           // `--timeout` may be minutes, for the sake of a move. A member that is down must not delay every command that long.
           const view = await this.ask(endpoint, maxSurveyMs)
-          if (view instanceof CommandError) {
-            if (this.endpoints.includes(endpoint)) failures.push({ endpoint, error: view })
-            return
-          }
+          if (view instanceof CommandError) return void errors.set(endpoint, view)
           // A member may respond at several addresses, and a copy of it at another.
           const key = `${view.clusterId} ${view.name} ${view.health === 'shut-out'}`
           if (!views.has(key)) views.set(key, view)
@@ -177,16 +178,28 @@ export class Client {
         }),
       )
     }
-    await visit([...this.endpoints, ...this.#known])
+    await visit([...this.#given, ...this.#known])
+    const failures = this.endpoints.flatMap((endpoint, i) => {
+      const found = (addressLists[i] as readonly string[]).map((address) => errors.get(address))
+      // A member need not listen at every address of its name. Typically, `localhost` also has an IPv6 address.
+      const isAllDown = found.every((error) => error !== undefined && isDown(error))
+      const relevant = isAllDown ? found.slice(0, 1) : found.filter((error) => error && !isDown(error))
+      return (relevant as CommandError[]).map((error) => ({ endpoint, error }))
+    })
     const [best, ...others] = [...views.values()].sort(byReliability)
     if (best === undefined) {
       // A member that has rejected the credentials says more than one that is down.
-      const isDown = ({ error }: Failure): number => Number(error.code === 'ERR_TRANSPORT_CONNECTION')
-      const [{ error }] = failures.toSorted((a, b) => isDown(a) - isDown(b)) as [Failure]
+      const rank = ({ error }: Failure): number => Number(isDown(error))
+      const [{ error }] = failures.toSorted((a, b) => rank(a) - rank(b)) as [Failure]
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
     this.#known = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
+  }
+
+  /** Returns whether the last survey reached a member at one of the endpoints, and not only through another member. */
+  isGiven({ endpoint }: Reached): boolean {
+    return this.#given.includes(endpoint)
   }
 
   /** Asks a member until its view satisfies a condition or the timeout has passed, and returns its last view. */
@@ -227,6 +240,24 @@ export class Client {
       await sleep(500, null, { signal: this.#signal })
     }
   }
+}
+
+/**
+ * Returns the addresses of a name that has several, such as that of a service, or else the endpoint itself. A connection to
+ * the name would reach only one process, which may be an empty replacement that knows nothing about the cluster.
+ */
+async function addressesOf(endpoint: string): Promise<readonly string[]> {
+  const { host, port } = parseAddress(endpoint)
+  // If the lookup fails or is slow, so does the connection, which reports that.
+  const hosts = await Promise.race([lookupAll(host), sleep(statusTimeoutMs, [], { ref: false })]).catch(
+    () => [],
+  )
+  return hosts.length > 1 ? hosts.map((one) => formatAddress({ host: one, port })) : [endpoint]
+}
+
+/** Returns whether nothing answered, as opposed to a process that rejected the connection or the request. */
+export function isDown(error: CommandError): boolean {
+  return error.code === 'ERR_TRANSPORT_CONNECTION'
 }
 
 /** Sorts leaders first, then followers, then members without a leader, and last those that take no part in a cluster. */

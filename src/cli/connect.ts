@@ -12,8 +12,7 @@ type Views = Survey['views']
 export async function connect({ values, terminal }: Invocation): Promise<{ client: Client; views: Views }> {
   const client = new Client(values, terminal)
   const { views } = await client.survey()
-  const isGiven = ({ endpoint, clusterId }: Reached): boolean =>
-    clusterId !== null && client.endpoints.includes(endpoint)
+  const isGiven = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
   // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one is meant.
   const [given = views[0], ...others] = views.filter(isGiven)
   const [conflict] = otherClusters([given, ...others])

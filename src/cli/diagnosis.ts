@@ -66,7 +66,7 @@ const groupFindings: Readonly<Record<GroupState, Finding>> = {
   'no-spare-host': {
     problem: 'with a missing replica and no host for another',
     nextStep:
-      'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have.',
+      'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have. After a scale-down, lower that number with `host.setReplicas`.',
   },
   waiting: {
     problem: 'with a missing replica',

@@ -1,7 +1,7 @@
 /** Formats the output of `quorate status`, in 80 columns. */
 
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
-import type { Reached, Survey } from './client.ts'
+import { isDown, type Reached, type Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
 import { formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
 
@@ -56,7 +56,7 @@ export function formatStatus(
       const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
       lines.push(
         ...wrap(
-          `${view.name}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`,
+          `${view.name} at ${view.endpoint}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`,
           '- ',
         ),
       )
@@ -66,10 +66,9 @@ export function formatStatus(
     lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
   for (const { endpoint, error } of failures) {
     const member = members.find(({ address }) => address === endpoint)
-    const isStarting = error.code === 'ERR_REFUSED'
-    if (member?.isAlive === false && !isStarting) continue
+    if (member?.isAlive === false && isDown(error)) continue
     const advice =
-      member === undefined && members.length > 0 && !isStarting
+      member === undefined && members.length > 0 && isDown(error)
         ? '. No member has this address. If its member was removed, delete it from --endpoints.'
         : ''
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))
@@ -90,7 +89,9 @@ function describeTolerance(
       `${groups === null ? 'It' : 'The cluster'} ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`,
     )
   if (voterCount !== null && voters.length < voterCount)
-    sentences.push(`It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are ready.`)
+    sentences.push(
+      `It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are promoted.`,
+    )
   if (voters.length === 1) sentences.push(`${voters[0]?.name} alone holds the latest writes.`)
   return sentences.join(' ')
 }

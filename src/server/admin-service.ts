@@ -187,7 +187,10 @@ export class AdminService {
           type,
         )
       if (this.member === null || this.node === null)
-        throw new RefusedError('starting', `${this.#name} is still loading its data or joining its cluster`)
+        throw new RefusedError(
+          'starting',
+          `${this.#name} is still loading its data, or joining its cluster, which requires a quorum`,
+        )
       await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
       // The default logger omits `info`.
       if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })

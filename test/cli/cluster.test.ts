@@ -63,7 +63,9 @@ test('status names the next step as members fail, and works without a quorum', a
 
   await nodes[1].stop({ transfer: false })
   const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters do not respond (b, c)')
-  expect(flat(out)).toMatch(/^UNAVAILABLE.* a: no leader in term \d+; hears from nobody .*quorate recover/)
+  expect(flat(out)).toMatch(
+    /^UNAVAILABLE.* a at \S+: no leader in term \d+; hears from nobody .*quorate recover/,
+  )
   expect(JSON.parse((await run('status --json')).out)).toMatchObject({
     verdict: 'unavailable',
     failureTolerance: -1,

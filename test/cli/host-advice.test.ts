@@ -18,12 +18,21 @@ async function withGroup(hosts: string[], options = {}) {
 
 const read = async (host: Host): Promise<number> => (await host.group('g')).read(null)
 
+const addHosts =
+  'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have. After a scale-down, lower that number with `host.setReplicas`.'
+
+test('a group gets fewer replicas after a scale-down', async () => {
+  const { cluster, a } = await withGroup(['a', 'b', 'c'])
+  await a.instance.setReplicas('g', 4)
+  await cluster.untilAdvice('no host for another', addHosts)
+  await a.instance.setReplicas('g', 3)
+  await cluster.untilHealthy()
+})
+
 test('a host that is down is started again, or replaced', async () => {
   const { cluster, c } = await withGroup(['a', 'b', 'c'])
-  const advice =
-    'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have.'
   await c.stop()
-  await cluster.untilAdvice('no host for another', advice)
+  await cluster.untilAdvice('no host for another', addHosts)
   expect(await cluster.follow('group list')).toContain('g a,b,c 3')
   await c.start()
   await cluster.untilHealthy()

@@ -74,7 +74,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'quorum-at-risk': 'Restore the unreachable voters first',
   'too-many-voters':
     'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
-  'no-voters-left': 'Promote another member first. Start one if there is none',
+  'no-voters-left': 'Start another member, and wait until it is a voter. With `autopilot: false`, promote it',
   'host-in-use':
     'Call `leave` on that host, or first move its replicas with `moveReplica`. If no other host is free, lower the number of replicas with `setReplicas`',
   'not-a-voter': 'Choose a voter; see members()',
