@@ -52,6 +52,16 @@ for (const [role, id] of Object.entries({ leader: 1, follower: 2, learner: 4 }))
         },
       )
 
+clusterTest('the current clone of a sole voter is shut out, although it leads', async (cluster) => {
+  await cluster.bootstrap(1)
+  await cluster.join(2, 'learner')
+  await cluster.sleep(4 * timeoutMs)
+  cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+  await startClone(cluster, 1, false)
+  await cluster.sleep(10 * timeoutMs)
+  expect(shutOut(cluster, [1, 2, clone])).toEqual([clone])
+})
+
 for (const preVote of [true, false])
   clusterTest(`campaigns do not count as newer data, with preVote: ${preVote}`, async (cluster) => {
     cluster.options = { raft: { preVote } }

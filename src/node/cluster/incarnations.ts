@@ -96,6 +96,11 @@ export class Incarnations {
       .slice(0, maxListed)
   }
 
+  /** The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted it. */
+  get leader(): NodeId | null {
+    return this.#isAccepted ? this.#parts.peers.activeLeader : null
+  }
+
   /** Whether the other members are in contact with a process that this node does not accept. */
   get isInDoubt(): boolean {
     const { reports } = this.#parts
@@ -109,7 +114,7 @@ export class Incarnations {
     return {
       lineage: this.#parts.identity.lineage,
       accepted: this.list,
-      hasLeader: this.#leader !== null,
+      hasLeader: this.leader !== null,
       challenger: this.#accepted.get(peer)?.challenger ?? null,
     }
   }
@@ -173,7 +178,7 @@ export class Incarnations {
     this.#isAccepted ||= seen?.token === this.#token
     // Members can accept different copies during a partition. The view of the leader then decides, because a quorum
     // works with it. Without a leader, the order of the incarnations lets all members choose the same copy.
-    const leader = this.#leader
+    const { leader } = this
     const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
       leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
     if (lineage[0] !== undefined) this.#record(peer, lineage[0])
@@ -223,11 +228,6 @@ export class Incarnations {
     // An old copy also writes before anyone has accepted it, and must not outrank the original because of that.
     const hasProgressed = this.#isAccepted && dataWrites.count > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
-  }
-
-  /** The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted it. */
-  get #leader(): NodeId | null {
-    return this.#isAccepted ? this.#parts.peers.activeLeader : null
   }
 
   /** Records the progress of the accepted process of a member, or the first process that this node hears of. */

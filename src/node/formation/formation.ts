@@ -244,13 +244,14 @@ export class Formation {
   /**
    * Greets all members while the leader is silent. Once the leader has applied a node's removal, it stops sending to that
    * node, which may not have learned of the removal yet. It would wait for a leader forever, unless a peer tells it.
+   * The copy of a sole voter does the same, because it would otherwise keep leading and never learn of the original.
    *
    * Otherwise, asks the leader which process of a member it accepts, if this node seems to have accepted another.
    */
   onTimer(): void {
     const { clock, electionTimeoutMs } = this.#options
-    const { lifecycle, applier, peers, incarnations } = this.#parts
-    const [now, leader] = [clock.now(), peers.activeLeader]
+    const { lifecycle, applier, incarnations } = this.#parts
+    const [now, leader] = [clock.now(), incarnations.leader]
     if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
     this.#pollPeersAt = now + 2 * electionTimeoutMs
     for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
