@@ -22,7 +22,7 @@ import type { Replicas } from './replicas.ts'
 
 /** The longest time for which a host waits for its replicas before it is ready, in election timeouts. */
 const maxStartTimeouts = 600
-/** For this many election timeouts, a group without a leader is assumed to be electing one. */
+/** For this many election timeouts, a new host assumes that a group without a quorum is electing a leader. */
 const electionGraceTimeouts = 10
 
 export class Readiness {
@@ -35,6 +35,8 @@ export class Readiness {
   #isReady = false
   #checkAt = -Infinity
   #surveyAt: number
+  /** The time at which this host last had a move to wait for, or else that of its first check. */
+  #awaitedAt: number | null = null
   #quorums: Quorums | null = null
 
   constructor(
@@ -51,7 +53,7 @@ export class Readiness {
     this.#startedAt = start.at
     this.#hasStartedEmpty = start.isEmpty
     const { clock, electionTimeoutMs } = client.member.config
-    this.#surveyAt = clock.now() + electionGraceTimeouts * electionTimeoutMs
+    this.#surveyAt = clock.now() + (start.isEmpty ? 1 : electionGraceTimeouts) * electionTimeoutMs
   }
 
   /** Never becomes false again. */
@@ -90,17 +92,28 @@ export class Readiness {
     if (isNew && isUnconfirmed) return true
     const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs
     const hosts = willReplace ? ifSuspectsStayDown(observed) : observed
-    for (const group of catalog.groups.values()) if (this.#awaits(group, hosts, isNew)) return true
-    return false
+    const now = config.clock.now()
+    this.#awaitedAt ??= now
+    let isAnyBlocked = false
+    for (const group of catalog.groups.values()) {
+      const awaits = this.#awaits(group, hosts, isNew)
+      if (awaits === true) {
+        this.#awaitedAt = now
+        return true
+      }
+      isAnyBlocked ||= awaits === 'no-quorum'
+    }
+    // An election may interrupt a repair at any time. If this host were then ready, the next failure would end the quorum.
+    return isNew && isAnyBlocked && now - this.#awaitedAt < electionGraceTimeouts * config.electionTimeoutMs
   }
 
-  #awaits(group: Group, hosts: ObservedHosts, isNew: boolean): boolean {
+  #awaits(group: Group, hosts: ObservedHosts, isNew: boolean): boolean | 'no-quorum' {
     const { catalog, member } = this.#client
     const self = member.config.name as string
     const isMoving = catalog.moving.has(group.name)
     if (!isNew && !isMoving) return false
     const plan = planReplicas(this.#observer.describe(group, hosts, this.#quorums), hosts)
-    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return false
+    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return plan.reason
     const { replicas, replicaCount } = this.#observer.describe(group, hosts)
     // A lost replica is a voter until it has been removed: with two of four voters dead, a group has no quorum, although
     // one of the others is new.

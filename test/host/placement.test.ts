@@ -209,6 +209,20 @@ describe('readiness', () => {
     expect(placement(await replacement)).toEqual(['abd'])
   })
 
+  hostTest('a replacement goes on waiting for a group that briefly has no leader', async (cluster) => {
+    cluster.options = { autopilot: { voterTimeoutMs: 25_000 } }
+    const [, b] = await cluster.bootstrap(['g'])
+    cluster.crash('c')
+    // A voter would also wait for its vote in the catalog.
+    const d = await cluster.start('d', { role: 'learner' })
+    await cluster.sleep(13_000)
+    await b.stopGroup('g')
+    await cluster.sleep(4000)
+    await b.startGroup('g')
+    await cluster.until(() => d.health() === 'ready')
+    expect(placement(d)).toEqual(['abd'])
+  })
+
   hostTest('a host that restarts does not wait for a repair', async (cluster) => {
     cluster.options = { autopilot: { voterTimeoutMs: 60_000 } }
     const [a, b] = await cluster.bootstrap(['g'])
