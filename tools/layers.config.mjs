@@ -45,8 +45,8 @@ const rules = [
   // The built-in machines use only what the package exports, so that they can be copied.
   layer(
     'machines/built-in/',
-    'machines/(client|definition|errors|history|schema)',
-    'node/api/(errors|state-machine)',
+    'machines/(client|definition|errors|history|schema|table)',
+    'node/api/(codecs|errors|state-machine)',
   ),
   layer('server/', interfaces, 'node/', 'host/', 'machines/', 'storage/', 'transport/tcp/'),
   layer('cli/', 'server/', 'node/', 'host/', 'storage/', 'transport/tcp/'),
@@ -74,9 +74,14 @@ const rules = [
   },
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
-    name: 'only-eventemitter3',
+    name: 'only-the-declared-dependencies',
     from: { path: '^src/' },
-    to: { pathNot: '^src/|/eventemitter3/', dependencyTypesNot: ['core'] },
+    to: { pathNot: '^src/|/(eventemitter3|sorted-btree)/', dependencyTypesNot: ['core'] },
+  },
+  {
+    name: 'one-module-imports-sorted-btree',
+    from: { path: '^src/', pathNot: '^src/machines/store\\.ts' },
+    to: { path: '/sorted-btree/' },
   },
   {
     name: 'node-builtins-only-for-io',

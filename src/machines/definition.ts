@@ -12,9 +12,9 @@ import type { TimerOptions } from './timers.ts'
 
 /** The first argument of a command, a timer handler and a migration. It is the same on every member. */
 export interface CommandContext<State, Event = unknown> extends ApplyContext {
-  /** The live state. Change it in place. */
+  /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
   readonly state: State
-  /** Appends a copy of `event` to the history that watchers read. */
+  /** Appends a copy of `event` to the history that watchers read, unless the function throws. */
   readonly emit: (event: Event) => void
   /** Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key. */
   readonly setTimer: (key: string, when: TimerOptions) => void
@@ -24,7 +24,7 @@ export interface CommandContext<State, Event = unknown> extends ApplyContext {
 
 /** The first argument of a query. */
 export interface QueryContext<State> {
-  /** The live state. Do not change it. */
+  /** Changes to it are discarded. */
   readonly state: State
   /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
   readonly position: string
@@ -49,21 +49,21 @@ type ArgumentSchemas<Args> = {
 /** The argument of {@link defineMachine}. */
 export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   /**
-   * Returns a new initial state, the same on every member. It is an object that holds only what the default codec
-   * supports. When a later version changes its shape, return the same value, add a migration, and declare the return type
-   * as the union of both shapes.
+   * Returns a new initial state, the same on every member. It is a plain object, each of whose fields is a {@link table} or
+   * a value that the default codec supports. When a later version changes its shape, return the same value, add a migration,
+   * and declare the return type as the union of both shapes.
    */
   readonly state: () => State
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
   readonly eventKey?: ((event: Event) => string) | undefined
   /**
-   * Synchronous, deterministic functions that change the state. One that throws fails for its caller with a
-   * `CommandRejectedError`, and the changes that it has made stay.
+   * Synchronous, deterministic functions that change the state. One that throws changes nothing, and fails for its caller
+   * with a `CommandRejectedError`.
    */
   readonly commands: Commands & Handlers<CommandContext<State, Event>>
   /** Synchronous functions that read the state. The caller receives a copy of the result. */
   readonly queries?: (Queries & Handlers<QueryContext<State>>) | undefined
-  /** Called through the log when a timer is due. An exception is logged, and the timer is not repeated. */
+  /** Called through the log when a timer is due. An exception is logged and discards the changes, but the timer is not repeated. */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
   /** Validates the arguments of commands and queries on the caller's member. They receive the schemas' output. */
   readonly schemas?:
@@ -116,7 +116,7 @@ export type MachineClients<M extends Machines> = {
 
 type Handler<Context> = (context: Context, ...args: readonly unknown[]) => unknown
 
-/** A validated definition. Its tables are Maps, so that a name such as `constructor` finds nothing. */
+/** A validated definition. Its lookups are Maps, so that a name such as `constructor` finds nothing. */
 export interface ResolvedMachine {
   readonly state: () => unknown
   readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
@@ -138,19 +138,19 @@ export interface ResolvedMachine {
  * @throws OptionsError if the definition is invalid
  * @example
  * ```ts
- * import { defineMachine } from 'quorate/machines'
+ * import { defineMachine, table } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
  * const bank = defineMachine({
- *   state: () => new Map<string, number>(),
+ *   state: () => ({ balances: table<number>() }),
  *   commands: {
  *     deposit({ state }, account: string, amount: number) {
- *       const balance = (state.get(account) ?? 0) + amount
- *       state.set(account, balance)
+ *       const balance = (state.balances.get(account) ?? 0) + amount
+ *       state.balances.set(account, balance)
  *       return balance
  *     },
  *   },
- *   queries: { balance: ({ state }, account: string) => state.get(account) ?? 0 },
+ *   queries: { balance: ({ state }, account: string) => state.balances.get(account) ?? 0 },
  * })
  *
  * const node = await openNode({ name: 'app-0', directory: 'data/bank', machines: { bank } })
@@ -188,12 +188,12 @@ function toMachine<Client, State>(resolved: ResolvedMachine): Machine<Client, St
 type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown, unknown>
 
 const functionNames = ['eventKey', 'onTimer', 'client'] as const
-const tableNames = ['commands', 'queries', 'schemas', 'since', 'migrations', 'history'] as const
+const objectNames = ['commands', 'queries', 'schemas', 'since', 'migrations', 'history'] as const
 /** The client's own methods, and `then`, which would make `await` mistake the client for a promise. */
 const reservedNames: readonly string[] = ['with', 'watch', 'then']
 
 function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
-  assertKnownOptions('options', definition, ['state', ...functionNames, ...tableNames])
+  assertKnownOptions('options', definition, ['state', ...functionNames, ...objectNames])
   const { state, eventKey, onTimer, client, schemas = {}, since = {}, history = {} } = definition
   assertSynchronous('state', state)
   for (const name of functionNames)

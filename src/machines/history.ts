@@ -5,7 +5,9 @@
 
 import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
+import { argumentError } from '../core/errors.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { maxRowLength } from './table.ts'
 
 /** The limits of a machine's history. The latest event is always retained. Members may have different limits. */
 export interface HistoryOptions {
@@ -21,24 +23,19 @@ export interface HistoryOptions {
   readonly maxBytes?: number | undefined
 }
 
-interface StoredEvent {
+/** An event of a command that has yet to commit. */
+export interface EncodedEvent {
   readonly key: string
   /** The encoded event, or a copy of it. Later commands cannot change either. */
   readonly data: string | object
   readonly bytes: number
+}
+
+export interface StoredEvent extends EncodedEvent {
   /** The revision and the timestamp of the command that emitted it. */
   readonly revision: number
   readonly timestamp: number
 }
-
-/** An event in a snapshot. */
-type EventRow = readonly [
-  key: string,
-  data: string | object,
-  bytes: number,
-  revision: number,
-  timestamp: number,
-]
 
 export class History {
   readonly #limits: { readonly maxEvents: number; readonly maxBytes: number }
@@ -62,18 +59,9 @@ export class History {
     return this.#last + 1 - (this.#events.length - this.#start)
   }
 
-  /** Returns the retained events as JSON, which a snapshot serializes faster than their objects. */
-  save(): string {
-    const events = this.#events.slice(this.#start) as StoredEvent[]
-    return JSON.stringify(
-      events.map(({ key, data, bytes, revision, timestamp }): EventRow => [
-        key,
-        data,
-        bytes,
-        revision,
-        timestamp,
-      ]),
-    )
+  /** Returns the retained events, in a new array. */
+  retained(): StoredEvent[] {
+    return this.#events.slice(this.#start) as StoredEvent[]
   }
 
   /** Returns an event, if it is retained. */
@@ -81,19 +69,7 @@ export class History {
     return sequence < this.first ? undefined : this.#events[this.#start + sequence - this.first]
   }
 
-  /** @throws UsageError if the default codec cannot encode the event */
-  emit(
-    key: string,
-    event: unknown,
-    { revision, timestamp }: Pick<StoredEvent, 'revision' | 'timestamp'>,
-  ): void {
-    // Most events are flat. A copy is much cheaper than their encoding, and shares its strings with the state.
-    const bytes = flatSize(event)
-    const data = bytes === null ? stringifyValue(event) : { ...(event as object) }
-    this.#append({ key, data, bytes: bytes ?? (data as string).length, revision, timestamp })
-  }
-
-  #append(event: StoredEvent): void {
+  append(event: StoredEvent): void {
     const { maxEvents, maxBytes } = this.#limits
     const events = this.#events
     events.push(event)
@@ -110,14 +86,12 @@ export class History {
   }
 
   /** Replaces the history with events that end at the sequence number `last`. */
-  restore(last: number, saved: string): void {
-    const rows = JSON.parse(saved) as EventRow[]
+  restore(last: number, events: readonly StoredEvent[]): void {
     this.#events = []
     this.#start = 0
     this.#bytes = 0
-    this.#last = last - rows.length
-    for (const [key, data, bytes, revision, timestamp] of rows)
-      this.#append({ key, data, bytes, revision, timestamp })
+    this.#last = last - events.length
+    for (const event of events) this.append(event)
   }
 
   /**
@@ -136,8 +110,19 @@ export class History {
   }
 }
 
+/** @throws UsageError if the default codec cannot encode the event, or if it is larger than a row may be */
+export function encodeEvent(key: string, event: unknown): EncodedEvent {
+  // Most events are flat, and a copy is much cheaper than their encoding.
+  const size = flatSize(event)
+  const data = size === null ? stringifyValue(event) : { ...(event as object) }
+  const bytes = size ?? (data as string).length
+  if (key.length + bytes <= maxRowLength) return { key, data, bytes }
+  const summary = `Cannot emit an event of ${key.length + bytes} characters, because the limit is ${maxRowLength}`
+  throw argumentError(summary, '', undefined)
+}
+
 /** Returns a new copy of the event. */
-export function eventOf({ data }: StoredEvent): unknown {
+export function eventOf({ data }: EncodedEvent): unknown {
   return typeof data === 'string' ? parseValue(data) : { ...data }
 }
 

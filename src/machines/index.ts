@@ -40,6 +40,7 @@ export { LockLostError, PositionError } from './errors.ts'
 export type { HistoryOptions } from './history.ts'
 export { combineMachines, type HasMachines, type MachineHost, type MachineNode } from './options.ts'
 export type { SchemaResult, StandardSchema } from './schema.ts'
+export { type Table, table, type TableRange } from './table.ts'
 export type { TimerOptions } from './timers.ts'
 export type { Watched, WatchOptions } from './watchers.ts'
 export type { HeldLock, Lock } from './built-in/lease.ts'
@@ -51,12 +52,12 @@ export {
   type WaitingLockOptions,
 } from './built-in/locks.ts'
 export {
-  type ListOptions,
   map,
   type MapChange,
   type MapClient,
   type MapMethods,
   type MapOptions,
+  type MapPage,
   type MapUpdate,
   type SetOptions,
 } from './built-in/map.ts'

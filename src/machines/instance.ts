@@ -1,4 +1,4 @@
-/** One machine on one replica: its state, its timers and its history. */
+/** One machine on one replica. It runs each command as a transaction, and commits the effect to its store and its history. */
 
 import { argumentError, describeCause, unexpectedArgumentError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
@@ -8,27 +8,31 @@ import type { ApplyContext } from '../node/api/state-machine.ts'
 import { isThenable } from '../node/util/async.ts'
 import type { CommandContext, QueryContext, ResolvedMachine } from './definition.ts'
 import { asyncAdvice } from './errors.ts'
-import { History } from './history.ts'
-import { clearTimer, createTimers, setTimer, takeDueTimer, type TimerOptions, type Timers } from './timers.ts'
+import { type EncodedEvent, encodeEvent, History } from './history.ts'
+import type { StoredMachine } from './snapshot.ts'
+import { Store, type Write } from './store.ts'
+import { clearTimer, dueTimer, setTimer, type TimerOptions } from './timers.ts'
+import { Transaction } from './transaction.ts'
 import { WaitingWatchers } from './watchers.ts'
 
-/** The data of a machine that is equal on all replicas. They may retain different numbers of events. */
-export interface ReplicatedData {
-  readonly state: unknown
-  readonly timers: Timers
-  readonly lastEvent: number
+/** Everything that a command changes, as plain data. */
+interface Effect {
+  readonly writes: readonly Write[]
+  readonly events: readonly EncodedEvent[]
 }
 
-/** The part of a snapshot that belongs to one machine. */
-export interface StoredMachine extends ReplicatedData {
-  readonly isUsed: boolean
-  readonly events: string
+/** A command, a timer handler or a migration that is running. */
+interface Evaluation {
+  readonly entry: ApplyContext
+  readonly transaction: Transaction
+  readonly events: EncodedEvent[]
 }
 
 /** The callbacks through which an instance reaches its node. */
 export interface InstanceOwner {
   timersChanged(): void
-  failed(message: string, fields: { readonly machine: string; readonly err: unknown }): void
+  /** Returns false if the message was not logged, as before the node has started. */
+  log(level: 'warn' | 'error', message: string, fields: { machine: string; err?: unknown }): boolean
 }
 
 /** Bounds the time for which one entry blocks the event loop. The leader proposes another entry for the rest. */
@@ -40,10 +44,9 @@ export class Instance {
   readonly history: History
   readonly waiting: WaitingWatchers = new WaitingWatchers()
   readonly #owner: InstanceOwner
-  #state: unknown
-  #timers: Timers = createTimers()
-  /** The entry that is being applied. */
-  #entry: ApplyContext | null = null
+  #store: Store
+  #evaluation: Evaluation | null = null
+  #hasWarned = false
   #isUsed = false
   #isInitial = true
 
@@ -52,14 +55,14 @@ export class Instance {
     this.machine = machine
     this.history = new History(machine.history)
     this.#owner = owner
-    this.#state = this.#checkState(machine.state())
+    this.#store = this.#initialStore()
   }
 
-  get timers(): Timers {
-    return this.#timers
+  get store(): Store {
+    return this.#store
   }
 
-  /** Whether a command or a migration has run. From then on, no member can do without the machine. */
+  /** Whether a command or a migration has committed. From then on, no member can do without the machine. */
   get isUsed(): boolean {
     return this.#isUsed
   }
@@ -73,79 +76,105 @@ export class Instance {
     return this.#isInitial
   }
 
-  /** @throws CommandRejectedError if the command throws anything */
+  /** @throws CommandRejectedError if the command throws anything. It has then changed nothing */
   apply(method: string, args: readonly unknown[], entry: ApplyContext): unknown {
     const command = this.machine.commands.get(method) as (...args: unknown[]) => unknown
+    let result: unknown
+    let effect: Effect
     try {
-      const result = command(this.#begin(entry), ...args)
-      if (isThenable(result)) throw new TypeError(`it returned a promise. ${asyncAdvice}`)
-      return result
+      effect = this.#evaluate(entry, (context) => {
+        result = command(context, ...args)
+        if (isThenable(result)) throw new TypeError(`it returned a promise. ${asyncAdvice}`)
+      })
     } catch (error) {
       if (error instanceof CommandRejectedError) throw error
-      // The command is deterministic, so every replica has made the same changes before the same exception.
-      const message = `The command ${this.name}.${method} threw: ${describeCause(error)}`
-      this.#owner.failed(message, { machine: this.name, err: error })
+      const message = this.#logFailure(`The command ${this.name}.${method}`, error)
       throw new CommandRejectedError('command-threw', { message })
-    } finally {
-      this.#entry = null
     }
+    this.#commit(effect, entry)
+    return result
   }
 
   fireTimers(entry: ApplyContext): void {
     for (let count = 0; count < maxTimersPerEntry; count++) {
-      const key = takeDueTimer(this.#timers, entry)
-      if (key === null) return
-      this.#owner.timersChanged()
+      const key = dueTimer(this.#store, entry)
+      if (key === undefined) return
+      let effect: Effect
       try {
-        this.machine.onTimer?.(this.#begin(entry), key)
+        effect = this.#evaluate(entry, (context) => {
+          context.clearTimer(key)
+          this.machine.onTimer?.(context, key)
+        })
       } catch (error) {
-        const message = `The timer handler of ${this.name} threw: ${describeCause(error)}`
-        this.#owner.failed(message, { machine: this.name, err: error })
-      } finally {
-        this.#entry = null
+        this.#logFailure(`The timer handler of ${this.name}`, error)
+        // If the timer were rolled back too, it would fire forever.
+        effect = this.#evaluate(entry, (context) => context.clearTimer(key))
       }
+      this.#commit(effect, entry)
     }
   }
 
   /** The version that adds the machine also runs the earlier migrations, because `state()` returns the state before them. */
   migrate(entry: ApplyContext): void {
     const { migrations, firstVersion } = this.machine
-    for (const [version, migrate] of migrations)
-      if (Math.max(version, firstVersion) === entry.version)
-        this.#state = this.#checkState(migrate(this.#begin(entry)) ?? this.#state)
-    this.#entry = null
+    for (const [version, migrate] of migrations) {
+      if (Math.max(version, firstVersion) !== entry.version) continue
+      const effect = this.#evaluate(entry, (context, transaction) => {
+        const state = migrate(context) ?? null
+        if (state !== null) transaction.replaceState(`${this.name}.migrations[${version}]()`, state)
+      })
+      this.#commit(effect, entry)
+    }
   }
 
-  /** Returns a copy of the result, through which the caller cannot change the state. */
+  /** Returns a copy of the result, which does not refer to the tables. */
   query(method: string, args: readonly unknown[], version: number): unknown {
     const query = this.machine.queries.get(method) as (...args: unknown[]) => unknown
-    const result = query(new LazyQueryContext(this.#state, version, this.history), ...args)
+    const result = query(new LazyQueryContext(this.begin().state, version, this.history), ...args)
     return isObject(result) || typeof result === 'function' ? parseValue(stringifyValue(result)) : result
   }
 
-  /** It is live, and not a copy. */
-  get data(): ReplicatedData {
-    return { state: this.#state, timers: this.#timers, lastEvent: this.history.last }
+  /** Returns a transaction, which is valid until the next command. */
+  begin(): Transaction {
+    return new Transaction(this.#store, this.#warnOfLargeField)
+  }
+
+  /** Later commands do not affect the result. */
+  capture(): StoredMachine {
+    const { history, isUsed } = this
+    return { store: this.#store.clone(), events: history.retained(), lastEvent: history.last, isUsed }
   }
 
   /** @param stored - `undefined` if the snapshot is from before the first use of a machine that was added */
   restore(stored: StoredMachine | undefined): void {
     const next = this.history.last + 1
-    this.#state = stored === undefined ? this.machine.state() : stored.state
+    this.#store = stored?.store ?? this.#initialStore()
     this.#isUsed = stored?.isUsed ?? false
     this.#isInitial = stored?.isUsed === false
-    this.#timers = stored?.timers ?? createTimers()
-    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? '[]')
+    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? [])
     this.waiting.restored(next)
     this.#owner.timersChanged()
   }
 
-  #begin(entry: ApplyContext): CommandContext<unknown> {
+  #initialStore(): Store {
+    const store = new Store()
+    const transaction = new Transaction(store, this.#warnOfLargeField)
+    transaction.replaceState(`${this.name}.state()`, this.machine.state())
+    store.apply(transaction.writes())
+    return store
+  }
+
+  /** Runs the application's code. It changes neither the store nor the history, so an exception leaves nothing to undo. */
+  #evaluate(
+    entry: ApplyContext,
+    run: (context: CommandContext<unknown>, transaction: Transaction) => void,
+  ): Effect {
     const { term, revision, timestamp, elapsed, version } = entry
-    this.#entry = entry
-    this.#isUsed = true
-    return {
-      state: this.#state,
+    const transaction = this.begin()
+    const events: EncodedEvent[] = []
+    this.#evaluation = { entry, transaction, events }
+    const context = {
+      state: transaction.state,
       emit: this.#emit,
       setTimer: this.#setTimer,
       clearTimer: this.#clearTimer,
@@ -155,39 +184,57 @@ export class Instance {
       elapsed,
       version,
     }
+    try {
+      run(context, transaction)
+      return { writes: transaction.writes(), events }
+    } finally {
+      this.#evaluation = null
+    }
+  }
+
+  #commit({ writes, events }: Effect, { revision, timestamp }: ApplyContext): void {
+    this.#isUsed = true
+    this.#store.apply(writes)
+    for (const { key, data, bytes } of events) {
+      this.history.append({ key, data, bytes, revision, timestamp })
+      this.waiting.emitted(key, this.history.last)
+    }
+    if (writes.some(([table]) => table === 'timers')) this.#owner.timersChanged()
   }
 
   readonly #emit = (event: unknown): void => {
-    const entry = this.#currentEntry('emit')
+    const { events } = this.#current('emit')
     const key = this.machine.eventKey === undefined ? '' : this.machine.eventKey(event)
     if (typeof key !== 'string') throw unexpectedArgumentError('eventKey()', 'a string', '', key)
-    this.history.emit(key, event, entry)
-    this.waiting.emitted(key, this.history.last)
+    events.push(encodeEvent(key, event))
   }
 
   readonly #setTimer = (key: string, when: TimerOptions): void => {
     if (this.machine.onTimer === undefined)
       throw argumentError(`Cannot set a timer, because ${this.name} has no \`onTimer\``, 'Define it', key)
-    if (setTimer(this.#timers, key, when, this.#currentEntry('setTimer'))) this.#owner.timersChanged()
+    const { transaction, entry } = this.#current('setTimer')
+    setTimer(transaction, key, when, entry)
   }
 
-  readonly #clearTimer = (key: string): void => {
-    this.#currentEntry('clearTimer')
-    const { byKey } = this.#timers
-    if (byKey.size === 0) return
-    clearTimer(this.#timers, key)
-    if (byKey.size === 0) this.#owner.timersChanged()
-  }
+  readonly #clearTimer = (key: string): void => clearTimer(this.#current('clearTimer').transaction, key)
 
-  #currentEntry(method: string): ApplyContext {
-    if (this.#entry !== null) return this.#entry
+  #current(method: string): Evaluation {
+    if (this.#evaluation !== null) return this.#evaluation
     throw argumentError(`Cannot call ${method}() after a command of ${this.name} has returned`, '', undefined)
   }
 
-  #checkState(state: unknown): unknown {
-    if (isObject(state) && !isThenable(state)) return state
-    const expected = 'an object, which commands change in place'
-    throw unexpectedArgumentError(`${this.name}.state`, expected, 'Wrap the value, as in { count: 0 }', state)
+  readonly #warnOfLargeField = (field: string): void => {
+    if (this.#hasWarned) return
+    const message =
+      `The field ${field} of ${this.name} is large, and each command that uses it decodes and encodes all of it. ` +
+      'Keep a large collection in a table()'
+    this.#hasWarned = this.#owner.log('warn', message, { machine: this.name })
+  }
+
+  #logFailure(subject: string, error: unknown): string {
+    const message = `${subject} threw: ${describeCause(error)}`
+    this.#owner.log('error', message, { machine: this.name, err: error })
+    return message
   }
 }
 

@@ -1,23 +1,18 @@
 /** The state machine that runs several machines under their names. */
 
+import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import type {
-  ApplyContext,
-  SnapshotBytes,
-  SnapshotView,
-  StateMachine,
-  VersionContext,
-} from '../node/api/state-machine.ts'
+import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import type { Machines } from './definition.ts'
-import { Instance, type InstanceOwner, type ReplicatedData, type StoredMachine } from './instance.ts'
+import { Instance, type InstanceOwner } from './instance.ts'
 import { createMember } from './member.ts'
-import { deserialize, serialize } from './serialize.ts'
+import { readSnapshot, type StoredMachine, writeSnapshot } from './snapshot.ts'
 import { TimeSlice } from './time-slice.ts'
 import { TimerTask } from './timer-task.ts'
 import { Watcher } from './watchers.ts'
@@ -25,7 +20,7 @@ import { Watcher } from './watchers.ts'
 export class MachineSet implements StateMachine<MachineCall, unknown, MachineCall, unknown>, Attachable {
   readonly version: number
   /** In the order of their names, so that the order of the `machines` option affects neither timers nor checksums. */
-  readonly #instances = new Map<string, Instance>()
+  protected readonly instances: Map<string, Instance> = new Map()
   readonly #slice = new TimeSlice()
   /** False only before the first snapshot, while the initial members compare their states. */
   #isRestored = false
@@ -39,10 +34,10 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     this.version = versionOf(machines)
     const owner: InstanceOwner = {
       timersChanged: () => this.#attached?.timerTask.changed(),
-      failed: (message, fields) => void this.#attached?.environment.config.log('error', message, fields),
+      log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
     }
     for (const [name, { resolved }] of Object.entries(machines).sort(([a], [b]) => (a < b ? -1 : 1)))
-      this.#instances.set(name, new Instance(name, resolved, owner))
+      this.instances.set(name, new Instance(name, resolved, owner))
   }
 
   get machines(): object {
@@ -52,7 +47,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
 
   'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): void {
     const { clock } = environment.config
-    const instances = [...this.#instances.values()]
+    const instances = [...this.instances.values()]
     // Clients are created at their first use, because a host may have thousands of idle groups.
     const member = once(() => createMember(node, environment, this.#slice))
     const clients = {}
@@ -69,7 +64,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
       })
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
-    const timerTask = new TimerTask(node, environment, () => instances.map(({ timers }) => timers))
+    const timerTask = new TimerTask(node, environment, () => instances.map(({ store }) => store))
     this.#slice.clock = clock
     this.#attached = { environment, timerTask, clients }
     Object.assign(node, { machines: clients })
@@ -87,7 +82,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
    */
   apply(call: MachineCall, context: ApplyContext): unknown {
     if (!isFireTimers(call)) return this.#find(call, 'commands').apply(call[1], call.slice(2), context)
-    for (const instance of this.#instances.values()) instance.fireTimers(context)
+    for (const instance of this.instances.values()) instance.fireTimers(context)
     return undefined
   }
 
@@ -103,66 +98,46 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     for (const instance of this.#activeAt(context.version)) instance.migrate(context)
   }
 
-  /**
-   * Serializes the state into memory, so that commands do not also wait for the disk. Before the node has started there are no
-   * callers to delay, and no clock for time slices, so the node reads the chunks from the live state.
-   */
-  async snapshot({ version }: VersionContext): Promise<SnapshotBytes | SnapshotView> {
+  snapshot({ version }: VersionContext): SnapshotView {
     const stored = new Map<string, StoredMachine>()
-    for (const { name, data, history, isUsed, isInitial } of this.#activeAt(version))
-      if (isUsed || isInitial) stored.set(name, { ...data, isUsed, events: history.save() })
-    if (this.#attached === null) return serialize(stored)
-    const { lifecycle } = this.#attached.environment
-    const chunks: Uint8Array[] = []
-    for (const chunk of serialize(stored)) {
-      chunks.push(chunk)
-      while (this.#slice.isOver()) await this.#slice.next()
-      // `stop()` waits for this method, but a stopped node does not read the chunks to their end.
-      if (lifecycle.hasStopped()) return serialize(stored)
-    }
-    return { serialize: () => chunks }
+    for (const instance of this.#activeAt(version))
+      if (instance.isUsed || instance.isInitial) stored.set(instance.name, instance.capture())
+    return { serialize: () => writeSnapshot(stored, this.#slice) }
   }
 
   async restoreFrom(chunks: AsyncIterable<Uint8Array>, { version }: VersionContext): Promise<void> {
-    const stored = (await deserialize(chunks, this.#slice)) as Map<string, StoredMachine>
+    const stored = await readSnapshot(chunks, this.#slice)
     // A host that has been upgraded may create a group with a machine that the other hosts lack. They can do without it until
     // a command uses it.
     for (const [name, { isUsed }] of stored)
-      if (isUsed && !this.#instances.has(name))
+      if (isUsed && !this.instances.has(name))
         throw new Error(`the snapshot has the machine ${name}, which the \`machines\` option lacks`)
     // A member that replays the log from an earlier snapshot would run the migrations that this one would skip.
     for (const { name, machine } of this.#activeAt(version))
       if (!stored.has(name) && [...machine.migrations.keys()].some((target) => target <= version))
         throw new Error(`the snapshot lacks the machine ${name}; add it with since(${version + 1})`)
-    for (const [name, instance] of this.#instances) instance.restore(stored.get(name))
+    for (const [name, instance] of this.instances) instance.restore(stored.get(name))
     this.#isRestored = true
   }
 
   /** In a running cluster it omits the unused machines, which some members lack during an upgrade that adds them. */
-  async checksum({ version }: VersionContext): Promise<string> {
+  checksum({ version }: VersionContext): string {
     const compared = this.#activeAt(version).filter(({ isUsed }) => isUsed || !this.#isRestored)
-    let crc = 0
-    for (const chunk of serialize(dataOf(compared))) {
-      crc = crc32(chunk, crc)
-      while (this.#slice.isOver()) await this.#slice.next()
-    }
-    return crc.toString(16)
-  }
-
-  replicatedData(): ReadonlyMap<string, ReplicatedData> {
-    return dataOf([...this.#instances.values()])
+    // The members may retain different numbers of events.
+    const summary = compared.map(({ name, store, history }) => [name, store.checksum, history.last])
+    return crc32(encodeText(JSON.stringify(summary))).toString(16)
   }
 
   #activeAt(version: number): Instance[] {
-    return [...this.#instances.values()].filter(({ machine }) => machine.firstVersion <= version)
+    return [...this.instances.values()].filter(({ machine }) => machine.firstVersion <= version)
   }
 
   /** @throws UsageError if there is no such machine, command or query */
   #find(call: MachineCall, kind: 'commands' | 'queries'): Instance {
     const [name, method] = Array.isArray(call) ? (call as unknown[]) : []
-    const instance = this.#instances.get(name as string)
+    const instance = this.instances.get(name as string)
     if (instance?.machine[kind].has(method as string) === true) return instance
-    const known = instance === undefined ? this.#instances.keys() : instance.machine[kind].keys()
+    const known = instance === undefined ? this.instances.keys() : instance.machine[kind].keys()
     const summary =
       instance === undefined
         ? `Unknown machine ${describeValue(name)}; the machines of this member are`
@@ -191,10 +166,6 @@ export function versionOf(machines: Machines): number {
     version = Math.max(version, firstVersion, ...commandVersions.values(), ...migrations.keys())
   }
   return version
-}
-
-function dataOf(instances: readonly Instance[]): ReadonlyMap<string, ReplicatedData> {
-  return new Map(instances.map(({ name, data }) => [name, data]))
 }
 
 function isFireTimers(call: MachineCall): call is readonly [] {

@@ -4,9 +4,11 @@
  */
 
 import { OutcomeUnknownError, RefusedError } from '../node/api/errors.ts'
+import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { NodeEnvironment } from '../node/raft-node.ts'
 import { fireTimers, type MachineHandle } from './call.ts'
-import { type Timers, timeUntilDue } from './timers.ts'
+import type { Store } from './store.ts'
+import { clocks, firstTimer } from './timers.ts'
 
 /** The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall clocks. */
 const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }
@@ -15,20 +17,20 @@ const retryMs = 100
 export class TimerTask {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
-  readonly #timers: () => readonly Timers[]
+  readonly #stores: () => readonly Store[]
   /** Removes the leader task and the stop hook. There are none without timers, so that a host can leave the group idle. */
   #remove: (() => void) | null = null
   #wake: (() => void) | null = null
   #isUpdateScheduled = false
 
-  constructor(node: MachineHandle, environment: NodeEnvironment, timers: () => readonly Timers[]) {
+  constructor(node: MachineHandle, environment: NodeEnvironment, stores: () => readonly Store[]) {
     this.#node = node
     this.#environment = environment
-    this.#timers = timers
+    this.#stores = stores
     this.#update()
   }
 
-  /** Reports that the first timer has changed. The update is deferred, because the node is in the middle of a batch. */
+  /** Reports that the timers have changed. The update is deferred, because the node is in the middle of a batch. */
   changed(): void {
     if (this.#isUpdateScheduled) return
     this.#isUpdateScheduled = true
@@ -37,7 +39,7 @@ export class TimerTask {
 
   #update(): void {
     this.#isUpdateScheduled = false
-    if (this.#timers().some(({ byKey }) => byKey.size > 0)) {
+    if (clocks.some((clock) => this.#firstDueAt(clock) < Infinity)) {
       this.#remove ??= this.#start()
       this.#wake?.()
     } else {
@@ -51,12 +53,16 @@ export class TimerTask {
     // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
     // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.
     const removeHook = this.#environment.stopHooks.add((signal) =>
-      this.#timers().some(({ elapsed }) => elapsed.length > 0) ? this.#fire(signal) : undefined,
+      this.#firstDueAt('elapsed') < Infinity ? this.#fire(signal) : undefined,
     )
     return () => {
       removeTask()
       removeHook()
     }
+  }
+
+  #firstDueAt(clock: keyof ClusterTime): number {
+    return Math.min(...this.#stores().map((store) => firstTimer(store, clock)?.dueAt ?? Infinity))
   }
 
   #fire(signal: AbortSignal): Promise<unknown> {
@@ -67,10 +73,10 @@ export class TimerTask {
     while (!signal.aborted) {
       const now = this.#node.time()
       let sleepMs = maxSleepMs.elapsed
-      for (const timers of this.#timers())
-        for (const clock of ['elapsed', 'timestamp'] as const)
-          if (timers[clock].length > 0)
-            sleepMs = Math.min(sleepMs, maxSleepMs[clock], timeUntilDue(timers, clock, now))
+      for (const clock of clocks) {
+        const dueAt = this.#firstDueAt(clock)
+        if (dueAt < Infinity) sleepMs = Math.min(sleepMs, maxSleepMs[clock], dueAt - now[clock])
+      }
       try {
         await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#fire(signal))
       } catch (error) {

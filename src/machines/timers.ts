@@ -1,7 +1,12 @@
-/** The replicated timers of one machine. They are plain data, so that a snapshot stores them like the state. */
+/**
+ * The replicated timers of one machine. The table `timers` has the clock and the time of each key. The tables `elapsed` and
+ * `timestamp` index the timers of one clock by their time, and then by their key.
+ */
 
 import { unexpectedArgumentError } from '../core/errors.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
+import type { Store } from './store.ts'
+import type { Transaction } from './transaction.ts'
 
 /** When a timer is due. It fires shortly afterwards if the cluster has a quorum, and never earlier. */
 export type TimerOptions =
@@ -10,89 +15,56 @@ export type TimerOptions =
   /** Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch, even if the clocks are wrong. */
   | { readonly at: number; readonly afterMs?: undefined }
 
-interface Timer {
-  readonly key: string
-  readonly clock: keyof ClusterTime
-  readonly dueAt: number
-  /** The position in the heap of its clock. */
-  index: number
-}
+type Timer = readonly [clock: keyof ClusterTime, dueAt: number]
 
-/** The timers by key, and a binary heap for each clock. */
-export interface Timers extends Record<keyof ClusterTime, Timer[]> {
-  readonly byKey: Map<string, Timer>
-}
+export const clocks: readonly (keyof ClusterTime)[] = ['elapsed', 'timestamp']
 
-export function createTimers(): Timers {
-  return { byKey: new Map(), elapsed: [], timestamp: [] }
-}
-
-/** Returns whether the timer is now the first one of its clock. */
-export function setTimer(timers: Timers, key: string, when: TimerOptions, now: ClusterTime): boolean {
+export function setTimer(transaction: Transaction, key: string, when: TimerOptions, now: ClusterTime): void {
   const { afterMs, at } = when
-  if (typeof key !== 'string') throw unexpectedArgumentError('key', 'a string', '', key)
   const given = [afterMs, at].filter((time) => time !== undefined)
   if (given.length !== 1 || !Number.isFinite(given[0]))
     throw unexpectedArgumentError('when', '{ afterMs } or { at }, with a finite number', '', afterMs ?? at)
-  clearTimer(timers, key)
+  clearTimer(transaction, key)
   const clock = afterMs === undefined ? 'timestamp' : 'elapsed'
-  const heap = timers[clock]
-  const timer = { key, clock, dueAt: at ?? now.elapsed + afterMs, index: heap.length } as const
-  timers.byKey.set(key, timer)
-  place(heap, timer, heap.length)
-  return heap[0] === timer
+  // The addition turns -0 into 0.
+  const dueAt = (at ?? now.elapsed + afterMs) + 0
+  transaction.table<Timer>('timers').set(key, [clock, dueAt])
+  transaction.table(clock).set(sortable(dueAt) + key, dueAt)
 }
 
-export function clearTimer(timers: Timers, key: string): void {
-  const timer = timers.byKey.get(key)
+export function clearTimer(transaction: Transaction, key: string): void {
+  const timers = transaction.table<Timer>('timers')
+  const timer = timers.get(key)
   if (timer === undefined) return
-  timers.byKey.delete(key)
-  const heap = timers[timer.clock]
-  const last = heap.pop() as Timer
-  if (last !== timer) place(heap, last, timer.index)
+  timers.delete(key)
+  transaction.table(timer[0]).delete(sortable(timer[1]) + key)
 }
 
-/** Removes the next timer that is due and returns its key, or returns `null`. */
-export function takeDueTimer(timers: Timers, now: ClusterTime): string | null {
-  const timer = [timers.elapsed[0], timers.timestamp[0]].find(
-    (first) => first && first.dueAt <= now[first.clock],
-  )
-  if (timer === undefined) return null
-  clearTimer(timers, timer.key)
-  return timer.key
+/** Returns the timer of a clock that is due first. */
+export function firstTimer(
+  store: Store,
+  clock: keyof ClusterTime,
+): { key: string; dueAt: number } | undefined {
+  const row = store.rows(clock).getPairOrNextHigher('')
+  return row && { key: row[0].slice(float.byteLength), dueAt: Number(row[1]) }
 }
 
-/** Returns the milliseconds until the first timer of a clock is due, or `Infinity`. */
-export function timeUntilDue(timers: Timers, clock: keyof ClusterTime, now: ClusterTime): number {
-  return (timers[clock][0]?.dueAt ?? Infinity) - now[clock]
-}
-
-/** Puts a timer into the vacant position `start`, and moves it up or down until the heap is in order. */
-function place(heap: Timer[], timer: Timer, start: number): void {
-  let index = start
-  const fillFrom = (from: number): void => {
-    const moved = heap[from] as Timer
-    heap[index] = moved
-    moved.index = index
-    index = from
+/** Returns the key of the next timer that is due, if there is one. */
+export function dueTimer(store: Store, now: ClusterTime): string | undefined {
+  for (const clock of clocks) {
+    const timer = firstTimer(store, clock)
+    if (timer !== undefined && timer.dueAt <= now[clock]) return timer.key
   }
-  for (
-    let parent = (index - 1) >> 1;
-    parent >= 0 && precedes(timer, heap[parent]);
-    parent = (parent - 1) >> 1
-  )
-    fillFrom(parent)
-  for (;;) {
-    const left = 2 * index + 1
-    const child = precedes(heap[left + 1], heap[left]) ? left + 1 : left
-    if (!precedes(heap[child], timer)) break
-    fillFrom(child)
-  }
-  heap[index] = timer
-  timer.index = index
+  return undefined
 }
 
-function precedes(a: Timer | undefined, b: Timer | undefined): boolean {
-  if (a === undefined || b === undefined) return false
-  return a.dueAt < b.dueAt || (a.dueAt === b.dueAt && a.key < b.key)
+const float = /* @__PURE__ */ new DataView(/* @__PURE__ */ new ArrayBuffer(8))
+
+/** Returns one character for each byte of a number, such that the strings are in the order of the numbers. */
+function sortable(time: number): string {
+  // The bytes of a negative number grow with its magnitude, so they are inverted. The other numbers get the sign bit.
+  float.setFloat64(0, -Math.abs(time))
+  const codes: number[] = []
+  for (let i = 0; i < float.byteLength; i++) codes.push(float.getUint8(i) ^ (time < 0 ? 0xff : 0))
+  return String.fromCharCode(...codes)
 }

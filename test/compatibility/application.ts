@@ -1,6 +1,7 @@
 /** The application that wrote the fixtures. Changing it invalidates them. */
 
 import { CommandRejectedError, type StateMachine } from 'quorate'
+import { defineMachine, map, table } from 'quorate/machines'
 
 /** Appends each command to a list, and returns the length of the list. */
 export function list(): StateMachine<unknown, number, void, unknown[]> {
@@ -14,6 +15,20 @@ export function list(): StateMachine<unknown, number, void, unknown[]> {
     snapshot: () => Buffer.from(JSON.stringify(items)),
     restore: (bytes) => void (items = JSON.parse(Buffer.from(bytes).toString()) as unknown[]),
   }
+}
+
+export const machines = {
+  notes: defineMachine({
+    state: () => ({ rows: table<Date>(), count: 0 }),
+    commands: {
+      add({ state, emit }, key: string) {
+        state.rows.set(key, new Date(++state.count))
+        emit(key)
+      },
+    },
+    queries: { all: ({ state }) => [state.count, ...state.rows] },
+  }),
+  values: map<number>(),
 }
 
 export const commonOptions = { logger: false, timeoutMs: 30_000, wal: { segmentSize: 16_384 } } as const

@@ -19,8 +19,9 @@ import {
   handshakeSize,
   type Hello,
 } from '../../src/transport/tcp/handshake.ts'
+import { take } from '../machines/cluster.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { commonOptions, type Connection, list } from './application.ts'
+import { commonOptions, type Connection, list, machines } from './application.ts'
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
 const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
@@ -115,6 +116,23 @@ describe.each(readdirSync(fixtures).filter((version) => !unsupported.includes(ve
       for (const name of ['orders', 'users'])
         expect(await (await host.group(name)).read()).toEqual([`${name} 1`, `${name} 2`])
       await expect(host.createGroup('deleted')).rejects.toMatchObject({ reason: 'deleted' })
+    })
+
+    test('machines keep their fields, rows, events and timers', async () => {
+      await using node = await openNode({
+        ...commonOptions,
+        name: 'a',
+        directory: copy('machines'),
+        machines,
+      })
+      const { notes, values } = node.machines
+      expect(await notes.all()).toEqual([2, ['in the log', new Date(2)], ['in the snapshot', new Date(1)]])
+      expect(await take(values.watch({ after: '0' }), 3)).toMatchObject([
+        { event: { type: 'set', key: 'kept' } },
+        { event: { type: 'set', key: 'expiring' } },
+        { event: { type: 'expire', key: 'expiring' } },
+      ])
+      expect((await values.list()).entries).toEqual([['kept', 1]])
     })
 
     test('a backup is restored', async () => {

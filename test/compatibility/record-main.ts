@@ -14,7 +14,7 @@ import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 import { openHost, openNode } from 'quorate/node'
 import { freePorts } from '../support/tcp-network.ts'
-import { commonOptions, type Connection, list } from './application.ts'
+import { commonOptions, type Connection, list, machines } from './application.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 const folder = fileURLToPath(new URL(`fixtures/${process.argv[2] ?? version}`, import.meta.url))
@@ -98,3 +98,12 @@ for (const name of ['deleted', 'orders', 'users']) {
 }
 await host.deleteGroup('deleted')
 await host.stop()
+
+// The snapshot has a field, rows, events and a timer. The log after it has another command.
+const typed = await openNode({ ...commonOptions, name: 'a', directory: join(folder, 'machines'), machines })
+await typed.machines.notes.add('in the snapshot')
+await typed.machines.values.set('kept', 1)
+await typed.machines.values.set('expiring', 2, { ttlMs: 1000 })
+await typed.snapshot()
+await typed.machines.notes.add('in the log')
+await typed.stop()

@@ -67,6 +67,26 @@ describe('map', () => {
     await expect(values.set('a', 1, { ttl: 5 } as never)).rejects.toThrow('Unknown option `ttl`')
   })
 
+  clusterTest('bounds the work of one call', async (cluster) => {
+    const { values } = (await start(cluster, { values: map() }))(1)
+    const updates = Array.from({ length: 10_001 }, (_, i) => ({ key: `small/${i}`, value: i }))
+    await expect(values.update(updates)).rejects.toThrow('expected at most 10000 updates, got 10001')
+    await values.update(updates.slice(1))
+    expect(await values.list()).toMatchObject({ entries: { length: 10_000 }, more: false })
+    await values.update(updates.slice(0, 1))
+    for (const key of ['large/1', 'large/2', 'large/3']) await values.set(key, 'x'.repeat(600_000))
+    for (const [prefix, length] of [
+      ['small/', 10_000],
+      ['large/', 2],
+    ] as const) {
+      await expect(values.list({ prefix })).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+      const { entries, more } = await values.list({ prefix, limit: 20_000 })
+      expect([entries.length, more]).toEqual([length, true])
+      const rest = await values.list({ prefix, after: entries.at(-1)?.[0], limit: 1 })
+      expect([rest.entries.length, rest.more]).toEqual([1, false])
+    }
+  })
+
   clusterTest('expires keys, unless they are written again', async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(2)
     await values.update(Array.from({ length: 1500 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 1000 })))

@@ -1,5 +1,5 @@
 import { CommandRejectedError } from 'quorate'
-import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
+import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
 import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'
@@ -10,12 +10,12 @@ import { temporaryDirectory } from '../support/temporary.ts'
 import { running, start } from './cluster.ts'
 
 const bank = defineMachine({
-  state: () => new Map<string, { balance: number }>(),
+  state: () => ({ accounts: table<{ balance: number }>() }),
   eventKey: (event: { account: string; amount: number }) => event.account,
   commands: {
     deposit({ state, emit }, account: string, amount: number) {
-      const entry = state.get(account) ?? { balance: 0 }
-      state.set(account, entry)
+      const entry = state.accounts.get(account) ?? { balance: 0 }
+      state.accounts.set(account, entry)
       entry.balance += amount
       if (amount === 13) throw new RangeError('unlucky')
       emit({ account, amount })
@@ -25,7 +25,7 @@ const bank = defineMachine({
       throw new CommandRejectedError('open')
     },
   },
-  queries: { account: ({ state }, account: string) => state.get(account) },
+  queries: { account: ({ state }, account: string) => state.accounts.get(account) },
   schemas: {
     deposit: [z.string().trim(), z.number().refine((amount) => Promise.resolve(amount > 0), 'too small')],
   },
@@ -52,7 +52,7 @@ test('the test cluster runs machines, whose types are inferred', async () => {
     'Cannot call flags.set, because argument 2 is invalid',
   )
   defineMachine({
-    state: () => [],
+    state: () => ({}),
     commands: { add: (_context, amount: number) => amount },
     // @ts-expect-error -- the output of the schema must fit the argument
     schemas: { add: [z.string()] },
@@ -73,20 +73,6 @@ test('each group of a host has its own state, at the version that the machines n
   await x.flags.set('a', true)
   expect([await x.flags.get('a'), await y.flags.get('a')]).toEqual([true, undefined])
   expect(started).toEqual(['x: function', 'y: function'])
-})
-
-clusterTest('a class instance prevents snapshots until it is replaced', async (cluster) => {
-  const links = defineMachine({
-    state: (): { home?: URL | string } => ({}),
-    commands: {
-      set: ({ state }, isPlain: boolean) => void (state.home = isPlain ? 'a' : new URL('http://a')),
-    },
-  })
-  const on = await start(cluster, { links })
-  await on(1).links.set(false)
-  await expect(cluster.node(1).snapshot()).rejects.toThrow('`links.state.home` is an instance of URL')
-  await on(1).links.set(true)
-  await cluster.node(1).snapshot()
 })
 
 clusterTest('commands do not wait while a snapshot is written', async (cluster) => {
@@ -130,7 +116,7 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   await expect(on(2).bank.close()).rejects.toMatchObject({ reason: 'open' })
   await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'command-threw' })
   for (const id of cluster.ids) {
-    expect(await on(id).bank.account('a')).toEqual({ balance: 13 })
+    expect(await on(id).bank.account('a')).toBeUndefined()
     expect(cluster.host(id).warnings).toEqual(['The command bank.deposit threw: unlucky'])
   }
 })
@@ -151,8 +137,8 @@ test.each([
 test('the test cluster reports a command that is not deterministic', async () => {
   let calls = 0
   const bad = defineMachine({
-    state: (): number[] => [],
-    commands: { add: ({ state }) => state.push(calls++) },
+    state: () => ({ value: 0 }),
+    commands: { add: ({ state }) => (state.value = calls++) },
   })
   const cluster = await startTestCluster({ machines: { bad } })
   await (await cluster.leader()).machines.bad.add()
@@ -166,23 +152,24 @@ test('the test cluster reports a command that is not deterministic', async () =>
 clusterTest('initial members with different initial states do not bootstrap', async (cluster) => {
   cluster.initialMembers = [1, 2]
   for (const id of cluster.initialMembers)
-    await cluster.start(id, running({ a: defineMachine({ state: () => [id], commands: {} }) }))
+    await cluster.start(id, running({ a: defineMachine({ state: () => ({ id }), commands: {} }) }))
   await cluster.until(() => cluster.host(1).warnings.some((message) => message.includes('initial state')))
 })
 
+type Tags = { set: Set<string> }
 const tags = {
-  state: () => new Set<string>(),
-  commands: { add: ({ state }: { state: Set<string> }, tag: string) => void state.add(tag) },
-  queries: { all: ({ state }: { state: Set<string> }) => [...state] },
+  state: (): Tags => ({ set: new Set() }),
+  commands: { add: ({ state }: { state: Tags }, tag: string) => void state.set.add(tag) },
+  queries: { all: ({ state }: { state: Tags }) => [...state.set] },
 }
 
 clusterTest('an upgrade adds a command and a machine, and migrates the state', async (cluster) => {
   const next = {
     tags: defineMachine({
       ...tags,
-      commands: { ...tags.commands, remove: ({ state }, tag: string) => state.delete(tag) },
+      commands: { ...tags.commands, remove: ({ state }, tag: string) => state.set.delete(tag) },
       since: { remove: 2 },
-      migrations: { 2: ({ state }) => new Set(Array.from(state, (tag) => tag.toLowerCase())) },
+      migrations: { 2: ({ state }) => ({ set: new Set(Array.from(state.set, (tag) => tag.toLowerCase())) }) },
     }),
     flags: map<number>().since(2),
   }
@@ -217,7 +204,7 @@ clusterTest(
   async (cluster) => {
     const on = await start(cluster, oldCode, { checksumIntervalMs })
     // The cluster keeps the state with which it was created.
-    const changed = defineMachine({ ...tags, state: () => new Set(['changed']) })
+    const changed = defineMachine({ ...tags, state: () => ({ set: new Set(['changed']) }) })
     for (const machines of [{ tags: changed, flags: map() }, oldCode]) {
       await cluster.restart(2, running(machines))
       await on(1).tags.add('a')
@@ -245,7 +232,10 @@ hostTest('an upgraded host creates a group with a machine that the others lack',
 })
 
 clusterTest('a machine that is added later runs its earlier migrations', async (cluster) => {
-  const late = defineMachine({ ...tags, migrations: { 2: ({ state }) => state.add('migrated') } }).since(3)
+  const late = defineMachine({
+    ...tags,
+    migrations: { 2: ({ state }) => void state.set.add('migrated') },
+  }).since(3)
   const on = await start(cluster, { late })
   await cluster.node(1).snapshot()
   await cluster.restart(1)

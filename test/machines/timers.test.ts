@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { combineMachines, defineMachine, type MachineNode, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
-import { clearTimer, createTimers, setTimer, takeDueTimer } from '../../src/machines/timers.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { hostTest } from '../support/host-cluster.ts'
 import { start, take } from './cluster.ts'
@@ -19,19 +18,28 @@ const alarms = defineMachine({
   onTimer: ({ emit, elapsed, timestamp }, key) => emit({ key, elapsed, timestamp }),
 })
 
-test('timers are taken in the order of their times and keys', () => {
-  const now = { elapsed: 0, timestamp: 0 }
-  const steps = fc.array(fc.tuple(fc.string({ maxLength: 1 }), fc.option(fc.nat(9))), { size: 'medium' })
-  const property = fc.property(steps, (changes) => {
-    const timers = createTimers()
-    for (const [key, afterMs] of changes)
-      if (afterMs === null) clearTimer(timers, key)
-      else setTimer(timers, key, { afterMs }, now)
-    const expected = [...new Map(changes)]
-      .flatMap(([key, due]) => (due === null ? [] : `${due}${key}`))
-      .sort()
-    const taken = expected.map(() => takeDueTimer(timers, { ...now, elapsed: 9 }))
-    expect([taken, timers.byKey.size]).toEqual([expected.map((item) => item.slice(1)), 0])
+test('timers fire in the order of their times and keys, and never early', () => {
+  const time = fc.oneof(fc.integer({ min: -3, max: 3 }), fc.double({ noNaN: true, noDefaultInfinity: true }))
+  const steps = fc.array(fc.tuple(fc.string({ maxLength: 1 }), fc.option(time)), { size: 'medium' })
+  const property = fc.property(steps, time, (changes, timestamp) => {
+    const fired: string[] = []
+    const machine = combineMachines({
+      alarms: defineMachine({
+        state: () => ({}),
+        commands: {
+          change: (context, key: string, at: number | null) =>
+            at === null ? context.clearTimer(key) : context.setTimer(key, { at }),
+        },
+        onTimer: (_context, key) => void fired.push(key),
+      }),
+    })
+    const context = { term: 1, revision: 1, version: 1, elapsed: 0, timestamp }
+    for (const change of changes) machine.apply(['alarms', 'change', ...change], context)
+    machine.apply([], context)
+    const due = [...new Map(changes)].filter(
+      (timer): timer is [string, number] => (timer[1] ?? Infinity) <= timestamp,
+    )
+    expect(fired).toEqual(due.sort((a, b) => a[1] - b[1] || (a[0] < b[0] ? -1 : 1)).map(([key]) => key))
   })
   fc.assert(property, { seed: 1 })
 })

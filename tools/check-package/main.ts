@@ -59,7 +59,7 @@ const defaultSteps: Record<string, () => unknown> = {
       `the package is ${project.unpackedSize} bytes unpacked; the limit is 3.7 MB`,
     )
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
-    assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3'])
+    assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3', 'sorted-btree'])
     await tool('publint', '--strict', project.tarball)
     await tool('attw', project.tarball)
   },

@@ -1771,9 +1771,26 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N130',
     description: 'snapshots omit the initial state of a machine until it is used',
     file: 'src/machines/machine-set.ts',
-    find: 'if (isUsed || isInitial)',
-    replace: 'if (isUsed)',
+    find: 'if (instance.isUsed || instance.isInitial)',
+    replace: 'if (instance.isUsed)',
     suites: ['test/machines/define-machine.test.ts'],
+  },
+  {
+    id: 'N300',
+    description:
+      'a range after a write inserts the written keys into the stored tree, so a rollback leaves them',
+    file: 'src/machines/table.ts',
+    find: 'this.#index ??= this.#stored.clone()',
+    replace: 'this.#index ??= this.#stored === noRows ? noRows.clone() : (this.#stored as Tree)',
+    suites: ['test/machines/tables.test.ts'],
+  },
+  {
+    id: 'N301',
+    description: 'a snapshot shares its trees with the live store',
+    file: 'src/machines/store.ts',
+    find: 'copy.#tables.set(table, tree.clone())',
+    replace: 'copy.#tables.set(table, tree)',
+    suites: ['test/machines/tables.test.ts'],
   },
 ]
 

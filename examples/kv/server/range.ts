@@ -1,5 +1,7 @@
 /** Ordered reads of the keys with a prefix. */
 
+import type { Table } from 'quorate/machines'
+
 export interface Range {
   readonly prefix: string
   /** Only keys greater than this one are returned. */
@@ -15,31 +17,18 @@ interface Page<Item> {
   readonly more: boolean
 }
 
-/** Returns the first page of a range. Scans all keys, because the store has no ordered index. */
+/** Returns the first page of a range. */
 export function readRange<Item extends { readonly base64: string }>(
-  items: ReadonlyMap<string, Item>,
+  items: Table<Item>,
   { prefix, after, limit, maxBytes }: Range,
 ): Page<Item> {
-  // Keep only the smallest keys during the scan. Sorting all of them would delay heartbeats in a large store.
-  let keys: string[] = []
-  let excludedFrom: string | undefined
-  let count = 0
-  for (const key of items.keys()) {
-    if (!key.startsWith(prefix) || key <= after) continue
-    count++
-    if (excludedFrom !== undefined && key > excludedFrom) continue
-    if (keys.push(key) <= 2 * limit) continue
-    excludedFrom = keys.sort()[limit]
-    keys = keys.slice(0, limit)
-  }
-
   const entries: [string, Item][] = []
   let bytes = 0
-  for (const key of keys.sort().slice(0, limit)) {
+  for (const key of items.keys({ prefix, after })) {
+    if (entries.length === limit || bytes >= maxBytes) return { entries, more: true }
     const item = items.get(key) as Item
     entries.push([key, item])
     bytes += Buffer.byteLength(item.base64, 'base64')
-    if (bytes >= maxBytes) break
   }
-  return { entries, more: count > entries.length }
+  return { entries, more: false }
 }

@@ -8,6 +8,8 @@ import {
   type MachineNode,
   map,
   type QueryContext,
+  type Table,
+  table,
 } from 'quorate/machines'
 import { type Range, readRange } from './range.ts'
 
@@ -32,13 +34,13 @@ interface Item {
 }
 
 interface State {
-  readonly items: Map<string, Item>
+  readonly items: Table<Item>
   /** Total size of all keys and values. */
   bytes: number
 }
 
 const definition = {
-  state: (): State => ({ items: new Map(), bytes: 0 }),
+  state: (): State => ({ items: table(), bytes: 0 }),
   commands: {
     put({ state, revision }: CommandContext<State>, key: string, base64: string, condition: Condition) {
       const previous = check(state.items.get(key), condition)
@@ -56,7 +58,7 @@ const definition = {
     get: ({ state }: QueryContext<State>, key: string) => state.items.get(key),
     list: ({ state }: QueryContext<State>, range: Range) => readRange(state.items, range),
     size: ({ state }: QueryContext<State>) => ({ keys: state.items.size, bytes: state.bytes }),
-    /** For comparing replicas, which insert keys in the same order. It blocks the node while it reads the whole store. */
+    /** For comparing replicas. It blocks the node while it reads the whole store. */
     digest({ state }: QueryContext<State>) {
       const hash = createHash('sha256')
       for (const entry of state.items) hash.update(JSON.stringify(entry))
@@ -72,7 +74,7 @@ const version2 = defineMachine({
     ...definition.commands,
     deletePrefix({ state }, prefix: string) {
       const { size } = state.items
-      for (const key of state.items.keys()) if (key.startsWith(prefix)) write(state, key, null)
+      for (const key of state.items.keys({ prefix })) write(state, key, null)
       return { count: size - state.items.size }
     },
   },

@@ -5,8 +5,11 @@
 
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import type { CommandContext } from '../definition.ts'
+import { type Table, table } from '../table.ts'
 
 interface Request {
+  /** The revision of the first claim, which orders the queue. */
+  readonly arrival: number
   readonly ttlMs: number
   /** The term of the last claim or renewal, or `null` once a later leader has restarted the lease. */
   term: number | null
@@ -16,8 +19,16 @@ interface Request {
 
 /** The state of {@link locks}. */
 export interface LockTable {
-  /** The requests for each name by id, in order of arrival. */
-  readonly queues: Map<string, Map<string, Request>>
+  /** By `requestKey`, which is also the key of the lease's timer. */
+  readonly requests: Table<Request>
+  /** The ids of the requests, by `queueKey`. */
+  readonly queues: Table<string>
+  /** The number of requests for each name that has any. */
+  readonly counts: Table<number>
+}
+
+export function createLockTable(): LockTable {
+  return { requests: table(), queues: table(), counts: table() }
 }
 
 /** An event is the id of a request that has become the first of its queue. */
@@ -36,37 +47,45 @@ const maxRequestsPerLock = 10_000
 
 export const lockCommands: LockCommands = {
   claim(context, name, id, ttlMs, wait) {
-    const { queues } = context.state
-    const queue = queues.get(name) ?? new Map<string, Request>()
-    if (!queue.has(id) && queue.size > 0 && !wait) return null
-    if (!queue.has(id) && queue.size >= maxRequestsPerLock)
-      throw new CommandRejectedError('too-many-waiters', {
-        message: `Cannot wait for the lock ${JSON.stringify(name)}, which already has ${queue.size} requests`,
-      })
-    const request = queue.get(id) ?? { ttlMs, term: context.term, token: null }
-    queues.set(name, queue.set(id, request))
+    const { state, term, revision } = context
+    let request = state.requests.get(requestKey(name, id))
+    if (request === undefined) {
+      const count = state.counts.get(name) ?? 0
+      if (count > 0 && !wait) return null
+      if (count >= maxRequestsPerLock)
+        throw new CommandRejectedError('too-many-waiters', {
+          message: `Cannot wait for the lock ${JSON.stringify(name)}, which already has ${count} requests`,
+        })
+      request = { arrival: revision, ttlMs, term, token: null }
+      state.requests.set(requestKey(name, id), request)
+      state.queues.set(queueKey(name, request), id)
+      state.counts.set(name, count + 1)
+    }
     startLease(context, name, id, request)
     // Only the requester's own command grants the lock, so the requester knows a time before which the lease began.
-    if (firstOf(queue) === id) request.token ??= context.revision
+    if (firstOf(state, name) === id) request.token ??= revision
     return request.token
   },
 
   renew(context, name, id, token) {
-    const request = context.state.queues.get(name)?.get(id)
+    const request = context.state.requests.get(requestKey(name, id))
     if (request?.token !== token) return false
     startLease(context, name, id, request)
     return true
   },
 
   release({ state, emit, clearTimer }, name, id) {
-    const queue = state.queues.get(name)
-    if (queue?.has(id) !== true) return
-    const wasFirst = firstOf(queue) === id
-    queue.delete(id)
-    clearTimer(timerKey(name, id))
-    const next = firstOf(queue)
-    if (next === undefined) state.queues.delete(name)
-    else if (wasFirst) emit(next)
+    const key = requestKey(name, id)
+    const request = state.requests.get(key)
+    if (request === undefined) return
+    const wasFirst = firstOf(state, name) === id
+    state.requests.delete(key)
+    state.queues.delete(queueKey(name, request))
+    clearTimer(key)
+    const next = firstOf(state, name)
+    if (next === undefined) return void state.counts.delete(name)
+    state.counts.set(name, (state.counts.get(name) as number) - 1)
+    if (wasFirst) emit(next)
   },
 }
 
@@ -76,7 +95,7 @@ export const lockCommands: LockCommands = {
  */
 export function expireLease(context: Context, key: string): void {
   const [name, id] = JSON.parse(key) as [string, string]
-  const request = context.state.queues.get(name)?.get(id) as Request
+  const request = context.state.requests.get(key) as Request
   if (request.term === null || request.term === context.term) return lockCommands.release(context, name, id)
   startLease(context, name, id, request)
   request.term = null
@@ -84,13 +103,25 @@ export function expireLease(context: Context, key: string): void {
 
 function startLease({ term, setTimer }: Context, name: string, id: string, request: Request): void {
   request.term = term
-  setTimer(timerKey(name, id), { afterMs: request.ttlMs })
+  setTimer(requestKey(name, id), { afterMs: request.ttlMs })
 }
 
-function timerKey(name: string, id: string): string {
+function requestKey(name: string, id: string): string {
   return JSON.stringify([name, id])
 }
 
-function firstOf(queue: ReadonlyMap<string, Request>): string | undefined {
-  return queue.keys().next().value
+/** The quotes keep a name from being the prefix of another, and the padding makes the order of the keys numeric. */
+function queueKey(name: string, { arrival }: Request): string {
+  return JSON.stringify(name) + String(arrival).padStart(16, '0')
+}
+
+function firstOf({ queues }: LockTable, name: string): string | undefined {
+  const [first] = queues.entries({ prefix: JSON.stringify(name) })
+  return first?.[1]
+}
+
+/** Returns the token of a lock's holder, or `null` if it has none. */
+export function tokenOf(state: LockTable, name: string): number | null {
+  const id = firstOf(state, name)
+  return id === undefined ? null : (state.requests.get(requestKey(name, id)) as Request).token
 }

@@ -3,7 +3,7 @@
 import { UsageError } from '../../core/errors.ts'
 import { defineMachine, type Machine } from '../definition.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
-import { expireLease, lockCommands, type LockTable } from './lock-table.ts'
+import { createLockTable, expireLease, lockCommands, tokenOf } from './lock-table.ts'
 import { checkOptions, leaseTime, text } from './schemas.ts'
 
 /** Options of a request for a lock. */
@@ -58,9 +58,11 @@ export interface LocksClient {
   acquire(name: string, options?: WaitingLockOptions): Promise<HeldLock>
   /** With `ifAvailable`, returns `null` if the lock is taken. */
   acquire(name: string, options: LockOptions): Promise<HeldLock | null>
-  /** Returns the locks that are held or requested. */
+  /** Returns the locks that are held or requested, in the order of their names. It reads 1,000 of them at a time. */
   query(): Promise<LockInfo[]>
 }
+
+const pageSize = 1000
 
 /**
  * Returns a machine of exclusive locks, with fair waiting, automatic renewal and fencing tokens.
@@ -78,15 +80,15 @@ export interface LocksClient {
  */
 export function locks(): Machine<LocksClient> {
   return defineMachine({
-    state: (): LockTable => ({ queues: new Map() }),
+    state: createLockTable,
     eventKey: (id: string) => id,
     commands: { ...lockCommands },
     queries: {
-      list: ({ state }): LockInfo[] =>
-        Array.from(state.queues, ([name, queue]) => ({
+      list: ({ state }, after?: string): LockInfo[] =>
+        Array.from(state.counts.entries({ after, limit: pageSize }), ([name, count]) => ({
           name,
-          token: queue.values().next().value?.token ?? null,
-          waiting: queue.size - 1,
+          token: tokenOf(state, name),
+          waiting: count - 1,
         })),
     },
     onTimer: expireLease,
@@ -126,8 +128,17 @@ export function locks(): Machine<LocksClient> {
         return result
       }
 
+      async function query(): Promise<LockInfo[]> {
+        const all: LockInfo[] = []
+        for (;;) {
+          const page = await table.list(all.at(-1)?.name)
+          all.push(...page)
+          if (page.length < pageSize) return all
+        }
+      }
+
       // One implementation serves the overloads, which only rule out `null`.
-      return { request, acquire: acquireLock, query: table.list } as LocksClient
+      return { request, acquire: acquireLock, query } as LocksClient
     },
   })
 }

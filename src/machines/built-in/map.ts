@@ -1,9 +1,12 @@
 /** A replicated map with string keys. */
 
+import { UsageError } from '../../core/errors.ts'
+import { jsonCodec } from '../../node/api/codecs.ts'
 import type { CommonMethods } from '../client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../definition.ts'
 import type { HistoryOptions } from '../history.ts'
 import type { SchemaResult, StandardSchema } from '../schema.ts'
+import { type Table, table, type TableRange } from '../table.ts'
 import { checkOptions, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
 
 /** Options of {@link map}. */
@@ -29,14 +32,14 @@ export interface MapUpdate<Value> extends SetOptions {
   readonly expected?: Value | undefined
 }
 
-/** Options of {@link MapMethods.list}. */
-export interface ListOptions {
-  /** Selects the keys that start with this string. */
-  readonly prefix?: string | undefined
-  /** Selects the keys that are greater than this one, such as the last key of the previous page. */
-  readonly after?: string | undefined
-  /** The maximum number of entries. By default there is none. */
-  readonly limit?: number | undefined
+/** The result of {@link MapMethods.list}. */
+export interface MapPage<Value> {
+  /** In the order of their keys. */
+  readonly entries: [key: string, value: Value][]
+  /** Whether the range has further entries. To read them, pass the last key as `after`. */
+  readonly more: boolean
+  /** The position from which to watch the entries. */
+  readonly position: string
 }
 
 /** An event of a map. Watchers select it by its `key`. */
@@ -59,14 +62,21 @@ export interface MapMethods<Value> {
     value: Value | undefined,
     options?: SetOptions,
   ) => Promise<boolean>
-  /** Makes all changes atomically if every key has its expected value, and returns whether it did. */
+  /** Makes up to 10,000 changes atomically if every key has its expected value, and returns whether it did. */
   readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
-  /** Returns entries in the order of their keys, and the position from which to watch them. It scans all keys. */
-  readonly list: (options?: ListOptions) => Promise<{ entries: [string, Value][]; position: string }>
+  /**
+   * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1 MiB.
+   * @throws UsageError if there is no `limit`, and the range does not fit into one page
+   */
+  readonly list: (range?: TableRange) => Promise<MapPage<Value>>
 }
 
 /** A map as `node.machines` exposes it. */
 export type MapClient<Value> = MapMethods<Value> & CommonMethods<MapMethods<Value>, MapChange<Value>>
+
+/** These limits bound the time for which one call blocks the event loop. */
+const maxKeysPerCall = 10_000
+const maxPageBytes = 2 ** 20
 
 /**
  * Returns a replicated map, with compare-and-set, atomic updates of several keys, expiry and watch.
@@ -82,7 +92,9 @@ export type MapClient<Value> = MapMethods<Value> & CommonMethods<MapMethods<Valu
  * ```
  * @experimental
  */
-export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<Value>, Map<string, Value>> {
+export function map<Value>(
+  options: MapOptions<Value> = {},
+): Machine<MapClient<Value>, { values: Table<Value> }> {
   checkOptions(options, {
     schema: ['a Standard Schema', (value) => '~standard' in Object(value)],
     history: ['an object', (value) => typeof value === 'object'],
@@ -90,7 +102,7 @@ export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<V
   const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)
   const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
   return defineMachine({
-    state: () => new Map<string, Value>(),
+    state: () => ({ values: table<Value>() }),
     eventKey: (change: MapChange<Value>) => change.key,
     history: options.history,
     commands: {
@@ -98,31 +110,32 @@ export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<V
         write(context, key, value, ttlMs)
       },
       delete(context, key: string) {
-        const existed = context.state.has(key)
+        const existed = context.state.values.has(key)
         write(context, key, undefined)
         return existed
       },
       compareAndSet(context, key: string, expected?: Value, value?: Value, { ttlMs }: SetOptions = {}) {
-        if (!isEqual(context.state.get(key), expected)) return false
+        if (!isEqual(context.state.values.get(key), expected)) return false
         write(context, key, value, ttlMs)
         return true
       },
       update(context, updates: readonly MapUpdate<Value>[]) {
-        if (updates.some((one) => 'expected' in one && !isEqual(context.state.get(one.key), one.expected)))
+        if (
+          updates.some(
+            (one) => 'expected' in one && !isEqual(context.state.values.get(one.key), one.expected),
+          )
+        )
           return false
         for (const one of updates) if ('value' in one) write(context, one.key, one.value, one.ttlMs)
         return true
       },
     },
     queries: {
-      get: ({ state }, key: string) => state.get(key),
-      list: ({ state, position }, range: ListOptions = {}) => ({
-        entries: firstKeys(state, range).map((key): [string, Value] => [key, state.get(key) as Value]),
-        position,
-      }),
+      get: ({ state }, key: string) => state.values.get(key),
+      list: ({ state, position }, range: TableRange = {}) => ({ ...readPage(state.values, range), position }),
     },
     onTimer({ state, emit }, key) {
-      state.delete(key)
+      state.values.delete(key)
       emit({ type: 'expire', key })
     },
     schemas: {
@@ -131,38 +144,43 @@ export function map<Value>(options: MapOptions<Value> = {}): Machine<MapClient<V
       compareAndSet: [text, undefined, optional(valueSchema), setOptions],
       update: [updatesSchema(optional(valueSchema))],
       get: [text],
-      list: [optionsSchema<ListOptions>({ prefix: string, after: string, limit: positiveInteger })],
+      list: [optionsSchema<TableRange>({ prefix: string, after: string, limit: positiveInteger })],
     },
   })
 }
 
 function write<Value>(
-  { state, emit, setTimer, clearTimer }: CommandContext<Map<string, Value>, MapChange<Value>>,
+  { state, emit, setTimer, clearTimer }: CommandContext<{ values: Table<Value> }, MapChange<Value>>,
   key: string,
   value: Value | undefined,
   ttlMs?: number,
 ): void {
   if (value !== undefined) {
     emit({ type: 'set', key, value })
-    state.set(key, value)
-  } else if (state.delete(key)) emit({ type: 'delete', key })
+    state.values.set(key, value)
+  } else if (state.values.delete(key)) emit({ type: 'delete', key })
   if (value === undefined || ttlMs === undefined) clearTimer(key)
   else setTimer(key, { afterMs: ttlMs })
 }
 
-/** Keeps only the smallest keys during the scan, because sorting all keys of a large map would block the event loop. */
-function firstKeys(state: ReadonlyMap<string, unknown>, range: ListOptions): string[] {
-  const { prefix = '', after, limit = Infinity } = range
-  let keys: string[] = []
-  let end: string | undefined
-  for (const key of state.keys()) {
-    if (!key.startsWith(prefix) || (after !== undefined && key <= after) || (end !== undefined && key > end))
-      continue
-    if (keys.push(key) <= 2 * limit) continue
-    end = keys.sort()[limit]
-    keys = keys.slice(0, limit)
+function readPage<Value>(values: Table<Value>, range: TableRange): Omit<MapPage<Value>, 'position'> {
+  const { limit, ...bounds } = range
+  const codec = jsonCodec()
+  const entries: [string, Value][] = []
+  let bytes = 0
+  for (const key of values.keys(bounds)) {
+    if (entries.length === limit || entries.length === maxKeysPerCall || bytes >= maxPageBytes) {
+      if (limit !== undefined) return { entries, more: true }
+      // A caller that expects all entries would take a page for the whole range.
+      const summary = `Cannot list the range in one call, because a page ends after ${entries.length} of its entries`
+      const fix = 'Pass `limit`, and while the result has `more`, continue with its last key as `after`'
+      throw new UsageError('ERR_INVALID_ARGUMENT', summary, fix, range)
+    }
+    const entry: [string, Value] = [key, values.get(key) as Value]
+    entries.push(entry)
+    bytes += codec.encode(entry).length
   }
-  return keys.sort().slice(0, limit)
+  return { entries, more: false }
 }
 
 /** Compares values of the default codec. The order of properties does not matter, but that of collections does. */
@@ -201,6 +219,8 @@ function updatesSchema<Value>(values: StandardSchema<Value | undefined>): Standa
       updates.some((one) => typeof (one as Partial<typeof one> | null)?.key !== 'string')
     )
       return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
+    if (updates.length > maxKeysPerCall)
+      return { issues: [{ message: `expected at most ${maxKeysPerCall} updates, got ${updates.length}` }] }
     for (const one of updates)
       checkOptions(one, { key: string, value: any, expected: any, ttlMs: positiveInteger })
     const collect = (

@@ -8,8 +8,15 @@
 import { OptionsError, UsageError } from '../../core/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { type CommandContext, defineMachine, type Machine, type QueryContext } from '../definition.ts'
+import { type Table, table } from '../table.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
-import { expireLease, type LockCommands, lockCommands, type LockTable } from './lock-table.ts'
+import {
+  createLockTable,
+  expireLease,
+  type LockCommands,
+  lockCommands,
+  type LockTable,
+} from './lock-table.ts'
 import { checkOptions, leaseTime, positiveInteger } from './schemas.ts'
 import { checkOnRead, isTemporary, retry, sleep } from './waiting.ts'
 
@@ -61,7 +68,7 @@ export interface SchedulerClient {
 }
 
 interface State extends LockTable {
-  readonly progress: Map<string, Progress>
+  readonly progress: Table<Progress>
 }
 
 /** The time up to which all slots of a job are done, and then the later times from which it was rewound, in ascending order. */
@@ -92,7 +99,7 @@ interface Handlers extends LockCommands {
  */
 export function scheduler(): Machine<SchedulerClient> {
   return defineMachine({
-    state: (): State => ({ queues: new Map(), progress: new Map() }),
+    state: (): State => ({ ...createLockTable(), progress: table() }),
     eventKey: (id: string) => id,
     commands: {
       ...lockCommands,
@@ -113,7 +120,7 @@ export function scheduler(): Machine<SchedulerClient> {
     queries: {
       progress: ({ state }, name: string) => ({
         progress: state.progress.get(name),
-        isTaken: state.queues.has(name),
+        isTaken: state.counts.has(name),
       }),
     },
     onTimer: expireLease,

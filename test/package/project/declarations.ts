@@ -12,7 +12,7 @@ import {
   type StateMachine,
   type Storage,
 } from 'quorate'
-import { combineMachines, defineMachine, locks, map, scheduler } from 'quorate/machines'
+import { combineMachines, defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { openHost, openNode } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 
@@ -33,7 +33,7 @@ export const settings = ({ bootstrap, codecs }: RaftNodeOptions<number, string, 
 })
 
 export const counter = defineMachine({
-  state: () => ({ total: 0 }),
+  state: () => ({ total: 0, names: table<string>() }),
   commands: { add: ({ state }, amount: number) => (state.total += amount) },
   queries: { total: ({ state }) => state.total },
 })

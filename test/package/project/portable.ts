@@ -1,7 +1,7 @@
 /** Uses the entry points that need no Node.js API. */
 
 import { CommandRejectedError, MemStorage, RaftError, RawNode, type StateMachine } from 'quorate'
-import { defineMachine, locks, map, scheduler } from 'quorate/machines'
+import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { startTestCluster } from 'quorate/testing'
 
@@ -43,9 +43,14 @@ export async function runPortable(): Promise<string> {
 
 async function runMachines(): Promise<void> {
   const tags = defineMachine({
-    state: () => new Set<string>(),
-    commands: { add: ({ state }, tag: string) => state.add(tag).size },
-    queries: { has: ({ state }, tag: string) => state.has(tag) },
+    state: () => ({ tags: table<null>() }),
+    commands: {
+      add({ state }, tag: string) {
+        state.tags.set(tag, null)
+        return state.tags.size
+      },
+    },
+    queries: { has: ({ state }, tag: string) => state.tags.has(tag) },
     since: { add: 2 },
   })
   const cluster = await startTestCluster({

@@ -1,4 +1,5 @@
 import fc from 'fast-check'
+import { table } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { readRange } from '../../server/range.ts'
 
@@ -14,7 +15,7 @@ test('pages through the keys with a prefix in order', () => {
   })
   fc.assert(
     fc.property(entries, fc.constantFrom('', 'a', 'ab'), bounds, (all, prefix, { limit, maxBytes }) => {
-      const items = new Map(all)
+      const items = table(all)
       const keys: string[] = []
       for (let more = true; more;) {
         const page = readRange(items, { prefix, after: keys.at(-1) ?? '', limit, maxBytes })

@@ -51,17 +51,14 @@ export function toStateMachineOptions<M extends Machines>(
     ...rest,
     ...toRelease(machines, onNodeStarted as OnNodeStarted | undefined),
     workload: (client) => workload(toWorkload(machines, client)),
-    check(stateMachine) {
-      const data = (stateMachine as SimulatedMachines).replicatedData()
-      return check?.(Object.fromEntries(Array.from(data, ([name, { state }]) => [name, state])) as never)
-    },
+    check: (stateMachine) => check?.((stateMachine as SimulatedMachines).states() as never),
     upgradeFrom: upgradeFrom && toRelease(upgradeFrom.machines),
   }
 }
 
 function toRelease(machines: Machines, onNodeStarted?: OnNodeStarted): Release {
   // Invalid machines are reported before the first run.
-  new SimulatedMachines(machines).replicatedData()
+  void new SimulatedMachines(machines)
   return {
     stateMachine: () => new SimulatedMachines(machines, onNodeStarted),
     state: (stateMachine) => (stateMachine as SimulatedMachines).replicatedData(),

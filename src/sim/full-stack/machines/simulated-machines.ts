@@ -84,6 +84,28 @@ export class SimulatedMachines extends MachineSet {
     this.#onNodeStarted = onNodeStarted
   }
 
+  /** Returns the state of each machine, as a query would see it. */
+  states(): object {
+    return Object.fromEntries(
+      Array.from(this.instances, ([name, instance]) => [name, instance.begin().state]),
+    )
+  }
+
+  /** Returns what must be equal on all replicas. They may retain different numbers of events. */
+  replicatedData(): ReadonlyMap<string, object> {
+    const data = new Map<string, object>()
+    for (const [name, instance] of this.instances) {
+      const transaction = instance.begin()
+      const tables = instance.store.tables.filter((table) => table !== 'fields')
+      data.set(name, {
+        fields: { ...transaction.state },
+        ...Object.fromEntries(tables.map((table) => [table, new Map(transaction.table(table))])),
+        lastEvent: instance.history.last,
+      })
+    }
+    return data
+  }
+
   /** Refuses a query of the workload that only a later release or version has. */
   assertCanQuery([name = '', method = '']: MachineCall, version: number): void {
     const machine = this.#machines[name]?.resolved
@@ -107,7 +129,8 @@ export class SimulatedMachines extends MachineSet {
     }
     poll()
     const log: Log = (level, message, fields) => {
-      if (fields?.['machine'] !== undefined) world.violated('UnexpectedError', message, fields['err'])
+      if (level === 'error' && fields?.['machine'] !== undefined)
+        world.violated('UnexpectedError', message, fields['err'])
       return config.log(level, message, fields)
     }
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))

@@ -1,0 +1,198 @@
+/** Tables, as commands and queries see them. */
+
+import { argumentError, unexpectedArgumentError } from '../core/errors.ts'
+import { assertInteger, isObject } from '../core/validate.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { withoutFix } from '../node/api/errors.ts'
+import { assertKnownOptions } from '../node/api/options.ts'
+import { noRows, type ReadonlyTree, type Tree } from './store.ts'
+
+/** Selects consecutive rows of a table. */
+export interface TableRange {
+  /** Selects the keys that start with this string. */
+  readonly prefix?: string | undefined
+  /** Selects the keys that are greater than this one, such as the last key of the previous page. */
+  readonly after?: string | undefined
+  /** The maximum number of rows. */
+  readonly limit?: number | undefined
+}
+
+/**
+ * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost of a call grows
+ * only with the logarithm of the number of rows.
+ */
+export interface Table<Value> extends Iterable<[key: string, value: Value]> {
+  /** The number of rows. */
+  readonly size: number
+  /** Returns the value, or `undefined` if the key is missing. A command may change the value in place. */
+  get(key: string): Value | undefined
+  /** Returns whether the key exists, without decoding its value. */
+  has(key: string): boolean
+  /**
+   * Adds or replaces a row.
+   * @throws UsageError if the value is not plain data, or if the encoded row has more than 2^26 characters
+   */
+  set(key: string, value: Value): void
+  /** Returns whether the key existed. */
+  delete(key: string): boolean
+  /** Yields keys in order. The table may change meanwhile: each step continues after the previous key. */
+  keys(range?: TableRange): IterableIterator<string>
+  /** Like `keys`, with the values. */
+  entries(range?: TableRange): IterableIterator<[key: string, value: Value]>
+}
+
+/**
+ * Returns a table, for a top-level field of a machine's state. A command pays only for the rows that it uses, whereas any other
+ * field is decoded and encoded as a whole.
+ *
+ * @param entries - the initial rows
+ * @example
+ * ```ts
+ * import { defineMachine, table } from 'quorate/machines'
+ *
+ * const directory = defineMachine({
+ *   state: () => ({ users: table<{ email: string }>() }),
+ *   commands: { add: ({ state }, name: string, email: string) => state.users.set(name, { email }) },
+ *   queries: { find: ({ state }, prefix: string) => [...state.users.entries({ prefix, limit: 100 })] },
+ * })
+ * ```
+ * @experimental
+ */
+export function table<Value>(entries: Iterable<readonly [key: string, value: Value]> = []): Table<Value> {
+  const rows = new BufferedTable<Value>('a new table', noRows)
+  for (const [key, value] of entries) rows.set(key, value)
+  return rows
+}
+
+export interface RowCodec {
+  encode(value: unknown, key: string): string
+  decode(text: string, key: string): unknown
+}
+
+const defaultCodec: RowCodec = { encode: stringifyValue, decode: parseValue }
+
+/** A snapshot escapes a row again, and the result must still fit into a string. */
+export const maxRowLength: number = 2 ** 26
+
+interface Row<Value> {
+  readonly value: Value | undefined
+  /** The encoding at the time of the read or the write, or `undefined` if the row is deleted. */
+  readonly text: string | undefined
+  readonly isWritten: boolean
+}
+
+/** Reads stored rows, and keeps its changes to itself. */
+export class BufferedTable<Value = unknown> implements Table<Value> {
+  readonly #name: string
+  readonly #stored: ReadonlyTree
+  readonly #codec: RowCodec
+  /** The rows that were written, and the objects that were read, which the caller may change in place. */
+  readonly #rows = new Map<string, Row<Value>>()
+  /** A clone of the stored tree with the written keys. It is created only for a range or a count that follows a write. */
+  #index: Tree | null = null
+  #unindexed: string[] = []
+
+  /** @param name - describes the table in errors */
+  constructor(name: string, stored: ReadonlyTree, codec: RowCodec = defaultCodec) {
+    this.#name = name
+    this.#stored = stored
+    this.#codec = codec
+  }
+
+  get size(): number {
+    return this.#currentKeys().size
+  }
+
+  get(key: string): Value | undefined {
+    const row = this.#rows.get(checkKey('key', key))
+    if (row !== undefined) return row.value
+    const text = this.#stored.get(key)
+    if (text === undefined) return undefined
+    const value = this.#codec.decode(text, key) as Value
+    if (isObject(value)) this.#rows.set(key, { value, text, isWritten: false })
+    return value
+  }
+
+  has(key: string): boolean {
+    const row = this.#rows.get(checkKey('key', key))
+    return (row === undefined ? this.#stored.get(key) : row.text) !== undefined
+  }
+
+  set(key: string, value: Value): void {
+    this.#write(key, value, this.#encode(checkKey('key', key), value))
+  }
+
+  delete(key: string): boolean {
+    const existed = this.has(key)
+    if (existed) this.#write(key, undefined, undefined)
+    return existed
+  }
+
+  *keys(range: TableRange = {}): IterableIterator<string> {
+    assertKnownOptions('range', range, ['prefix', 'after', 'limit'])
+    const { prefix = '', after, limit = Infinity } = range
+    if (limit !== Infinity) assertInteger('limit', limit, 0)
+    checkKey('prefix', prefix)
+    // The least string that is greater than a key is that key followed by U+0000.
+    let from = after !== undefined && checkKey('after', after) >= prefix ? `${after}\0` : prefix
+    for (let count = 0; count < limit; count++) {
+      const key = this.#currentKeys().getPairOrNextHigher(from)?.[0]
+      if (key?.startsWith(prefix) !== true) return
+      yield key
+      from = `${key}\0`
+    }
+  }
+
+  *entries(range?: TableRange): IterableIterator<[string, Value]> {
+    for (const key of this.keys(range)) yield [key, this.get(key) as Value]
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, Value]> {
+    return this.entries()
+  }
+
+  /**
+   * Returns the rows that were written or changed in place, each with its encoding, or `undefined` if it is deleted.
+   * @throws UsageError if a value can no longer be stored
+   */
+  changes(): [key: string, text: string | undefined][] {
+    const changes: [string, string | undefined][] = []
+    for (const [key, row] of this.#rows) {
+      const text = isObject(row.value) ? this.#encode(key, row.value) : row.text
+      if (row.isWritten || text !== row.text) changes.push([key, text])
+    }
+    return changes
+  }
+
+  #write(key: string, value: Value | undefined, text: string | undefined): void {
+    this.#rows.set(key, { value, text, isWritten: true })
+    this.#unindexed.push(key)
+  }
+
+  #currentKeys(): ReadonlyTree {
+    if (this.#unindexed.length === 0) return this.#index ?? this.#stored
+    this.#index ??= this.#stored.clone()
+    const index = this.#index
+    for (const key of this.#unindexed)
+      if (this.has(key)) index.set(key, '')
+      else index.delete(key)
+    this.#unindexed = []
+    return index
+  }
+
+  #encode(key: string, value: unknown): string {
+    try {
+      const text = this.#codec.encode(value, key)
+      if (key.length + text.length <= maxRowLength) return text
+      throw new RangeError(`It has ${key.length + text.length} characters, and the limit is ${maxRowLength}`)
+    } catch (cause) {
+      const summary = `Cannot store ${JSON.stringify(key.slice(0, 100))} in ${this.#name}. ${withoutFix(cause)}`
+      throw argumentError(summary, 'Store plain data, and large collections in top-level tables', value)
+    }
+  }
+}
+
+function checkKey(name: string, key: string): string {
+  if (typeof key !== 'string') throw unexpectedArgumentError(name, 'a string', '', key)
+  return key
+}

@@ -1,0 +1,139 @@
+/**
+ * The view of a store that one command or query has. It never changes the store: its owner applies its writes, or drops it.
+ *
+ * The fields of the state are the rows of the table `fields`. A field that is a table has the text `table`, which is not the
+ * encoding of any value, and its rows are in the table `state.NAME`.
+ */
+
+import { unexpectedArgumentError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { classNameOf, parseValue, stringifyValue } from '../node/api/codecs.ts'
+import type { Store, Write } from './store.ts'
+import { BufferedTable, type Table } from './table.ts'
+
+const tableMarker = 'table'
+
+/** A plain field of this many characters adds up to a millisecond to each command that uses it. */
+const largeFieldLength = 32 * 1024
+
+export class Transaction {
+  /** An object whose properties are decoded at their first use. */
+  readonly state: Record<string, unknown>
+  readonly #store: Store
+  readonly #fields: BufferedTable
+  readonly #tables = new Map<string, BufferedTable>()
+
+  constructor(store: Store, onLargeField: (field: string) => void) {
+    const measured = (text: string, field: string): string => {
+      if (text.length > largeFieldLength) onLargeField(field)
+      return text
+    }
+    this.#store = store
+    this.#fields = new BufferedTable('the state', store.rows('fields'), {
+      encode: (value, field) =>
+        value instanceof BufferedTable ? tableMarker : measured(stringifyValue(value), field),
+      decode: (text, field) =>
+        text === tableMarker ? this.table(`state.${field}`) : parseValue(measured(text, field)),
+    })
+    this.state = new Proxy(target, new StateHandler(this.#fields)) as Record<string, unknown>
+  }
+
+  table<Value>(name: string): Table<Value> {
+    let table = this.#tables.get(name)
+    if (table === undefined) this.#tables.set(name, (table = new BufferedTable(name, this.#store.rows(name))))
+    return table as Table<Value>
+  }
+
+  /** @throws UsageError unless `state` is a plain object of tables and plain data */
+  replaceState(label: string, state: unknown): void {
+    if (!isObject(state) || classNameOf(state) !== 'Object') {
+      const fix = 'Wrap the value, as in { count: 0 } or { users: table() }'
+      throw unexpectedArgumentError(label, 'a plain object', fix, state)
+    }
+    for (const field of this.#fields.keys()) if (!Object.hasOwn(state, field)) this.#fields.delete(field)
+    Object.assign(this.state, state)
+  }
+
+  /**
+   * Returns the write set, which has each row at most once.
+   * @throws UsageError if a value that was changed in place can no longer be stored
+   */
+  writes(): Write[] {
+    const writes: Write[] = []
+    let tables = this.#tables
+    for (const [field, text] of this.#fields.changes()) {
+      writes.push(['fields', field, text])
+      if (text !== tableMarker && this.#store.rows('fields').get(field) !== tableMarker) continue
+      const name = `state.${field}`
+      const source = text === tableMarker ? (this.#fields.get(field) as BufferedTable) : []
+      if (source !== tables.get(name)) tables = new Map(tables).set(name, this.#replacement(name, source))
+    }
+    for (const [name, table] of tables)
+      for (const [key, text] of table.changes()) writes.push([name, key, text])
+    return writes
+  }
+
+  /** Handles a field that was deleted, or was assigned another table. */
+  #replacement(name: string, source: Iterable<[string, unknown]>): BufferedTable {
+    const stored = this.#store.rows(name)
+    const table = new BufferedTable(name, stored)
+    for (const [key] of stored.entries()) table.delete(key)
+    for (const [key, value] of source) table.set(key, value)
+    return table
+  }
+}
+
+/** `console.log` bypasses the traps of a proxy, and would show an empty object. */
+const target = {
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return { ...this }
+  },
+}
+
+/** Presents the fields as the properties of an object. It is a class, because closures would be allocated for each command. */
+class StateHandler implements ProxyHandler<object> {
+  readonly #fields: Table<unknown>
+
+  constructor(fields: Table<unknown>) {
+    this.#fields = fields
+  }
+
+  get(_: object, key: string | symbol): unknown {
+    return typeof key === 'string' ? this.#fields.get(key) : undefined
+  }
+
+  has(_: object, key: string | symbol): boolean {
+    return typeof key === 'string' && this.#fields.has(key)
+  }
+
+  set(_: object, key: string | symbol, value: unknown): boolean {
+    this.#fields.set(key as string, value)
+    return true
+  }
+
+  defineProperty(_: object, key: string | symbol, property: PropertyDescriptor): boolean {
+    return 'value' in property && this.set(_, key, property.value)
+  }
+
+  deleteProperty(_: object, key: string | symbol): boolean {
+    return !this.has(_, key) || this.#fields.delete(key as string)
+  }
+
+  ownKeys(): string[] {
+    return [...this.#fields.keys()]
+  }
+
+  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
+    if (!this.has(_, key)) return undefined
+    return { value: this.get(_, key), writable: true, enumerable: true, configurable: true }
+  }
+
+  // All states share the target, so it must not change.
+  preventExtensions(): boolean {
+    return false
+  }
+
+  setPrototypeOf(): boolean {
+    return false
+  }
+}
