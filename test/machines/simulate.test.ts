@@ -26,6 +26,20 @@ test('simulates machines, the code of their members and an upgrade', async () =>
   expect(grants).toBeGreaterThan(0)
 })
 
+test('the serial model reports an upgrade that changes rows without changing any result', async () => {
+  const edited = defineMachine({
+    state: () => ({ value: 0 }),
+    commands: { add: ({ state }, amount: number) => void (state.value += amount + 1) },
+  })
+  const run = simulate({
+    ...options,
+    machines: { counter: edited },
+    upgradeFrom: { machines: { counter } },
+    workload: ({ machines }) => machines.counter.add(2),
+  })
+  await expect(run).rejects.toMatchObject({ invariant: 'SerialExecution' })
+})
+
 test.each([
   [1, 'ApplicationCheck'],
   [-1, 'UnexpectedError'],

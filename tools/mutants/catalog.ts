@@ -1045,6 +1045,47 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'await retry(context, signal, () => machine.complete(this.#name, slot))',
     replace: 'await this.#machine.complete(this.#name, slot)',
   },
+  {
+    id: 'N302',
+    description: 'a command that throws keeps its writes',
+    file: 'src/machines/instance.ts',
+    find: '    } finally {\n      this.#evaluation = null',
+    replace: '    } finally {\n      this.#store.apply(transaction.writes())\n      this.#evaluation = null',
+  },
+  {
+    id: 'N303',
+    description: 'a command that throws still emits its events',
+    file: 'src/machines/instance.ts',
+    find: '      run(context, transaction)\n',
+    replace: `      try {
+        run(context, transaction)
+      } catch (error) {
+        this.#commit({ writes: [], events }, entry)
+        throw error
+      }
+`,
+  },
+  {
+    id: 'N304',
+    description: 'a row of a table that was changed in place is not written back',
+    file: 'src/machines/table.ts',
+    find: 'if (row.isWritten || text !== row.text)',
+    replace: 'if (row.isWritten || (this.#codec !== defaultCodec && text !== row.text))',
+  },
+  {
+    id: 'N305',
+    description: 'a range does not see the writes of its own command',
+    file: 'src/machines/table.ts',
+    find: 'this.#currentKeys().getPairOrNextHigher(from)',
+    replace: '(this.#stored.size > 0 ? this.#stored : this.#currentKeys()).getPairOrNextHigher(from)',
+  },
+  {
+    id: 'N306',
+    description: 'a table that a migration replaces keeps its old rows',
+    file: 'src/machines/transaction.ts',
+    find: 'for (const [key] of stored.entries()) table.delete(key)',
+    replace: '',
+  },
   // The WAL and its snapshot store.
   {
     id: 'W40',

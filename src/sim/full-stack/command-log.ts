@@ -8,11 +8,14 @@
 import { describeCause } from '../../core/errors.ts'
 import type { EntryId, LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
+import type { MachineCall } from '../../machines/call.ts'
+import type { Machines } from '../../machines/definition.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import { type AnyDurableStateMachine, type ApplyContext, isDurable } from '../../node/api/state-machine.ts'
 import { type Application, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
+import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
 
 /** A command of a client. Retries in a session share the id. */
@@ -28,6 +31,8 @@ export interface Source {
   /** Whether it has restored a snapshot that includes commands. */
   readonly isRestored: boolean
   readonly release: Application
+  /** The `machines` option of the release, if it has one. */
+  readonly machines?: Machines | undefined
 }
 
 interface Observation extends Source {
@@ -39,6 +44,8 @@ export type EntryContext = ApplyContext & EntryId
 
 interface AppliedCommand extends TaggedCommand, EntryContext {
   readonly result: Observation
+  /** The events of machines, on the replica that applied the command first. */
+  readonly events: EmittedEvents | undefined
 }
 
 interface ServedQuery {
@@ -145,7 +152,7 @@ export class CommandLog {
   applied(
     source: Source,
     position: number,
-    command: TaggedCommand & EntryContext,
+    command: Omit<AppliedCommand, 'result'>,
     result: unknown,
     machine: Machine,
   ): void {
@@ -282,6 +289,36 @@ export class CommandLog {
     await (model === null
       ? this.#withNewMachine((machine) => this.#compareWith(machine))
       : this.#compareWith(model()))
+    this.#checkSerialModel()
+  }
+
+  /** Runs each command of machines with the release that applied it first, and compares its result, events, rows and timers. */
+  #checkSerialModel(): void {
+    const model = new SerialModel()
+    for (const [i, command] of this.#commands.entries()) {
+      const { id, bytes, result, events, revision, term, timestamp, elapsed, version } = command
+      if (result.machines === undefined || events === undefined) return
+      const compare = (what: string, expected: unknown, { node, text }: Observation): void => {
+        if (describe(expected) === text) return
+        this.#world.violated(
+          'SerialExecution',
+          `a serial execution gives ${what} ${this.#describeCommand(i + 1)}` +
+            showDifference(['model', describe(expected)], [`node ${node}`, text]) +
+            `\n${serialAdvice}`,
+        )
+      }
+      const call = id < 0 ? null : (result.release.codecs.command.decode(bytes) as MachineCall)
+      const expected = model.apply(result.machines, call, { revision, term, timestamp, elapsed, version })
+      compare('another result for', expected.result, result)
+      // A history may retain only the last event of a command. The state has the number of all events.
+      const retained = Array.from(
+        expected.events,
+        ([name, all]) => [name, all.slice(-(events.get(name)?.length ?? 1))] as const,
+      )
+      compare('other events for', new Map(retained), { ...result, text: describe(events) })
+      for (const state of [this.#states.get(i + 1), this.#previousStates.get(i + 1)])
+        if (state?.machines !== undefined) compare('another state after', model.data(state.machines), state)
+    }
   }
 
   async #compareWith(model: Model): Promise<void> {
@@ -464,6 +501,8 @@ function usesPrivateFields(machine: object): boolean {
 const determinismAdvice =
   'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers ' +
   'and other external input into the command, take the time from context.elapsed or context.timestamp, and do not modify the state in query().'
+const serialAdvice =
+  'Check that the command is deterministic, and that both releases of an upgrade run it alike. Otherwise this is a bug in quorate.'
 const snapshotAdvice =
   'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
   'field, preserving the order of collections. If the difference is in data that is not replicated, exclude it with the `state` option.'

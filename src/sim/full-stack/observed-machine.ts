@@ -110,7 +110,8 @@ export class ObservedMachine {
     this.#rng = owner.rng.fork('replica')
     const machine = app.stateMachine(owner.database.open(this.#lifetime.signal))
     this.#machine = machine
-    this.#source = { node: owner.number, isRestored: false, release: app }
+    const machines = machine instanceof SimulatedMachines ? machine.definitions : undefined
+    this.#source = { node: owner.number, isRestored: false, release: app, machines }
     this.#isSlow = this.#rng.below(3) === 0
     this.stateMachine = {
       version: machine.version,
@@ -180,7 +181,15 @@ export class ObservedMachine {
     this.#checkVersion('apply', { version: context.version - Number(isMigration) })
     const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
     const applied = (result: unknown): unknown => {
-      commands.applied(this.#source, ++this.#position, { ...command, ...entryContext }, result, this.#machine)
+      const events =
+        this.#machine instanceof SimulatedMachines ? this.#machine.eventsOf(context.revision) : undefined
+      commands.applied(
+        this.#source,
+        ++this.#position,
+        { ...command, ...entryContext, events },
+        result,
+        this.#machine,
+      )
       this.#world.trace(node, command.id)
       this.#work((waits ? 0 : applyMs) + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
       return result

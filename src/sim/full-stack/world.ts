@@ -17,6 +17,7 @@ export type Invariant =
   | 'SystemState'
   | 'ApplicationCheck'
   | 'Linearizability'
+  | 'SerialExecution'
   | 'AtMostOnce'
   | 'RefusedNeverApplied'
   | 'ReadYourWrites'

@@ -12,6 +12,7 @@ import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
+import { callLedger, ledger } from './ledger.ts'
 import { toStateMachineOptions } from './options.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
@@ -43,6 +44,7 @@ function createMachines(maxEvents: number) {
       queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
     }),
     values: map<number>({ history: { maxEvents: 1 } }),
+    ledger: ledger(1),
     locks: locks(),
     ...jobMachines(),
   }
@@ -53,13 +55,14 @@ type Member = SimulatedMember<ReturnType<typeof createMachines>>
 export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
   const { upgradeFrom: _, ...application } = toStateMachineOptions({
-    machines: { ...previous, values: values.since(2) },
+    machines: { ...previous, ledger: ledger(2), values: values.since(2) },
     async workload({ machines, random }) {
       const key = `key-${random.between(0, 2)}`
-      const choice = random.between(0, 5)
+      const choice = random.between(0, 7)
       if (choice === 0) await machines.values.get(key)
       else if (choice === 1)
         await machines.values.set(key, random.between(0, 99), { ttlMs: random.between(1, 2000) })
+      else if (choice > 5) await callLedger(machines.ledger, random)
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
     onNodeStarted(member, process) {

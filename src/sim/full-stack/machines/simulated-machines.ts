@@ -5,7 +5,9 @@ import { fireTimers, type MachineCall, type MachineHandle } from '../../../machi
 import { createClient } from '../../../machines/client.ts'
 import type { MachineClients, Machines } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
+import { eventOf } from '../../../machines/history.ts'
 import { MachineSet } from '../../../machines/machine-set.ts'
+import { BufferedTable } from '../../../machines/table.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../../node/api/errors.ts'
 import type { Log } from '../../../node/api/logger.ts'
@@ -16,6 +18,7 @@ import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { SimulatedClient, WorkloadRandom } from '../application.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { World } from '../world.ts'
+import type { EmittedEvents, MachineData, Timer } from './serial-model.ts'
 
 /** The argument of the workload of machines. */
 export interface MachineWorkload<M extends Machines> {
@@ -63,6 +66,9 @@ export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'wh
   read(query: { query: unknown; floors: Map<never, never> }, options?: object): Promise<unknown>
 }
 
+/** The only exception of a command or a timer handler that does not fail a run. */
+export const expectedFailure: Error = /* @__PURE__ */ new Error('expected failure')
+
 const failuresOfCalls = [
   CommandRejectedError,
   RefusedError,
@@ -73,14 +79,14 @@ const failuresOfCalls = [
 const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 
 export class SimulatedMachines extends MachineSet {
-  readonly #machines: Machines
+  readonly definitions: Machines
   readonly #onNodeStarted: OnNodeStarted | undefined
   /** Set once the node has started. After the faults, timers fire only through `fireTimers`. */
   attached: (MachineProcess & { readonly fireTimers: () => Promise<unknown> }) | null = null
 
   constructor(machines: Machines, onNodeStarted?: OnNodeStarted) {
     super(machines)
-    this.#machines = machines
+    this.definitions = machines
     this.#onNodeStarted = onNodeStarted
   }
 
@@ -92,23 +98,34 @@ export class SimulatedMachines extends MachineSet {
   }
 
   /** Returns what must be equal on all replicas. They may retain different numbers of events. */
-  replicatedData(): ReadonlyMap<string, object> {
-    const data = new Map<string, object>()
+  replicatedData(): ReadonlyMap<string, MachineData> {
+    const data = new Map<string, MachineData>()
     for (const [name, instance] of this.instances) {
       const transaction = instance.begin()
-      const tables = instance.store.tables.filter((table) => table !== 'fields')
-      data.set(name, {
-        fields: { ...transaction.state },
-        ...Object.fromEntries(tables.map((table) => [table, new Map(transaction.table(table))])),
-        lastEvent: instance.history.last,
-      })
+      const fields = Object.entries(transaction.state).map(
+        ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
+      )
+      const timers = new Map(transaction.table<Timer>('timers'))
+      data.set(name, { state: Object.fromEntries(fields), timers, lastEvent: instance.history.last })
     }
     return data
   }
 
+  /** Returns those events of the latest command that are retained, and that a watcher can therefore receive. */
+  eventsOf(revision: number): EmittedEvents {
+    const events = new Map<string, [string, unknown][]>()
+    for (const [name, { history }] of this.instances)
+      for (let sequence = history.last; ; sequence--) {
+        const stored = history.at(sequence)
+        if (stored?.revision !== revision) break
+        events.set(name, [[stored.key, eventOf(stored)], ...(events.get(name) ?? [])])
+      }
+    return events
+  }
+
   /** Refuses a query of the workload that only a later release or version has. */
   assertCanQuery([name = '', method = '']: MachineCall, version: number): void {
-    const machine = this.#machines[name]?.resolved
+    const machine = this.definitions[name]?.resolved
     if (machine?.queries.has(method) !== true || machine.firstVersion > version)
       throw new RefusedError('version-not-active', `This node does not have the query ${name}.${method} yet`)
   }
@@ -129,7 +146,7 @@ export class SimulatedMachines extends MachineSet {
     }
     poll()
     const log: Log = (level, message, fields) => {
-      if (level === 'error' && fields?.['machine'] !== undefined)
+      if (level === 'error' && fields?.['machine'] !== undefined && fields['err'] !== expectedFailure)
         world.violated('UnexpectedError', message, fields['err'])
       return config.log(level, message, fields)
     }
