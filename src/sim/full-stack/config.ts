@@ -366,6 +366,9 @@ export function randomConfig(
   }
   const maxSizePerMsg = sizes.pick([isBusy ? 2_000 : 200, 2 ** 20])
   const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
+  const maxPendingBytes = sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26])
+  const everyBytes = sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26])
+  const maxInflightBytes = maxSizePerMsg * sizes.pick([1, 4, 2 ** 10])
   const config: Config = {
     seed,
     voters: Math.max(
@@ -397,8 +400,9 @@ export function randomConfig(
     },
     orchestrator: {
       isPersistent: service.below(5) < 2,
-      // The ratio of the defaults of Kubernetes and of a node.
-      graceMs: 30 * electionTimeoutMs,
+      // 30 is the ratio of the defaults of Kubernetes and of a node. The recipe requires several times the duration of a
+      // catch-up, which is much longer if only about one entry fits into the window.
+      graceMs: (maxInflightBytes <= 200 ? 60 : 30) * electionTimeoutMs,
       zones: ['a', 'b', 'c'].slice(0, service.pick([0, 2, 3, 3, 3])),
       rounds: isOrchestrated ? 3 : service.pick([0, 0, 2]),
     },
@@ -410,13 +414,13 @@ export function randomConfig(
       ...(isOrchestrated && service.below(3) === 0 && { voterCount: service.pick([3, 5]) }),
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
-      maxPendingBytes: sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26]),
+      maxPendingBytes,
       maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
       // Checksums keep a group active, so their interval must be well above `quiesceAfterMs`.
       checksumIntervalMs: rng.pick([groups === 0 ? 300 : 300_000, 1_000, 3_000, 300_000]),
       snapshots: {
         everyEntries: (isBusy ? 10 : 1) * rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
-        everyBytes: sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26]),
+        everyBytes,
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
         maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
@@ -426,7 +430,7 @@ export function randomConfig(
       raft: {
         preVote: rng.below(5) > 0,
         maxSizePerMsg,
-        maxInflightBytes: maxSizePerMsg * sizes.pick([1, 4, 2 ** 10]),
+        maxInflightBytes,
         // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
         maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
       },
