@@ -62,7 +62,7 @@ export class Instance {
     return this.#store
   }
 
-  /** Whether a command or a migration has committed. From then on, no member can do without the machine. */
+  /** Whether a command or a migration has committed. From then on, every member must define the machine. */
   get isUsed(): boolean {
     return this.#isUsed
   }

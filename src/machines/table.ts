@@ -42,7 +42,7 @@ export interface Table<Value> extends Iterable<[key: string, value: Value]> {
 }
 
 /**
- * Returns a table, for a top-level field of a machine's state. A command pays only for the rows that it uses, whereas any other
+ * Returns a table, for a top-level field of a machine's state. A command decodes only the rows that it reads. A plain
  * field is decoded and encoded as a whole.
  *
  * @param entries - the initial rows

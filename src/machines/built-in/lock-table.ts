@@ -23,7 +23,7 @@ export interface LockTable {
   readonly requests: Table<Request>
   /** The ids of the requests, by `queueKey`. */
   readonly queues: Table<string>
-  /** The number of requests for each name that has any. */
+  /** The number of requests, by lock name. A lock without requests has no row. */
   readonly counts: Table<number>
 }
 

@@ -51,7 +51,7 @@ export type WalOperation =
   | { readonly type: 'metadata'; readonly data: Uint8Array }
   /** A tombstone. */
   | { readonly type: 'delete' }
-  /** Allows a segment to be missing. It belongs to no log. */
+  /** Records that a segment file may be deleted. Unlike the other operations, it applies to no particular log. */
   | { readonly type: 'drop'; readonly sequence: number }
 
 /** An operation and its position in a payload. */

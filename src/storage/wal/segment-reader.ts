@@ -13,7 +13,7 @@ import type { Extent } from './extent-list.ts'
 import { applyMask } from './format.ts'
 import { decodeEntries } from './operations.ts'
 
-/** Covers 4 GiB of log with the default segment size. */
+/** Limits the open file descriptors. With the default segment size, this many segments hold 4 GiB of log. */
 const maxOpenSegments = 64
 
 /** Owns the descriptors of all segments, including the one that is being written. */
