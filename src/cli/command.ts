@@ -15,6 +15,7 @@ export type OptionName =
   | 'watch'
   | 'local'
   | 'group'
+  | 'machine'
   | 'from'
   | 'to'
   | 'name'
@@ -50,6 +51,7 @@ export const options: Readonly<Record<OptionName, Option>> = {
   watch: { help: 'Redraw the status every second' },
   local: { help: "Save the first endpoint's state, without a quorum" },
   group: { value: 'GROUP', help: 'The group, in a cluster of hosts' },
+  machine: { value: 'NAME', help: 'The name in the `machines` option, if several would fit' },
   from: { value: 'HOST', help: 'The host that gives up its replica. It may be down' },
   to: { value: 'HOST', help: 'The host that gets a replica' },
   name: { value: 'NAME', help: 'The `name` with which the member will start' },

@@ -94,7 +94,19 @@ export function createClient(
   node: Caller,
   watch: (options: WatchOptions) => AsyncIterableIterator<Watched<unknown>>,
 ): CommonMethods<object, unknown> {
-  function createMethod(method: string, options: MachineCallOptions) {
+  const withOptions = (options: MachineCallOptions): object => createMethods(name, machine, node, options)
+  return { ...withOptions({}), with: withOptions, watch: (options = {}) => watch(options) }
+}
+
+type Method = (...args: unknown[]) => Promise<unknown>
+
+export function createMethods(
+  name: string,
+  machine: Signatures,
+  node: Caller,
+  callOptions: MachineCallOptions,
+): Record<string, Method> {
+  function createMethod(method: string, options: MachineCallOptions): Method {
     const isCommand = machine.commands.has(method)
     const schemas = machine.schemas.get(method)
     const label = `${name}.${method}`
@@ -115,16 +127,12 @@ export function createClient(
     }
   }
 
-  function createMethods(options: MachineCallOptions): object {
-    assertKnownOptions('options', options, optionNames)
-    const { signal, timeoutMs, consistency, idempotencyKey, priority } = options
-    const proposeOptions = { signal, timeoutMs, idempotencyKey, priority }
-    const readOptions = { signal, timeoutMs, consistency }
-    const methods: Record<string, unknown> = {}
-    for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)
-    for (const method of machine.queries.keys()) methods[method] = createMethod(method, readOptions)
-    return methods
-  }
-
-  return { ...createMethods({}), with: createMethods, watch: (options = {}) => watch(options) }
+  assertKnownOptions('options', callOptions, optionNames)
+  const { signal, timeoutMs, consistency, idempotencyKey, priority } = callOptions
+  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority }
+  const readOptions = { signal, timeoutMs, consistency }
+  const methods: Record<string, Method> = {}
+  for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)
+  for (const method of machine.queries.keys()) methods[method] = createMethod(method, readOptions)
+  return methods
 }

@@ -54,6 +54,8 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
    * and declare the return type as the union of both shapes.
    */
   readonly state: () => State
+  /** Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under any name. */
+  readonly kind?: string | undefined
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
   readonly eventKey?: ((event: Event) => string) | undefined
   /**
@@ -119,6 +121,7 @@ type Handler<Context> = (context: Context, ...args: readonly unknown[]) => unkno
 /** A validated definition. Its lookups are Maps, so that a name such as `constructor` finds nothing. */
 export interface ResolvedMachine {
   readonly state: () => unknown
+  readonly kind: string | undefined
   readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
   readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
   readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
@@ -193,9 +196,10 @@ const objectNames = ['commands', 'queries', 'schemas', 'since', 'migrations', 'h
 const reservedNames: readonly string[] = ['with', 'watch', 'then']
 
 function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
-  assertKnownOptions('options', definition, ['state', ...functionNames, ...objectNames])
-  const { state, eventKey, onTimer, client, schemas = {}, since = {}, history = {} } = definition
+  assertKnownOptions('options', definition, ['state', 'kind', ...functionNames, ...objectNames])
+  const { state, kind, eventKey, onTimer, client, schemas = {}, since = {}, history = {} } = definition
   assertSynchronous('state', state)
+  if (kind !== undefined && typeof kind !== 'string') throw new OptionsError('kind', 'a string', kind)
   for (const name of functionNames)
     if (definition[name] !== undefined) assertSynchronous(name, definition[name])
   const commands = toHandlers('commands', definition.commands)
@@ -235,6 +239,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
 
   return {
     state,
+    kind,
     commands,
     queries,
     schemas: new Map(Object.entries(schemas)),

@@ -7,6 +7,7 @@ import { isObject } from '../core/validate.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
+import { exposeInstances } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import type { Machines } from './definition.ts'
@@ -68,6 +69,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     this.#slice.clock = clock
     this.#attached = { environment, timerTask, clients }
     Object.assign(node, { machines: clients })
+    exposeInstances(node, this.instances)
   }
 
   commandVersion(call: MachineCall): number {

@@ -2,6 +2,7 @@
 
 import type { GroupInfo } from '../host/group-admin.ts'
 import type { DegradedGroup } from '../host/host-health.ts'
+import type { MachineInfo } from '../machines/admin.ts'
 import type { Health } from '../node/api/health.ts'
 import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 
@@ -21,6 +22,14 @@ export interface MemberView extends ClusterStatus {
   } | null
 }
 
+interface MachineRequest {
+  /** The name of the machine, the name of the method and the arguments, as an array in the encoding of `jsonCodec`. */
+  call: string
+  group?: string | undefined
+  /** Has a query read the member's own state, without a quorum. */
+  isLocal?: boolean | undefined
+}
+
 /** The arguments and the result of each type of request. */
 export interface AdminRequests {
   status: { args: object; result: MemberView }
@@ -32,6 +41,10 @@ export interface AdminRequests {
   activateVersion: { args: object; result: number }
   /** The backup precedes the result, in `data` frames. */
   backup: { args: { isLocal: boolean; group?: string | undefined }; result: null }
+  listMachines: { args: { group?: string | undefined }; result: readonly MachineInfo[] }
+  /** The results are in the encoding of `jsonCodec`. */
+  queryMachine: { args: MachineRequest; result: string }
+  commandMachine: { args: MachineRequest; result: string }
   listGroups: { args: object; result: readonly GroupInfo[] }
   moveReplica: { args: { group: string; from: string; to: string }; result: GroupInfo }
   /** The member asks for the parts of the backup, with `data` frames. */

@@ -2,6 +2,8 @@
 
 import { argumentError, describeValue, isRaftError, OptionsError } from '../core/errors.ts'
 import { RaftHost } from '../host/raft-host.ts'
+import { callMachine, listMachines } from '../machines/admin.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
 import type { CallOptions } from '../node/api/options.ts'
@@ -17,8 +19,11 @@ export type AdministeredMember = Node | Host
 
 type Handlers = {
   readonly [Type in AdminType]: {
-    /** A `query` is not logged. A read-only member refuses a `change`. */
-    readonly kind: 'query' | 'download' | 'change'
+    /**
+     * A `query` is not logged. A `read` returns a part of the application's data: it is authorized like a `download`, but logged
+     * as `info`, because one command may send many. A read-only member refuses a `change`.
+     */
+    readonly kind: 'query' | 'read' | 'download' | 'change'
     run(
       member: AdministeredMember,
       args: AdminRequests[Type]['args'],
@@ -91,6 +96,12 @@ const handlers: Handlers = {
       return null
     },
   },
+  listMachines: {
+    kind: 'query',
+    run: async (member, { group }, options) => listMachines(await nodeOf(member, group, options)),
+  },
+  queryMachine: { kind: 'read', run: machineCaller('queries') },
+  commandMachine: { kind: 'change', run: machineCaller('commands') },
   listGroups: { kind: 'query', run: (member) => hostOf(member).groups() },
   moveReplica: {
     kind: 'change',
@@ -129,6 +140,28 @@ const handlers: Handlers = {
     },
   },
   balance: { kind: 'change', run: (member, _, options) => hostOf(member).balanceLeaders(options) },
+}
+
+function machineCaller(type: 'commands' | 'queries'): Handlers['queryMachine']['run'] {
+  return async (member, { call, group, isLocal }, options) => {
+    const node = await nodeOf(member, group, options)
+    const consistency = isLocal === true ? 'local' : 'linearizable'
+    return stringifyValue(await callMachine(node, type, parseCall(call), { ...options, consistency }))
+  }
+}
+
+function parseCall(text: string): readonly unknown[] {
+  try {
+    const call = parseValue(text)
+    if (Array.isArray(call)) return call
+  } catch {
+    // Reported below.
+  }
+  throw argumentError(
+    `Expected an encoded array as the call of a machine, got ${describeValue(text)}`,
+    '',
+    text,
+  )
 }
 
 function hostOf(member: AdministeredMember): Host {
@@ -193,7 +226,8 @@ export class AdminService {
         )
       await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
       // The default logger omits `info`.
-      if (action !== null) this.#log('warn', `admin request: ${action}`, { type, caller })
+      if (action !== null)
+        this.#log(handler.kind === 'read' ? 'info' : 'warn', `admin request: ${action}`, { type, caller })
       const result = await handler.run(this.member, args as never, { timeoutMs, signal }, call)
       if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
       return { result }
@@ -210,7 +244,7 @@ export class AdminService {
 
 function accessOf(kind: Handlers[AdminType]['kind'], args: object): Access {
   if (kind === 'query') return kind
-  return kind === 'download' && 'isLocal' in args && args.isLocal === true ? 'local' : 'quorum'
+  return kind !== 'change' && 'isLocal' in args && args.isLocal === true ? 'local' : 'quorum'
 }
 
 function parse(bytes: Uint8Array): AdminRequest<AdminType> {

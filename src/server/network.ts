@@ -59,7 +59,7 @@ export interface NetworkOptions {
   readonly insecure?: boolean | undefined
   /**
    * Whether the `quorate` command may operate the cluster through this member's port, with the same `secret` or a certificate
-   * from the same CA. With `'read-only'`, it can only show the cluster and take backups.
+   * from the same CA. With `'read-only'`, it can only show the cluster and its data, and take backups.
    * @defaultValue true
    */
   readonly admin?: boolean | 'read-only' | undefined

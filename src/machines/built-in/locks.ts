@@ -80,6 +80,7 @@ const pageSize = 1000
  */
 export function locks(): Machine<LocksClient> {
   return defineMachine({
+    kind: 'locks',
     state: createLockTable,
     eventKey: (id: string) => id,
     commands: { ...lockCommands },

@@ -102,6 +102,7 @@ export function map<Value>(
   const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)
   const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
   return defineMachine({
+    kind: 'map',
     state: () => ({ values: table<Value>() }),
     eventKey: (change: MapChange<Value>) => change.key,
     history: options.history,

@@ -99,6 +99,7 @@ interface Handlers extends LockCommands {
  */
 export function scheduler(): Machine<SchedulerClient> {
   return defineMachine({
+    kind: 'scheduler',
     state: (): State => ({ ...createLockTable(), progress: table() }),
     eventKey: (id: string) => id,
     commands: {

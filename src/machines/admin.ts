@@ -1,0 +1,59 @@
+/** Gives the `quorate` command access to the machines of a member, by their names and without their types. */
+
+import { argumentError, describeValue } from '../core/errors.ts'
+import type { MachineHandle } from './call.ts'
+import { createMethods, type MachineCallOptions } from './client.ts'
+import type { Instance } from './instance.ts'
+
+export interface MachineInfo {
+  readonly name: string
+  /** The `kind` of its definition. */
+  readonly kind: string | null
+}
+
+/** It is a string and not a symbol, because the node and the machines may come from two copies of the package. */
+const instancesKey = 'quorate:instances'
+
+type Instances = ReadonlyMap<string, Instance>
+
+export function exposeInstances(node: MachineHandle, instances: Instances): void {
+  Object.defineProperty(node, instancesKey, { value: instances, configurable: true })
+}
+
+/** Returns no machines for a node that has its own `stateMachine`. */
+export function listMachines(node: object): MachineInfo[] {
+  return Array.from(instancesOf(node).values(), ({ name, machine }) => ({ name, kind: machine.kind ?? null }))
+}
+
+/**
+ * Runs a command or a query as the application would, so the schemas validate its arguments. It bypasses the machine's `client`.
+ * @throws UsageError if there is no such machine, or if it has no such method of the given type
+ */
+export async function callMachine(
+  node: object,
+  type: 'commands' | 'queries',
+  [name, method, ...args]: readonly unknown[],
+  options: MachineCallOptions,
+): Promise<unknown> {
+  const { machine } = findInstance(node, name)
+  if (!machine[type].has(method as string)) {
+    const known = [...machine[type].keys()].join(', ') || 'none'
+    const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
+    throw argumentError(summary, '', method)
+  }
+  const methods = createMethods(name as string, machine, node as MachineHandle, options)
+  return methods[method as string]?.(...args)
+}
+
+/** @throws UsageError if there is no such machine */
+export function findInstance(node: object, name: unknown): Instance {
+  const instances = instancesOf(node)
+  const instance = instances.get(name as string)
+  if (instance !== undefined) return instance
+  const known = [...instances.keys()].join(', ') || 'none'
+  throw argumentError(`No machine is named ${describeValue(name)}; the machines are ${known}`, '', name)
+}
+
+function instancesOf(node: object): Instances {
+  return (node as { readonly [instancesKey]?: Instances })[instancesKey] ?? new Map()
+}
