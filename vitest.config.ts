@@ -26,7 +26,7 @@ const extended = [
 
   // Each of these takes more than about 3 s.
   'test/host/{lost-messages,operations,overload,placement,plan,quiescence,unattended}.test.ts',
-  'test/machines/built-in.test.ts',
+  'test/machines/{built-in,leases,scheduler}.test.ts',
   'test/node/{admission,autopilot,clones,expected-size,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,open-host,repair,security}.test.ts',

@@ -71,6 +71,13 @@ export interface ClientContext {
    * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
    */
   readonly beforeStop: (listener: () => unknown) => () => void
+  /** Returns whether the node is about to stop, leave or move to another host. Start no new task while it is. */
+  readonly isStopping: () => boolean
+  /**
+   * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of `beforeStop`. When
+   * the timeout of the stop has passed, `signal` is aborted, and the node waits for at most one more second.
+   */
+  readonly runTask: <T>(task: (signal: AbortSignal) => Promise<T>) => Promise<T>
 }
 
 /** The parts of a definition that a client uses. */

@@ -36,7 +36,16 @@ export function createMember(
   }
   const beforeStop: ClientContext['beforeStop'] = (listener) => stopHooks.add(() => listener())
   return {
-    context: { clock, random, log, time: () => node.time(), onStop, beforeStop },
+    context: {
+      clock,
+      random,
+      log,
+      time: () => node.time(),
+      onStop,
+      beforeStop,
+      isStopping: () => stopHooks.isStopping,
+      runTask: (task) => stopHooks.runTask(task),
+    },
     source: {
       slice,
       barrier: (options) => node.barrier(options),

@@ -5,6 +5,7 @@
  * It cannot step the core or take a Ready.
  */
 
+import { taskTimeoutFactor } from './requests/stop-hooks.ts'
 import type { Status } from '../core/status.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
 import type { EventQueue } from './api/events.ts'
@@ -327,7 +328,7 @@ export async function startReplicaNode(
     awaitApplied: (peer, index, timeoutMs) => rpc.request(peer, { type: 'applied', index }, timeoutMs),
     prepareToStop: (id, timeoutMs) =>
       id === config.id
-        ? node.stopHooks.run(timeoutMs)
-        : rpc.request(id, { type: 'prepareToStop', timeoutMs }, 2 * timeoutMs),
+        ? node.stopHooks.run(timeoutMs, taskTimeoutFactor * timeoutMs)
+        : rpc.request(id, { type: 'prepareToStop', timeoutMs }, (taskTimeoutFactor + 2) * timeoutMs),
   }
 }

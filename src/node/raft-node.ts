@@ -31,7 +31,7 @@ import { type Embedding, notEmbedded, type StartedNode, startMember } from './op
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
 import type { ReadTarget } from './requests/reads.ts'
-import type { StopHooks } from './requests/stop-hooks.ts'
+import { type StopHooks, taskTimeoutFactor } from './requests/stop-hooks.ts'
 import { type Config, standalone } from './runtime/config.ts'
 import type { Lifecycle } from './runtime/lifecycle.ts'
 import type { RequestContext } from './runtime/waiters.ts'
@@ -92,7 +92,7 @@ export interface ChangeOptions extends CallOptions {
 export interface NodeEnvironment {
   readonly config: Config<'clock' | 'random' | 'log'>
   readonly lifecycle: Lifecycle
-  readonly stopHooks: Pick<StopHooks, 'add'>
+  readonly stopHooks: Pick<StopHooks, 'add' | 'isStopping' | 'runTask'>
 }
 
 /** A state machine of this library that also calls its node, for example to add a leader task. */
@@ -320,7 +320,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /**
    * Leaves the cluster and stops. Use it if this node's disk will not return. The node announces that, and keeps serving
    * until the leader has moved its vote to a member that stays, or has safely reduced the voters. The last voter waits for a
-   * successor. The node then gives up its locks and jobs. Once the call resolves, the machine may be switched off.
+   * successor. The node then lets running jobs finish and gives up its locks, within three quarters of the remaining time.
+   * Once the call resolves, the machine may be switched off.
    *
    * A named node rejoins if it is started again, unless another node has taken its name. A node with an `id` is removed for
    * good.
@@ -529,8 +530,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Stops the node and its transport. Aborts leader tasks, jobs and the holders of locks, and waits for them. If the quorum
-   * would end without this node, it hands its vote to a learner. It then refuses
+   * Stops the node and its transport. Lets running jobs finish, aborts leader tasks and the holders of locks, and waits for
+   * them. If the quorum would end without this node, it hands its vote to a learner. It then refuses
    * new requests, gives pending requests `timeoutMs` to complete, and waits for storage writes in flight.
    * A node from `openNode` also closes its storage; otherwise the caller does.
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
@@ -539,7 +540,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const { transfer, timeoutMs, writeTimeoutMs } = resolveStopOptions(options, 1000)
     const { leaderTasks, stopHooks, lifecycle, core, tasks, shutdown } = this.#node
     lifecycle.announceStop()
-    await Promise.all([leaderTasks.stop(timeoutMs), stopHooks.run(timeoutMs)])
+    const taskTimeoutMs = options.timeoutMs ?? taskTimeoutFactor * timeoutMs
+    await Promise.all([leaderTasks.stop(timeoutMs), stopHooks.run(timeoutMs, taskTimeoutMs)])
     if (transfer) await handOverVote(this.#node, timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
     if (transfer && timeoutMs > 0 && lifecycle.isServing && core.leader === this.id)

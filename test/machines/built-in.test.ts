@@ -1,26 +1,11 @@
-import {
-  combineMachines,
-  defineMachine,
-  type JobRun,
-  type Lock,
-  locks,
-  type MachineClients,
-  type MachineNode,
-  map,
-  scheduler,
-} from 'quorate/machines'
+import { type JobRun, type Lock, locks, type MachineNode, map, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
-import { withInternals } from '../../src/node/api/internals.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
-import { outcomeOf, range } from '../node/helpers.ts'
+import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
-import { running, start } from './cluster.ts'
-
-const aborted = ({ signal }: { signal: AbortSignal }) =>
-  new Promise((resolve) => signal.addEventListener('abort', resolve))
+import { aborted, running, start } from './cluster.ts'
 
 const hour = 3_600_000
 
@@ -186,7 +171,7 @@ describe('locks', () => {
   })
 
   clusterTest(
-    'a holder outlasts a failover, and a new leader restarts the lease of a dead one',
+    'a holder outlasts a failover, and the lock of a dead leader passes on after one lease',
     async (cluster) => {
       const on = await start(cluster, { locks: locks() })
       const [alive] = await Promise.all([
@@ -194,10 +179,9 @@ describe('locks', () => {
         on(1).locks.acquire('dead', { ttlMs: 5000 }),
       ])
       cluster.crash(1)
-      await cluster.leader([2, 3])
-      const electedAt = cluster.time.now
+      const crashedAt = cluster.time.now
       await on(3).locks.acquire('dead')
-      expect([cluster.time.now - electedAt >= 5000, alive.signal.aborted]).toEqual([true, false])
+      expect([Math.round((cluster.time.now - crashedAt) / 1000), alive.signal.aborted]).toEqual([5, false])
       const waiting = on(2)
         .locks.acquire('dead')
         .catch((error: unknown) => error)
@@ -339,93 +323,4 @@ describe('scheduler', () => {
         expect(runs).toEqual([20, 30].map((s) => [s, true]))
       },
     )
-})
-
-describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
-  const machines = { locks: locks(), jobs: scheduler() }
-  /** Resolves with the first grant, which lasts until `work` settles. */
-  const hold = (
-    on: MachineClients<typeof machines>,
-    work: (run: Lock | JobRun) => unknown = aborted,
-    ttlMs = 10_000,
-  ) =>
-    new Promise<Lock | JobRun>((resolve) => {
-      const callback = (run: Lock | JobRun) => {
-        resolve(run)
-        return work(run)
-      }
-      if (kind === 'job') on.jobs.schedule('a', { everyMs: 100, ttlMs }, callback)
-      else on.locks.request('a', { ttlMs }, callback).catch(() => {})
-    })
-
-  for (const id of [1, 2])
-    clusterTest(`outlasts an overload by node ${id}, which holds it`, async (cluster) => {
-      const slow = defineMachine({ state: () => ({}), commands: { work() {} } })
-      const limits = { maxBacklogMs: 200, minWindow: 8 }
-      const on = await start(cluster, { ...machines, slow }, withInternals({ limits }))
-      const { machine } = cluster.host(1)
-      const apply = machine.apply.bind(machine)
-      let last = Promise.resolve<unknown>(null)
-      machine.apply = (call, context) =>
-        (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
-      const { signal } = await hold(on(id), aborted, 2000)
-      for (const _ of range(80)) {
-        for (let i = 0; i < 10; i++) void outcomeOf(on(id).slow.work())
-        await cluster.sleep(50)
-      }
-      expect(signal.aborted).toBe(false)
-    })
-
-  clusterTest('is seen to have expired by the first code that runs after a pause', async (cluster) => {
-    const { signal } = await hold((await start(cluster, machines))(2))
-    const { clock } = cluster.host(2)
-    const isAborted = new Promise((resolve) => clock.setTimer(1000, () => resolve(signal.aborted)))
-    clock.pause(11_000)
-    expect(await isAborted).toBe(true)
-  })
-
-  for (const [id, method, workMs, isReleased] of [
-    [1, 'stop', 600, true],
-    [2, 'stop', 600, true],
-    [2, 'leave', 50, true],
-    [2, 'stop', 3000, false],
-  ] as const)
-    clusterTest(
-      `passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`,
-      async (cluster) => {
-        const on = await start(cluster, machines)
-        await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
-        const next = hold(on(3))
-        const stoppedAt = cluster.time.now
-        const stopped = cluster.node(id)[method]()
-        // A node that leaves keeps serving until the leader has released it.
-        if (method === 'stop')
-          await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
-        await Promise.all([stopped, next])
-        expect(cluster.time.now - stoppedAt).toSatisfy(
-          (ms: number) => ms >= workMs && ms < 2000 === isReleased,
-        )
-      },
-    )
-
-  clusterTest('is kept if leave() is refused', async (cluster) => {
-    const on = await start(cluster, machines)
-    const lock = await on(1).locks.acquire('a')
-    for (const id of [2, 3]) await cluster.node(id).leave()
-    await expect(cluster.node(1).leave()).rejects.toMatchObject({ reason: 'no-voters-left' })
-    expect(lock.signal.aborted).toBe(false)
-  })
-
-  hostTest('passes on when its replica moves away', async (cluster) => {
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [a, b] = await cluster.bootstrap(['g'])
-    await cluster.start('d')
-    const on = async (host: typeof a) => ((await host.group('g')) as MachineNode<typeof machines>).machines
-    await hold(await on(a), (run) => aborted(run).then(() => cluster.sleep(50)))
-    const next = hold(await on(b))
-    await a.moveReplica('g', { from: 'a', to: 'd' })
-    const movedAt = cluster.time.now
-    await next
-    expect(cluster.time.now - movedAt).toBeLessThan(2000)
-  })
 })

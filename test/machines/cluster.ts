@@ -21,3 +21,7 @@ export async function take<T>(stream: AsyncIterator<T>, count: number): Promise<
   while (items.length < count) items.push((await stream.next()).value as T)
   return items
 }
+
+export function aborted({ signal }: { signal: AbortSignal }): Promise<unknown> {
+  return new Promise((resolve) => signal.addEventListener('abort', resolve))
+}

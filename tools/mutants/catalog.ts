@@ -1027,7 +1027,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N120',
     description: 'a holder that cannot renew its lease keeps the lock until the cluster tells it otherwise',
-    file: 'src/machines/built-in/lease.ts',
+    file: 'src/machines/built-in/renewal.ts',
     find: 'sentAt + trustedShare * ttlMs',
     replace: 'sentAt + 100 * ttlMs',
   },

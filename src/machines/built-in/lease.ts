@@ -5,6 +5,7 @@ import { RefusedError } from '../../node/api/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { LockLostError } from '../errors.ts'
 import type { LockCommands } from './lock-table.ts'
+import { Renewal, renewalsPerLease } from './renewal.ts'
 import { checkOnRead, retry, retryMs, sleep } from './waiting.ts'
 
 /** A granted lock. */
@@ -17,7 +18,8 @@ export interface Lock {
   readonly token: number
   /**
    * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's monotonic clock.
-   * It is also aborted when the lock is released, and when the node is about to stop, which waits briefly for the release.
+   * It is also aborted when the lock is released, and when the node is about to stop. The node then keeps renewing the lease
+   * while it waits for the release.
    */
   readonly signal: AbortSignal
 }
@@ -43,9 +45,6 @@ export interface LeaseOptions {
 
 type Table = MachineClient<LockCommands, string>
 
-/** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
-const trustedShare = 0.9
-const renewalsPerLease = 4
 /** If this many grants arrive too late, the lease is too short for the latency of the cluster, and no further one would help. */
 const maxLateGrants = 10
 
@@ -64,7 +63,7 @@ export async function acquire(
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
   let priority = initialPriority
-  let sentAt = -Infinity
+  let isSent = false as boolean
   let lateGrants = 0
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
@@ -79,11 +78,11 @@ export async function acquire(
     for (;;) {
       signal.throwIfAborted()
       wake = new AbortController()
-      const claim = (): Promise<number | null> => {
-        sentAt = clock.now()
-        return table.with({ signal, priority }).claim(name, id, ttlMs, wait)
+      const claim = async (): Promise<readonly [sentAt: number, token: number | null]> => {
+        isSent = true
+        return [clock.now(), await table.with({ signal, priority }).claim(name, id, ttlMs, wait)]
       }
-      const token = await (wait ? retry(context, signal, claim) : claim())
+      const [sentAt, token] = await (wait ? retry(context, signal, claim, ttlMs / 2) : claim())
       signal.throwIfAborted()
       priority = 'high'
       if (token === null && !wait) return null
@@ -98,7 +97,7 @@ export async function acquire(
         )
     }
   } catch (error) {
-    if (sentAt > -Infinity) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
+    if (isSent) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
     // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
@@ -141,33 +140,32 @@ class Lease implements HeldLock {
   readonly token: number
   readonly signal: AbortSignal
   readonly #table: Table
-  readonly #context: ClientContext
   readonly #grant: Grant
   readonly #controller = new AbortController()
+  readonly #renewal: Renewal
   readonly #stop: Stopping
-  #expiresAt = Infinity
-  #cancelTimer = (): void => {}
   #isReleased = false
 
   constructor(table: Table, context: ClientContext, grant: Grant, sentAt: number) {
-    this.name = grant.name
-    this.token = grant.token
+    const { name, id, token, ttlMs } = grant
+    this.name = name
+    this.token = token
     this.signal = this.#controller.signal
     this.#table = table
-    this.#context = context
     this.#grant = grant
-    // The lease is not released here. The holder may still be working, and the next one would run at the same time.
-    this.#stop = onStopping(context, (error) =>
-      this.#lose('the node is stopping or has left the cluster', error),
+    this.#renewal = new Renewal(context, { name, ttlMs, sentAt }, (signal) =>
+      table.with({ signal, priority: 'high' }).renew(name, id, token),
     )
-    checkOnRead(this.signal, () => {
-      if (context.clock.now() >= this.#expiresAt) this.#expire()
-    })
-    this.signal.addEventListener('abort', () => {
+    // A stop only asks the holder to finish. If the lease ended now, the next holder would run at the same time.
+    this.#stop = onStopping(context, (error) =>
+      this.#controller.abort(new LockLostError(name, 'the node is stopping or has left the cluster', error)),
+    )
+    const lease = this.#renewal.signal
+    lease.addEventListener('abort', () => {
       this.#stop.unsubscribe()
-      this.#cancelTimer()
+      this.#controller.abort(lease.reason)
     })
-    this.#renewFrom(sentAt).catch((error: unknown) => this.#lose('its renewal failed', error))
+    checkOnRead(this.signal, () => lease.aborted)
   }
 
   async release(): Promise<void> {
@@ -180,48 +178,18 @@ class Lease implements HeldLock {
         name,
       )
     this.#isReleased = true
-    const wasLost = this.signal.aborted
-    this.#controller.abort()
+    const lease = this.#renewal.signal
+    const wasLost = lease.aborted
+    this.#renewal.end()
     const released = this.#table
       .with({ timeoutMs: ttlMs, priority: 'high' })
       .release(name, id)
       .then(this.#stop.done, this.#stop.done)
-    if (wasLost) throw this.signal.reason as Error
+    if (wasLost) throw lease.reason as Error
     await released
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.#isReleased) await this.release()
-  }
-
-  /**
-   * The lease is counted from before the command was sent. The cluster counts it from the time at which the leader appended the
-   * command, which is later. If it were counted from the response, a slow response would let the holder outlast its lease.
-   */
-  async #renewFrom(grantSentAt: number): Promise<void> {
-    const context = this.#context
-    const { name, id, token, ttlMs } = this.#grant
-    const { signal } = this
-    let sentAt = grantSentAt
-    const renew = (): Promise<boolean> => {
-      sentAt = context.clock.now()
-      return this.#table.with({ signal, priority: 'high' }).renew(name, id, token)
-    }
-    do {
-      if (signal.aborted) return
-      this.#expiresAt = sentAt + trustedShare * ttlMs
-      this.#cancelTimer()
-      this.#cancelTimer = context.clock.setTimer(this.#expiresAt - context.clock.now(), () => this.#expire())
-      await sleep(context, sentAt + ttlMs / renewalsPerLease - context.clock.now(), signal)
-    } while (await retry(context, signal, renew))
-    this.#lose('its lease has expired')
-  }
-
-  #expire(): void {
-    this.#lose(`its lease of ${this.#grant.ttlMs} ms was not renewed in time`)
-  }
-
-  #lose(problem: string, cause?: unknown): void {
-    this.#controller.abort(new LockLostError(this.name, problem, cause))
   }
 }

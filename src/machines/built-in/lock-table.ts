@@ -90,13 +90,15 @@ export const lockCommands: LockCommands = {
 }
 
 /**
- * Ends a lease, unless it began under an earlier leader. Nobody could renew during the election, so it then starts again.
- * It does so only once: if leaders changed more often than once per lease, a dead member would keep its lock forever.
+ * Ends a lease. That of a waiter starts again if it began under an earlier leader, because nobody could renew during the
+ * election. It does so only once: if leaders changed more often than once per lease, a dead member would wait forever. A
+ * holder would gain nothing from more time, because it has given up the lock by its own clock.
  */
 export function expireLease(context: Context, key: string): void {
   const [name, id] = JSON.parse(key) as [string, string]
   const request = context.state.requests.get(key) as Request
-  if (request.term === null || request.term === context.term) return lockCommands.release(context, name, id)
+  if (request.token !== null || request.term === null || request.term === context.term)
+    return lockCommands.release(context, name, id)
   startLease(context, name, id, request)
   request.term = null
 }

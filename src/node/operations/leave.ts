@@ -49,8 +49,9 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
     withdraw()
     throw error
   }
-  // Locks and jobs are given up only now, so that the node keeps them if the call is refused.
-  await stopHooks.run(Math.min(electionTimeoutMs, context.timeoutMs / 4))
+  // Locks and jobs are given up only now, so that the node keeps them if the call is refused. The eviction needs the
+  // rest of the time.
+  await stopHooks.run(Math.max(1, 0.75 * (context.deadline - clock.now())))
   try {
     const timeoutMs = Math.max(1, Math.min(5 * electionTimeoutMs, context.deadline - clock.now()))
     await awaitClearance(parts, 'eviction', tasks.context(timeoutMs, context.signal))

@@ -1,4 +1,7 @@
-/** The work that a node completes before it stops or leaves, while it still serves requests. */
+/**
+ * The work that a node completes before it stops or leaves, while it still serves requests. It first lets its tasks finish,
+ * such as the runs of jobs, and only then calls the hooks, because a task may need a lock that a hook would give up.
+ */
 
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -8,40 +11,75 @@ import { promiseTry, settlesWithin } from '../util/async.ts'
 /** `signal` is aborted once the node no longer waits for the result. */
 type Hook = (signal: AbortSignal) => unknown
 
+/** Unless the application has chosen a timeout, tasks get this many times as long as hooks. */
+export const taskTimeoutFactor = 5
+/** The time that remains for hooks and aborted tasks if the tasks have used up the timeout. */
+const cleanupMs = 1000
+
 export class StopHooks {
   readonly #options: Config<'clock'>
-  readonly #lifecycle: Lifecycle
+  readonly #lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>
   readonly #hooks = new Set<Hook>()
+  readonly #tasks = new Map<AbortController, Promise<unknown>>()
+  #isStopping = false
   #run: { readonly signal: AbortSignal; readonly results: Promise<unknown>[] } | null = null
 
-  constructor(options: Config<'clock'>, lifecycle: Lifecycle) {
+  constructor(options: Config<'clock'>, lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>) {
     this.#options = options
     this.#lifecycle = lifecycle
   }
 
-  /** Returns a function that removes the hook. If the node is already about to stop, the hook is also called at once. */
+  /** Returns a function that removes the hook. If the hooks have already been called, this one is also called at once. */
   add(hook: Hook): () => void {
     this.#hooks.add(hook)
     if (this.#run !== null) void call(hook, this.#run.signal)
     return () => void this.#hooks.delete(hook)
   }
 
-  /** Calls the hooks, unless an earlier call has, and waits up to `timeoutMs` for them. */
-  async run(timeoutMs: number): Promise<void> {
+  /** Whether the node is about to stop or has announced that it leaves, so that no new task should start. */
+  get isStopping(): boolean {
+    return this.#isStopping || this.#lifecycle.departure !== null
+  }
+
+  /** Calls `task`, and makes a stop wait for it. Its signal is aborted once the time for tasks is over. */
+  async runTask<T>(task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const controller = new AbortController()
+    if (this.#run !== null) controller.abort()
+    const result = promiseTry(() => task(controller.signal))
+    this.#tasks.set(
+      controller,
+      result.catch(() => {}),
+    )
+    return result.finally(() => this.#tasks.delete(controller))
+  }
+
+  /**
+   * Waits up to `taskTimeoutMs` for the tasks. Then calls the hooks, unless an earlier call has, and waits for them for the
+   * rest of `timeoutMs`.
+   */
+  async run(timeoutMs: number, taskTimeoutMs: number = timeoutMs): Promise<void> {
     if (timeoutMs === 0 || !this.#lifecycle.isServing) return
+    const { clock } = this.#options
+    const deadline = clock.now() + timeoutMs
+    this.#isStopping = true
+    if (this.#run === null && this.#tasks.size > 0)
+      await settlesWithin(clock, taskTimeoutMs, Promise.all(this.#tasks.values()))
     const controller = new AbortController()
     const { signal } = controller
     const pending = this.#run === null ? [...this.#hooks] : []
     // This is set first, because a hook may add another.
-    this.#run ??= { signal, results: [] }
+    this.#run ??= { signal, results: [...this.#tasks.values()] }
     const { results } = this.#run
+    for (const task of this.#tasks.keys()) detached(() => task.abort())
     for (const hook of pending) results.push(call(hook, signal))
-    await settlesWithin(this.#options.clock, timeoutMs, Promise.all(results))
+    const restMs = Math.max(deadline - clock.now(), Math.min(timeoutMs, cleanupMs))
+    await settlesWithin(clock, restMs, Promise.all(results))
     controller.abort()
   }
 
   /** Records that the node keeps running after all. */
   reset(): void {
+    this.#isStopping = false
     this.#run = null
   }
 }

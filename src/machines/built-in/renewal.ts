@@ -1,0 +1,86 @@
+/** Renews the lease of a lock or of a job's run, and notices when it may have ended. */
+
+import type { ClientContext } from '../client.ts'
+import { LockLostError } from '../errors.ts'
+import { checkOnRead, retry, sleep } from './waiting.ts'
+
+/** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
+const trustedShare = 0.9
+export const renewalsPerLease = 4
+/** A request without a response is repeated this many times within a lease. */
+export const resendsPerLease = 8
+
+interface Lease {
+  readonly name: string
+  readonly ttlMs: number
+  /** The monotonic time at which the command that granted the lease was sent. */
+  readonly sentAt: number
+}
+
+/** Resolves with false if the cluster has ended the lease. */
+type Renew = (signal: AbortSignal) => Promise<boolean>
+
+export class Renewal {
+  /** Aborted with a `LockLostError` before the lease can pass on, and by `end`. A graceful stop does not abort it while it waits. */
+  readonly signal: AbortSignal
+  readonly #context: ClientContext
+  readonly #lease: Lease
+  readonly #controller = new AbortController()
+  #expiresAt = Infinity
+  #cancelTimer = (): void => {}
+
+  constructor(context: ClientContext, lease: Lease, renew: Renew) {
+    this.signal = this.#controller.signal
+    this.#context = context
+    this.#lease = lease
+    const unsubscribe = context.onStop((error) =>
+      this.#lose('the node has stopped or has left the cluster', error),
+    )
+    checkOnRead(this.signal, () => {
+      if (context.clock.now() >= this.#expiresAt) this.#expire()
+    })
+    this.signal.addEventListener('abort', () => {
+      unsubscribe()
+      this.#cancelTimer()
+    })
+    this.#run(renew).catch((error: unknown) => this.#lose('its renewal failed', error))
+  }
+
+  /** Stops renewing the lease. */
+  end(): void {
+    this.#controller.abort()
+  }
+
+  /**
+   * The lease is counted from before the command was sent. The cluster counts it from the time at which the leader appended the
+   * command, which is later. If it were counted from the response, a slow response would let the holder outlast its lease.
+   */
+  async #run(renew: Renew): Promise<void> {
+    const context = this.#context
+    const { clock } = context
+    const { ttlMs } = this.#lease
+    const { signal } = this
+    const send = async (): Promise<number | null> => {
+      const now = clock.now()
+      return (await renew(signal)) ? now : null
+    }
+    let sentAt: number | null = this.#lease.sentAt
+    while (sentAt !== null) {
+      this.#expiresAt = sentAt + trustedShare * ttlMs
+      this.#cancelTimer()
+      this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
+      await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
+      sentAt = await retry(context, signal, send, ttlMs / resendsPerLease)
+      if (signal.aborted) return
+    }
+    this.#lose('the cluster has ended its lease')
+  }
+
+  #expire(): void {
+    this.#lose(`its lease of ${this.#lease.ttlMs} ms was not renewed in time`)
+  }
+
+  #lose(problem: string, cause?: unknown): void {
+    this.#controller.abort(new LockLostError(this.#lease.name, problem, cause))
+  }
+}

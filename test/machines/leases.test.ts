@@ -1,0 +1,146 @@
+import {
+  combineMachines,
+  defineMachine,
+  type JobRun,
+  type Lock,
+  locks,
+  type MachineClients,
+  type MachineNode,
+  scheduler,
+} from 'quorate/machines'
+import { describe, expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
+import { outcomeOf, range } from '../node/helpers.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+import { aborted, start } from './cluster.ts'
+
+describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
+  const machines = { locks: locks(), jobs: scheduler() }
+  /** Resolves with the first grant, which lasts until `work` settles. */
+  const hold = (
+    on: MachineClients<typeof machines>,
+    work: (run: Lock | JobRun) => unknown = aborted,
+    ttlMs = 10_000,
+  ) =>
+    new Promise<Lock | JobRun>((resolve) => {
+      const callback = (run: Lock | JobRun) => {
+        resolve(run)
+        return work(run)
+      }
+      if (kind === 'job') on.jobs.schedule('a', { everyMs: 100, ttlMs }, callback)
+      else on.locks.request('a', { ttlMs }, callback).catch(() => {})
+    })
+
+  for (const id of [1, 2])
+    clusterTest(`outlasts an overload by node ${id}, which holds it`, async (cluster) => {
+      const slow = defineMachine({ state: () => ({}), commands: { work() {} } })
+      const limits = { maxBacklogMs: 200, minWindow: 8 }
+      const on = await start(cluster, { ...machines, slow }, withInternals({ limits }))
+      const { machine } = cluster.host(1)
+      const apply = machine.apply.bind(machine)
+      let last = Promise.resolve<unknown>(null)
+      machine.apply = (call, context) =>
+        (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
+      const { signal } = await hold(on(id), aborted, 2000)
+      for (const _ of range(80)) {
+        for (let i = 0; i < 10; i++) void outcomeOf(on(id).slow.work())
+        await cluster.sleep(50)
+      }
+      expect(signal.aborted).toBe(false)
+    })
+
+  clusterTest('is seen to have expired by the first code that runs after a pause', async (cluster) => {
+    const { signal } = await hold((await start(cluster, machines))(2))
+    const { clock } = cluster.host(2)
+    const isAborted = new Promise((resolve) => clock.setTimer(1000, () => resolve(signal.aborted)))
+    clock.pause(11_000)
+    expect(await isAborted).toBe(true)
+  })
+
+  for (const [id, method, workMs, isReleased] of [
+    [1, 'stop', 600, true],
+    [2, 'stop', 600, true],
+    [2, 'leave', 50, true],
+    [2, 'stop', 3000, false],
+  ] as const)
+    clusterTest(
+      `passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`,
+      async (cluster) => {
+        const on = await start(cluster, machines)
+        await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
+        const next = hold(on(3))
+        const stoppedAt = cluster.time.now
+        const stopped = cluster.node(id)[method]()
+        // A node that leaves keeps serving until the leader has released it.
+        if (method === 'stop')
+          await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
+        await Promise.all([stopped, next])
+        expect(cluster.time.now - stoppedAt).toSatisfy(
+          (ms: number) => ms >= workMs && ms < 2000 === isReleased,
+        )
+      },
+    )
+
+  for (const method of ['stop', 'leave'] as const)
+    clusterTest(`is renewed while ${method}() waits for longer than the lease`, async (cluster) => {
+      const on = await start(cluster, machines)
+      let isWorking = true
+      await hold(on(2), () => cluster.sleep(20_000).then(() => (isWorking = false)))
+      const overlaps = hold(on(3)).then(() => isWorking)
+      await cluster.node(2)[method]({ timeoutMs: 30_000 })
+      expect([isWorking, await overlaps]).toEqual([false, false])
+    })
+
+  for (const count of [1, 3])
+    clusterTest(`outlasts the loss of ${count} renewals`, async (cluster) => {
+      const { signal } = await hold((await start(cluster, machines, { timeoutMs: 10_000 }))(2))
+      let lost = 0
+      cluster.intercept = ({ type }, send) =>
+        type === 'propose' && lost++ < count ? new Promise(() => {}) : send()
+      await cluster.sleep(15_000)
+      expect([lost > count, signal.aborted]).toEqual([true, false])
+    })
+
+  for (const id of [1, 2])
+    clusterTest(`outlasts a pause of node ${id} for 60 % of the lease`, async (cluster) => {
+      const { signal } = await hold((await start(cluster, machines))(id))
+      await cluster.sleep(2400)
+      cluster.host(id).clock.pause(6000)
+      await cluster.sleep(15_000)
+      expect(signal.aborted).toBe(false)
+    })
+
+  for (const id of [1, 2])
+    clusterTest(`passes on after one lease if node ${id} dies`, async (cluster) => {
+      const on = await start(cluster, machines)
+      await hold(on(id))
+      const next = hold(on(3))
+      await cluster.sleep(100)
+      cluster.crash(id)
+      const crashedAt = cluster.time.now
+      await next
+      expect(cluster.time.now - crashedAt).toSatisfy((ms: number) => ms > 9000 && ms < 11_500)
+    })
+
+  clusterTest('is kept if leave() is refused', async (cluster) => {
+    const on = await start(cluster, machines)
+    const lock = await on(1).locks.acquire('a')
+    for (const id of [2, 3]) await cluster.node(id).leave()
+    await expect(cluster.node(1).leave()).rejects.toMatchObject({ reason: 'no-voters-left' })
+    expect(lock.signal.aborted).toBe(false)
+  })
+
+  hostTest('passes on when its replica moves away', async (cluster) => {
+    cluster.options = { stateMachine: () => combineMachines(machines) }
+    const [a, b] = await cluster.bootstrap(['g'])
+    await cluster.start('d')
+    const on = async (host: typeof a) => ((await host.group('g')) as MachineNode<typeof machines>).machines
+    await hold(await on(a), (run) => aborted(run).then(() => cluster.sleep(50)))
+    const next = hold(await on(b))
+    await a.moveReplica('g', { from: 'a', to: 'd' })
+    const movedAt = cluster.time.now
+    await next
+    expect(cluster.time.now - movedAt).toBeLessThan(2000)
+  })
+})
