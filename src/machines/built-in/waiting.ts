@@ -57,7 +57,7 @@ export function retry<T>(
   context: ClientContext,
   signal: AbortSignal,
   request: () => Promise<T>,
-  resendMs: number = Infinity,
+  resendMs = Infinity,
 ): Promise<T> {
   const { clock } = context
   const warnAt = clock.now() + warnAfterMs
