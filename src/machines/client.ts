@@ -42,7 +42,7 @@ export interface CommonMethods<Methods, Event> {
    * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
    * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
    * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`, or its replica
-   * moves or is deleted
+   * moves or is deleted. With `failIfStale`, also if the member is cut off
    */
   watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
 }
@@ -53,6 +53,8 @@ export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> 
 
 /** The member on which the `client` function of a machine runs. Use its clock and randomness, which `simulate` controls. */
 export interface ClientContext {
+  /** The `name` of the node, or else its id. */
+  readonly name: string
   /** The `clock` option of the node. */
   readonly clock: Clock
   /** The `random` option of the node. */
@@ -88,7 +90,7 @@ interface Signatures {
 }
 
 /** The methods of a node that a client uses. */
-interface Caller {
+export interface Caller {
   propose(call: MachineCall, options: MachineCallOptions): Promise<{ readonly result: unknown }>
   read(call: MachineCall, options: MachineCallOptions): Promise<unknown>
 }

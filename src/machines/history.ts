@@ -69,6 +69,13 @@ export class History {
     return sequence < this.first ? undefined : this.#events[this.#start + sequence - this.first]
   }
 
+  /** Returns the sequence number of the first retained event of a later command than `revision`, or that of the next event. */
+  firstAfter(revision: number): number {
+    let sequence = this.#last
+    while ((this.at(sequence)?.revision ?? 0) > revision) sequence--
+    return sequence + 1
+  }
+
   append(event: StoredEvent): void {
     const { maxEvents, maxBytes } = this.#limits
     const events = this.#events

@@ -43,6 +43,8 @@ export type { SchemaResult, StandardSchema } from './schema.ts'
 export { type Table, table, type TableRange } from './table.ts'
 export type { TimerOptions } from './timers.ts'
 export type { Watched, WatchOptions } from './watchers.ts'
+export type { Followed, FollowOptions } from './built-in/follow.ts'
+export type { MapChange, MapPage } from './built-in/map-types.ts'
 export type { HeldLock, Lock } from './built-in/lease.ts'
 export {
   type LockInfo,
@@ -53,11 +55,9 @@ export {
 } from './built-in/locks.ts'
 export {
   map,
-  type MapChange,
   type MapClient,
   type MapMethods,
   type MapOptions,
-  type MapPage,
   type MapUpdate,
   type SetOptions,
 } from './built-in/map.ts'

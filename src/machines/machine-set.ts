@@ -58,7 +58,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
         const client = createClient(
           name,
           machine,
-          node,
+          member().caller,
           (options) => new Watcher(instance, member().source, options),
         )
         return machine.client === undefined ? client : machine.client(client as never, member().context)

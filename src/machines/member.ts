@@ -1,17 +1,21 @@
 /** The node that machines run on, as their clients and watchers see it. */
 
+import { RefusedError } from '../node/api/errors.ts'
+import { isStale } from '../node/api/health.ts'
 import type { NodeEnvironment } from '../node/raft-node.ts'
 import type { MachineHandle } from './call.ts'
-import type { ClientContext } from './client.ts'
+import type { Caller, ClientContext } from './client.ts'
+import { Present } from './present.ts'
 import type { TimeSlice } from './time-slice.ts'
 import type { WatchSource } from './watchers.ts'
 
 export function createMember(
   node: MachineHandle,
-  { config, lifecycle, stopHooks }: NodeEnvironment,
+  { config, lifecycle, stopHooks, health, events }: NodeEnvironment,
   slice: TimeSlice,
-): { readonly context: ClientContext; readonly source: WatchSource } {
+): { readonly caller: Caller; readonly context: ClientContext; readonly source: WatchSource } {
   const { clock, random, log } = config
+  const name = config.name ?? String(config.id)
   // An AbortSignal would warn about a leak from the eleventh listener on.
   const listeners = new Set<{ readonly listener: (error: Error) => void }>()
   const notify = (): void => {
@@ -35,8 +39,13 @@ export function createMember(
     return () => void listeners.delete(entry)
   }
   const beforeStop: ClientContext['beforeStop'] = (listener) => stopHooks.add(() => listener())
+  const present = new Present(node, clock)
+  const healthListeners = new Set<() => void>()
+  events.listen('on', 'healthChanged', () => healthListeners.forEach((listener) => listener()))
   return {
+    caller: { propose: present.propose, read: (call, options) => node.read(call, options) },
     context: {
+      name,
       clock,
       random,
       log,
@@ -49,6 +58,18 @@ export function createMember(
     source: {
       slice,
       barrier: (options) => node.barrier(options),
+      findPresent: (signal) => (health.isCurrent ? null : present.find(signal)),
+      staleness: () =>
+        isStale(health.value)
+          ? new RefusedError(
+              'stale',
+              `Cannot continue to watch, because the health of ${name} is ${health.value}`,
+            )
+          : null,
+      onHealthChanged(listener) {
+        healthListeners.add(listener)
+        return () => void healthListeners.delete(listener)
+      },
       onEnd: (listener) =>
         onStop((error) =>
           listener(lifecycle.isRunning || lifecycle.failure !== null ? error : lifecycle.interruption),

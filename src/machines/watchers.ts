@@ -15,7 +15,8 @@ import type { TimeSlice } from './time-slice.ts'
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue the position of this member at the time of the call, which may be behind the leader's
+   * @defaultValue the cluster's present. A member that is starting or cut off first catches up, and skips the events that it
+   * replays. The events of commands that this member proposes after the call are always included
    */
   readonly after?: string | undefined
   /** Selects the events with this key. */
@@ -24,6 +25,12 @@ export interface WatchOptions {
   readonly prefix?: string | undefined
   /** Ends the stream. */
   readonly signal?: AbortSignal | undefined
+  /**
+   * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is cut off from the
+   * quorum, is stalled or is lagging. The member notices that after five election timeouts, so an election is no error.
+   * @defaultValue false
+   */
+  readonly failIfStale?: boolean | undefined
 }
 
 /** An item of the stream that `watch` returns. */
@@ -38,6 +45,12 @@ export interface Watched<Event> {
 export interface WatchSource {
   readonly slice: TimeSlice
   barrier(options: { readonly signal: AbortSignal }): Promise<unknown>
+  /** Returns the revision of the cluster's present, or `null` if this member's own state will do. */
+  findPresent(signal: AbortSignal): Promise<number> | null
+  /** Returns the error for `failIfStale`, or `null` unless the member is stale. */
+  staleness(): Error | null
+  /** Returns a function that removes the listener. */
+  onHealthChanged(listener: () => void): () => void
   /** Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with the error. */
   onEnd(listener: (error: Error | null) => void): () => void
 }
@@ -97,19 +110,19 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   readonly #feed: Feed
   readonly #source: WatchSource
   readonly #cleanUp: () => void
-  /** The sequence number from which to read, or `null` while the watcher is waiting. */
+  /** The sequence number from which to read, or `null` while the watcher is starting or waiting. */
   #next: number | null = null
-  /** Pending until the position in `after` has been checked. */
-  #started: Promise<void> | null = null
-  /** Cancels the barrier that the check may need. */
-  #catchUp: AbortController | null = null
+  readonly #failsIfStale: boolean
+  /** Cancels the barrier that the watcher may need in order to find its start. */
+  readonly #catchUp = new AbortController()
   #changed: Deferred<void> | null = null
   #isEnded = false
   #error: unknown = null
 
   constructor(feed: Feed, source: WatchSource, options: WatchOptions) {
-    assertKnownOptions('options', options, ['after', 'key', 'prefix', 'signal'])
-    const { after, key, prefix } = options
+    assertKnownOptions('options', options, ['after', 'key', 'prefix', 'signal', 'failIfStale'])
+    const { after, key, prefix, failIfStale = false } = options
+    if (typeof failIfStale !== 'boolean') throw new OptionsError('failIfStale', 'true or false', failIfStale)
     if (key !== undefined && prefix !== undefined)
       throw new OptionsError('prefix', 'omitted with `key`', prefix)
     this.selector = key ?? prefix ?? ''
@@ -119,28 +132,31 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     const signal = checkSignal(options.signal) ?? undefined
     this.#feed = feed
     this.#source = source
+    this.#failsIfStale = failIfStale
 
     const abort = (): void => this.#end(null)
     const unsubscribe = source.onEnd((error) => this.#end(error))
+    const ignoreHealth = failIfStale ? source.onHealthChanged(() => this.#notify()) : null
     signal?.addEventListener('abort', abort)
     this.#cleanUp = () => {
       unsubscribe()
+      ignoreHealth?.()
       signal?.removeEventListener('abort', abort)
     }
     if (signal?.aborted === true) abort()
-    else if (after === undefined) this.#seek(feed.history.last + 1)
-    else this.#started = this.#start(after).catch((error: unknown) => this.#end(error))
+    else
+      (after === undefined ? this.#startNow() : this.#startAfter(after)).catch((error: unknown) =>
+        this.#end(error),
+      )
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     const { name, history } = this.#feed
     const { slice } = this.#source
-    if (this.#started !== null) await this.#started
-    this.#started = null
     while (!this.#isEnded) {
       const sequence = this.#next
       const stored = sequence === null ? undefined : history.at(sequence)
-      if (sequence === null) await (this.#changed ??= deferred()).promise
+      if (sequence === null) await this.#wait()
       else if (stored === undefined) {
         const summary = `Cannot continue to watch ${name}: the watcher needs event ${sequence}, but the history starts at ${history.first}`
         this.#end(new PositionError('expired', summary))
@@ -174,21 +190,31 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     if (this.#next !== null) this.#notify()
   }
 
-  async #start(position: string): Promise<void> {
+  #wait(): Promise<void> | void {
+    const error = this.#failsIfStale ? this.#source.staleness() : null
+    return error === null ? (this.#changed ??= deferred()).promise : this.#end(error)
+  }
+
+  async #startNow(): Promise<void> {
+    const { history } = this.#feed
+    const present = this.#source.findPresent(this.#catchUp.signal)
+    const sequence = present === null ? history.last + 1 : history.firstAfter(await present)
+    if (!this.#isEnded) this.resume(sequence)
+  }
+
+  async #startAfter(position: string): Promise<void> {
     const { name, history } = this.#feed
     const sequence = sequenceOf(position)
     // The position may come from a member that is ahead of this one.
-    if (sequence !== null && sequence > history.last) {
-      this.#catchUp = new AbortController()
+    if (sequence !== null && sequence > history.last)
       await this.#source.barrier({ signal: this.#catchUp.signal })
-    }
     if (this.#isEnded) return
     const summary = `Cannot watch ${name} after the position ${describeValue(position)}`
     if (sequence !== null && sequence > 0 && sequence < history.first)
       throw new PositionError('expired', `${summary}: the history starts at event ${history.first}`, position)
     if (sequence === null || sequence > history.last || history.positionOf(sequence) !== position)
       throw new PositionError('unknown', `${summary}: this machine has no such event`, position)
-    this.#seek(sequence + 1)
+    this.resume(sequence + 1)
   }
 
   /** Skips the events of other keys at once. If it left them for later, they could push a slow watcher out of the history. */
@@ -210,7 +236,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     this.#isEnded = true
     this.#error = error
     this.#feed.waiting.delete(this)
-    this.#catchUp?.abort()
+    this.#catchUp.abort()
     this.#cleanUp()
     this.#notify()
   }

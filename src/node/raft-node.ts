@@ -90,9 +90,11 @@ export interface ChangeOptions extends CallOptions {
 
 /** The parts of a node that an {@link Attachable} state machine may use. */
 export interface NodeEnvironment {
-  readonly config: Config<'clock' | 'random' | 'log'>
+  readonly config: Config<'id' | 'name' | 'clock' | 'random' | 'log'>
   readonly lifecycle: Lifecycle
   readonly stopHooks: Pick<StopHooks, 'add' | 'isStopping' | 'runTask'>
+  readonly health: Pick<StartedNode['health'], 'value' | 'isCurrent'>
+  readonly events: Pick<StartedNode['events'], 'listen'>
 }
 
 /** A state machine of this library that also calls its node, for example to add a leader task. */

@@ -1,10 +1,10 @@
 import { getEventListeners } from 'node:events'
 import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
-import { expect, vi } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { catalogLogName } from '../../src/host/catalog-client.ts'
 import { WalError } from '../../src/storage/fs/wal-error.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
 import { start, take } from './cluster.ts'
 
@@ -159,4 +159,132 @@ clusterTest('return() ends a watcher that is waiting to catch up with its positi
   expect(getEventListeners(signal, 'abort')).toEqual([])
   expect(await next).toMatchObject({ done: true })
   expect(cluster.time.now).toBe(returnedAt)
+})
+
+describe('a watcher without a position', () => {
+  const machines = { values: map<number>({ history: { maxEvents: 50 } }) }
+  type On = (id: number) => MachineNode<typeof machines>['machines']
+  const write = (on: On, count: number) =>
+    Promise.all(Array.from({ length: count }, (_, i) => on(1).values.set('old', i)))
+
+  /** Each returns the id of a member that has yet to apply `count` changes. */
+  const situations: Record<string, (cluster: TestCluster, on: On, count: number) => Promise<number>> = {
+    async 'has just joined'(cluster, on, count) {
+      await write(on, count)
+      await cluster.start(4)
+      void cluster.node(1).changeMembership({ add: 4, as: 'learner' })
+      return 4
+    },
+    async 'has just restarted'(cluster, on, count) {
+      await cluster.stop(3)
+      await write(on, count)
+      await cluster.start(3)
+      return 3
+    },
+    async 'is cut off for longer than a request may take'(cluster, on, count) {
+      cluster.partition([1, 2], [3])
+      await write(on, count)
+      await cluster.sleep(400)
+      void cluster.sleep(12_000).then(() => cluster.network.heal())
+      return 3
+    },
+    async 'is ready again, but has not received the entries that it missed'(cluster, on, count) {
+      cluster.partition([1, 2], [3])
+      await write(on, count)
+      await cluster.until(() => cluster.node(3).health() === 'no-quorum')
+      cluster.filter = ({ to, type }) => to !== 3 || (type !== 'MsgApp' && type !== 'MsgSnap')
+      cluster.network.heal()
+      await cluster.until(() => cluster.node(3).health() === 'ready')
+      void cluster.sleep(100).then(() => (cluster.filter = () => true))
+      return 3
+    },
+  }
+
+  for (const [situation, arrange] of Object.entries(situations))
+    for (const count of [5, 200])
+      for (const options of [{}, { snapshots }])
+        clusterTest(
+          `skips ${count} old events ${'snapshots' in options ? 'in a snapshot' : 'in the log'} on a member that ${situation}`,
+          async (cluster) => {
+            const on = await start(cluster, machines, options)
+            const id = await arrange(cluster, on, count)
+            const next = on(id).values.watch().next()
+            await cluster.sleep(13_000)
+            await on(1).values.set('new', 1)
+            expect((await next).value).toMatchObject({ event: { key: 'new' } })
+          },
+        )
+
+  clusterTest('includes a command that follows the call and overtakes its barrier', async (cluster) => {
+    const on = await start(cluster, machines)
+    await write(on, 5)
+    await cluster.restart(3)
+    cluster.filter = ({ type }) => type !== 'MsgReadIndex'
+    const watcher = on(3).values.watch()
+    await on(3).values.set('own', 1)
+    cluster.filter = () => true
+    await cluster.sleep(1000)
+    await on(1).values.set('later', 1)
+    expect((await take(watcher, 2)).map(({ event }) => event.key)).toEqual(['own', 'later'])
+  })
+
+  clusterTest('misses no command of another member, if its own member is ready', async (cluster) => {
+    const on = await start(cluster, machines)
+    cluster.filter = ({ type }) => type !== 'MsgReadIndex'
+    const watcher = on(3).values.watch()
+    await on(1).values.set('new', 1)
+    expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
+  })
+})
+
+describe('failIfStale', () => {
+  for (const id of [1, 3])
+    clusterTest(
+      `fails a watcher on node ${id} once it is cut off, after the events that it has`,
+      async (cluster) => {
+        const { values } = (await start(cluster, { values: map<number>() }))(id)
+        const [waiting, slow] = [
+          values.watch({ key: 'b', failIfStale: true }),
+          values.watch({ failIfStale: true }),
+        ]
+        const patient = values.watch({ key: 'b' }).next()
+        await values.set('a', 1)
+        cluster.partition([id], [2, 4 - id])
+        const stale = { code: 'ERR_REFUSED', reason: 'stale' }
+        await expect(waiting.next()).rejects.toMatchObject(stale)
+        expect((await slow.next()).value).toMatchObject({ event: { key: 'a' } })
+        await expect(slow.next()).rejects.toMatchObject(stale)
+        await expect(values.watch({ failIfStale: true }).next()).rejects.toMatchObject(stale)
+        cluster.network.heal()
+        await values.set('b', 1)
+        expect((await patient).value).toMatchObject({ event: { key: 'b' } })
+      },
+    )
+
+  clusterTest('outlasts an election', async (cluster) => {
+    const { values } = (await start(cluster, { values: map<number>() }))(2)
+    const next = values.watch({ failIfStale: true }).next()
+    cluster.crash(1)
+    await cluster.sleep(3000)
+    await values.set('a', 1)
+    expect((await next).value).toMatchObject({ event: { key: 'a' } })
+    expect(() => values.watch({ failIfStale: 1 as never })).toThrow('`failIfStale`')
+  })
+
+  hostTest('fails a watcher of an idle group whose host is cut off', async (cluster) => {
+    const machines = { values: map() }
+    cluster.options = { stateMachine: () => combineMachines(machines) }
+    const [, , c] = await cluster.bootstrap(['g'])
+    const { values } = ((await c.group('g')) as MachineNode<typeof machines>).machines
+    let outcome: unknown = null
+    values
+      .watch({ failIfStale: true })
+      .next()
+      .catch((error: unknown) => (outcome = error))
+    await cluster.sleep(20_000)
+    expect(outcome).toBeNull()
+    cluster.network.isolate('c')
+    await cluster.sleep(20_000)
+    expect(outcome).toMatchObject({ reason: 'stale' })
+  })
 })

@@ -7,6 +7,8 @@ import { type CommandContext, defineMachine, type Machine } from '../definition.
 import type { HistoryOptions } from '../history.ts'
 import type { SchemaResult, StandardSchema } from '../schema.ts'
 import { type Table, table, type TableRange } from '../table.ts'
+import { follow, type Followed, type FollowOptions } from './follow.ts'
+import type { MapChange, MapPage } from './map-types.ts'
 import { checkOptions, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
 
 /** Options of {@link map}. */
@@ -31,21 +33,6 @@ export interface MapUpdate<Value> extends SetOptions {
   /** The value that the key must have. `undefined` requires it to be missing. Without this property, any value will do. */
   readonly expected?: Value | undefined
 }
-
-/** The result of {@link MapMethods.list}. */
-export interface MapPage<Value> {
-  /** In the order of their keys. */
-  readonly entries: [key: string, value: Value][]
-  /** Whether the range has further entries. To read them, pass the last key as `after`. */
-  readonly more: boolean
-  /** The position from which to watch the entries. */
-  readonly position: string
-}
-
-/** An event of a map. Watchers select it by its `key`. */
-export type MapChange<Value> =
-  | { readonly type: 'set'; readonly key: string; readonly value: Value }
-  | { readonly type: 'delete' | 'expire'; readonly key: string; readonly value?: undefined }
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */
 export interface MapMethods<Value> {
@@ -72,7 +59,23 @@ export interface MapMethods<Value> {
 }
 
 /** A map as `node.machines` exposes it. */
-export type MapClient<Value> = MapMethods<Value> & CommonMethods<MapMethods<Value>, MapChange<Value>>
+export interface MapClient<Value>
+  extends MapMethods<Value>, CommonMethods<MapMethods<Value>, MapChange<Value>> {
+  /**
+   * Streams the present contents of the map, and then its contents after each change. It reads a map of any size in pages,
+   * waits through outages, and reads the map again if it falls behind the history. The stream ends and fails like that of `watch`.
+   *
+   * @example
+   * ```ts
+   * import { map } from 'quorate/machines'
+   * import { openNode } from 'quorate/node'
+   *
+   * const node = await openNode({ name: 'app-0', directory: 'data/flags', machines: { flags: map<boolean>() } })
+   * for await (const { entries } of node.machines.flags.follow()) console.log(entries)
+   * ```
+   */
+  follow(options?: FollowOptions): AsyncIterableIterator<Followed<Value>>
+}
 
 /** These limits bound the time for which one call blocks the event loop. */
 const maxKeysPerCall = 10_000
@@ -147,6 +150,10 @@ export function map<Value>(
       get: [text],
       list: [optionsSchema<TableRange>({ prefix: string, after: string, limit: positiveInteger })],
     },
+    client: (machine, context): MapClient<Value> => ({
+      ...machine,
+      follow: (followOptions) => follow(machine, context, followOptions),
+    }),
   })
 }
 

@@ -36,6 +36,11 @@ export const leaseTime: Rules[string] = [
   (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
 ]
 export const string: Rules[string] = ['a string', (value) => typeof value === 'string']
+export const boolean: Rules[string] = ['true or false', (value) => typeof value === 'boolean']
+export const abortSignal: Rules[string] = [
+  'an AbortSignal',
+  (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
+]
 
 /** Returns a schema for an optional object of options. It throws like {@link checkOptions}. */
 export function optionsSchema<T>(rules: Rules): StandardSchema<T> {

@@ -80,9 +80,13 @@ export function retry<T>(
       if (!isTemporary(error)) return settle(reject, error)
       if (clock.now() >= warnAt) {
         const cause = error instanceof RefusedError ? error.reason : 'unknown outcome'
-        context.log('warn', `a lock or a job is waiting, because its request keeps failing (${cause})`, {
-          err: error,
-        })
+        context.log(
+          'warn',
+          `a lock, a job or follow() is waiting, because its request keeps failing (${cause})`,
+          {
+            err: error,
+          },
+        )
       }
       sendAfter(retryMs)
     }

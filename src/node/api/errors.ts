@@ -59,6 +59,8 @@ export type RefusalReason =
   | 'removed'
   /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
   | 'shut-out'
+  /** The member of a watcher with `failIfStale` is cut off, or has fallen far behind. */
+  | 'stale'
   /** The transport could not deliver the request to a peer. */
   | 'unreachable'
   /** The peer does not recognize the sending process as a member of its cluster. */
@@ -89,6 +91,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after `retryAfterMs`, or send fewer requests',
+  stale: 'Watch on another member, or again once this one is ready',
   stopped: 'Send the request to another node',
   'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',

@@ -27,3 +27,8 @@ export type Health =
   | 'shut-out'
   /** The member was stopped or has failed. */
   | 'stopped'
+
+/** Returns whether a running member may have missed the commands of five election timeouts or more. */
+export function isStale(health: Health): boolean {
+  return health === 'no-quorum' || health === 'lagging' || health.endsWith('-stalled')
+}

@@ -3,7 +3,7 @@
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { EventQueue } from '../api/events.ts'
-import type { Health } from '../api/health.ts'
+import { type Health, isStale } from '../api/health.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -43,6 +43,8 @@ export class HealthCheck {
   readonly #options: Options
   readonly #parts: Parts
   #reported: Health = 'starting'
+  /** The time at which the health last ceased to be stale. */
+  #staleAt = -Infinity
   /** The leader, and the time since which it has not responded. */
   #contact: { readonly leader: NodeId | null; at: number } = { leader: null, at: 0 }
   /** The indexes that other members have applied and this node has not, with the time at which it learned of each. */
@@ -84,6 +86,16 @@ export class HealthCheck {
     return now - behindSince >= limitMs ? 'lagging' : this.#options.environmentHealth()
   }
 
+  /**
+   * Whether the state follows the leader's closely. A member that was cut off is `ready` as soon as it has a leader again, although
+   * its backlog may be large. Only after five election timeouts would it be `lagging`.
+   */
+  get isCurrent(): boolean {
+    const { clock, electionTimeoutMs } = this.#options
+    const hasRecovered = clock.now() - this.#staleAt >= stallTimeouts * electionTimeoutMs
+    return hasRecovered && !isStale(this.#reported) && this.value === 'ready'
+  }
+
   /** Starts to expect responses to this node's reports from each new leader. Without that, the health is never `network-stalled`. */
   watchLeader(): void {
     const { id, clock } = this.#options
@@ -119,6 +131,7 @@ export class HealthCheck {
     const [from, to] = [this.#reported, this.value]
     if (from === to) return
     this.#reported = to
+    if (isStale(from)) this.#staleAt = this.#options.clock.now()
     this.#parts.events.enqueue('healthChanged', { from, to })
     const problem = problems[to]
     if (problem !== undefined)

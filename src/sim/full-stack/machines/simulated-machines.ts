@@ -2,7 +2,7 @@
 
 import { argumentError } from '../../../core/errors.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../../../machines/call.ts'
-import { createClient } from '../../../machines/client.ts'
+import { type ClientContext, createClient } from '../../../machines/client.ts'
 import type { MachineClients, Machines } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
 import { eventOf } from '../../../machines/history.ts'
@@ -24,7 +24,7 @@ import type { EmittedEvents, MachineData, Timer } from './serial-model.ts'
 export interface MachineWorkload<M extends Machines> {
   /**
    * The commands and queries, each on a node that the simulator chooses. They ignore the options of `with`. Watchers and
-   * machines with their own `client` belong to one node, so they are available only in `onNodeStarted`.
+   * methods that use a `ClientContext`, such as those of locks, belong to one node, so they are available only in `onNodeStarted`.
    */
   readonly machines: MachineClients<M>
   /** Waits for `ms` milliseconds of simulated time. */
@@ -132,7 +132,7 @@ export class SimulatedMachines extends MachineSet {
 
   started(
     node: TaggedNode,
-    { config, lifecycle, stopHooks }: NodeEnvironment,
+    { config, lifecycle, stopHooks, health, events }: NodeEnvironment,
     process: MachineProcess,
   ): void {
     const { world, clock, rng } = process
@@ -172,9 +172,11 @@ export class SimulatedMachines extends MachineSet {
       },
     }
     this['quorate:attach'](handle, {
-      config: { clock: config.clock, random: config.random, log },
+      config: { id: config.id, name: config.name, clock: config.clock, random: config.random, log },
       lifecycle,
       stopHooks,
+      health,
+      events,
     })
     this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
     if (signal.aborted) return
@@ -207,8 +209,9 @@ export function toWorkload<M extends Machines>(
         name,
       )
     }
-    const get = (): object =>
-      resolved.client === undefined ? createClient(name, resolved, node, refuse) : refuse()
+    const client = createClient(name, resolved, node, refuse)
+    const context = new Proxy({}, { get: refuse }) as ClientContext
+    const get = (): unknown => resolved.client?.(client as never, context) ?? client
     Object.defineProperty(clients, name, { get })
   }
   return { machines: clients as MachineClients<M>, sleep, random }

@@ -1,0 +1,119 @@
+/** Keeps a copy of a map current, by reading its pages and then its changes. */
+
+import type { ClientContext, CommonMethods } from '../client.ts'
+import { PositionError } from '../errors.ts'
+import type { TableRange } from '../table.ts'
+import type { MapChange, MapPage } from './map-types.ts'
+import { abortSignal, boolean, checkOptions, string } from './schemas.ts'
+import { retry } from './waiting.ts'
+
+/** Options of `follow`. */
+export interface FollowOptions {
+  /** Selects the keys that start with this string. */
+  readonly prefix?: string | undefined
+  /** Ends the stream. */
+  readonly signal?: AbortSignal | undefined
+  /** See `WatchOptions.failIfStale`. With it, the stream also throws if a read of the contents fails. */
+  readonly failIfStale?: boolean | undefined
+}
+
+/** An item of the stream that `follow` returns. */
+export interface Followed<Value> {
+  /** The contents of the map at `position`. Later changes update this object in place, until the contents are read again. */
+  readonly entries: ReadonlyMap<string, Value>
+  /** The change since the previous item, or `null` if the contents were read: at first, and after the stream has fallen behind. */
+  readonly change: MapChange<Value> | null
+  /** An opaque string, as for `watch`. */
+  readonly position: string
+}
+
+type Source<Value> = CommonMethods<{ list(range: TableRange): Promise<MapPage<Value>> }, MapChange<Value>>
+
+const pageSize = 1000
+
+export function follow<Value>(
+  map: Source<Value>,
+  context: ClientContext,
+  options: FollowOptions = {},
+): AsyncIterableIterator<Followed<Value>> {
+  checkOptions(options, { prefix: string, signal: abortSignal, failIfStale: boolean })
+  const { prefix = '', signal: callerSignal, failIfStale = false } = options
+  const controller = new AbortController()
+  const { signal } = controller
+  const abort = (): void => controller.abort()
+
+  function apply(entries: Map<string, Value>, change: MapChange<Value>): void {
+    if (change.type !== 'set') entries.delete(change.key)
+    else if (change.key.startsWith(prefix)) entries.set(change.key, change.value)
+  }
+
+  /**
+   * Each page is from a later position than the one before, so the changes in between are applied before the page is added. If
+   * they were left for the end, a busy map could push them out of the history during every attempt to read a large one.
+   * Returns `null` if the watcher has ended.
+   */
+  async function load(): Promise<{ entries: Map<string, Value>; position: string } | null> {
+    const entries = new Map<string, Value>()
+    let previous: MapPage<Value> | undefined
+    for (;;) {
+      const range = { prefix, after: previous?.entries.at(-1)?.[0], limit: pageSize }
+      const list = (): Promise<MapPage<Value>> => map.with({ signal }).list(range)
+      const page = await (failIfStale ? list() : retry(context, signal, list))
+      let position = previous?.position ?? page.position
+      // This watcher has no prefix, because the event at the position of the page may have any key.
+      if (position !== page.position)
+        for await (const item of map.watch({ after: position, signal, failIfStale })) {
+          apply(entries, item.event)
+          position = item.position
+          if (position === page.position) break
+        }
+      if (position !== page.position) return null
+      for (const [key, value] of page.entries) entries.set(key, value)
+      if (!page.more) return { entries, position }
+      previous = page
+    }
+  }
+
+  async function* stream(): AsyncGenerator<Followed<Value>, undefined> {
+    if (callerSignal?.aborted === true) return
+    callerSignal?.addEventListener('abort', abort)
+    const unsubscribe = context.onStop(abort)
+    try {
+      for (let isEnded = false; !isEnded;)
+        try {
+          const loaded = await load()
+          if (loaded === null) break
+          const { entries, position: after } = loaded
+          yield { entries, change: null, position: after }
+          for await (const { event, position } of map.watch({ after, prefix, signal, failIfStale })) {
+            apply(entries, event)
+            yield { entries, change: event, position }
+          }
+          isEnded = true
+        } catch (error) {
+          if (signal.aborted) break
+          if (!(error instanceof PositionError)) throw error
+        }
+    } finally {
+      unsubscribe()
+      callerSignal?.removeEventListener('abort', abort)
+    }
+    // The member no longer serves requests. A watcher knows whether that is an error, such as a removal, or a regular stop.
+    if (!isReturned) await map.watch({ signal: callerSignal }).next()
+  }
+
+  const items = stream()
+  let isReturned = false
+  return {
+    next: () => items.next(),
+    // A generator's own `return` would wait for a pending `next`.
+    return() {
+      isReturned = true
+      abort()
+      return items.return(undefined)
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    },
+  }
+}

@@ -1,0 +1,57 @@
+/** Finds the point at which a watcher starts on a member that may be far behind the cluster. */
+
+import { RefusedError } from '../node/api/errors.ts'
+import type { Revision } from '../node/api/state-machine.ts'
+import type { Clock } from '../node/util/clock.ts'
+import type { MachineHandle } from './call.ts'
+
+const retryMs = 100
+
+export class Present {
+  readonly #node: MachineHandle
+  readonly #clock: Clock
+  /** For each search in progress, the commands that this member has proposed since it began. */
+  readonly #searches = new Set<Promise<Revision>[]>()
+
+  constructor(node: MachineHandle, clock: Clock) {
+    this.#node = node
+    this.#clock = clock
+  }
+
+  /** Like the node's `propose`. */
+  readonly propose: MachineHandle['propose'] = (call, options) => {
+    const applied = this.#node.propose(call, options)
+    if (this.#searches.size === 0) return applied
+    const before = applied.then(
+      ({ revision }) => revision - 1,
+      () => Infinity,
+    )
+    for (const commands of this.#searches) commands.push(before)
+    return applied
+  }
+
+  /**
+   * Returns a revision that includes every command that completed before the call, and none that this member proposes later.
+   * It waits through outages, until `signal` is aborted.
+   *
+   * A barrier alone is not enough. A command that follows `watch()` may be applied before the barrier returns, and a caller
+   * that waited for the event of that command would wait forever.
+   */
+  async find(signal: AbortSignal): Promise<Revision> {
+    const commands: Promise<Revision>[] = []
+    this.#searches.add(commands)
+    const revision = await this.#barrier(signal).finally(() => this.#searches.delete(commands))
+    return (await Promise.all(commands)).reduce((a, b) => Math.min(a, b), revision)
+  }
+
+  async #barrier(signal: AbortSignal): Promise<Revision> {
+    for (;;) {
+      try {
+        return await this.#node.barrier({ signal })
+      } catch (error) {
+        if (signal.aborted || !(error instanceof RefusedError)) throw error
+      }
+      await new Promise<void>((resolve) => this.#clock.setTimer(retryMs, resolve))
+    }
+  }
+}

@@ -1,0 +1,119 @@
+import { getEventListeners } from 'node:events'
+import { type Followed, map, type MapClient } from 'quorate/machines'
+import { expect } from 'vitest'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { start } from './cluster.ts'
+
+async function next(stream: AsyncIterator<Followed<number>>) {
+  const { entries, change } = (await stream.next()).value as Followed<number>
+  return [Object.fromEntries(entries), change?.type ?? null]
+}
+
+function fill(values: MapClient<number>, prefix: string, count: number) {
+  return values.update(Array.from({ length: count }, (_, i) => ({ key: `${prefix}${1000 + i}`, value: i })))
+}
+
+clusterTest(
+  'yields the present contents of a prefix, and then the contents after each change',
+  async (cluster) => {
+    const on = await start(cluster, { values: map<number>() })
+    const { values } = on(1)
+    for (const key of ['a1', 'b1']) await values.set(key, 1)
+    const stream = on(3).values.follow({ prefix: 'a' })
+    expect(await next(stream)).toEqual([{ a1: 1 }, null])
+    await values.set('b2', 2)
+    await values.set('a2', 2, { ttlMs: 100 })
+    await values.delete('a1')
+    expect(await next(stream)).toEqual([{ a1: 1, a2: 2 }, 'set'])
+    expect(await next(stream)).toEqual([{ a2: 2 }, 'delete'])
+    expect(await next(stream)).toEqual([{}, 'expire'])
+  },
+)
+
+clusterTest('reads the map again after it has fallen behind the history', async (cluster) => {
+  const { values } = (await start(cluster, { values: map<number>({ history: { maxEvents: 2 } }) }))(2)
+  await values.set('deleted', 0)
+  const stream = values.follow()
+  await stream.next()
+  await values.delete('deleted')
+  for (let i = 0; i < 5; i++) await values.set('a', i)
+  expect(await next(stream)).toEqual([{ a: 4 }, null])
+  await values.set('a', 5)
+  expect(await next(stream)).toEqual([{ a: 5 }, 'set'])
+})
+
+clusterTest(
+  'reads one state from many pages, although the history is shorter than the read',
+  async (cluster) => {
+    const on = await start(cluster, { values: map<number>({ history: { maxEvents: 16 } }) })
+    const { values } = on(1)
+    await fill(values, 'am', 8000)
+    let round = 0
+    const stop = new AbortController()
+    const writer = (async () => {
+      // The keys are on the first and the last page, and outside the prefix.
+      for (; !stop.signal.aborted; round++)
+        await values.update([
+          ...['aa', 'az', 'b'].map((key) => ({ key, value: round })),
+          { key: `am${1000 + round}`, value: undefined },
+        ])
+    })()
+    await cluster.until(() => round > 0)
+    const { entries } = (await on(3).values.follow({ prefix: 'a' }).next()).value as Followed<number>
+    stop.abort()
+    await writer
+    const seen = entries.get('aa') as number
+    expect(4 * seen).toBeGreaterThan(16)
+    expect([entries.get('az'), entries.has('b'), entries.size]).toEqual([seen, false, 8000 + 2 - (seen + 1)])
+  },
+)
+
+clusterTest('waits through an outage, unless it has failIfStale', async (cluster) => {
+  const on = await start(cluster, { values: map<number>() })
+  const following = on(3).values.follow({ failIfStale: true })
+  await following.next()
+  cluster.partition([1, 2], [3])
+  await on(1).values.set('a', 1)
+  const first = next(on(3).values.follow())
+  await expect(following.next()).rejects.toMatchObject({ reason: 'stale' })
+  await expect(on(3).values.follow({ failIfStale: true }).next()).rejects.toMatchObject({
+    code: 'ERR_REFUSED',
+  })
+  await cluster.sleep(10_000)
+  cluster.network.heal()
+  expect(await first).toEqual([{ a: 1 }, null])
+})
+
+for (const phase of ['reading', 'watching'])
+  clusterTest(
+    `ends with its signal, return() or the node, and fails on a removed one, while ${phase}`,
+    async (cluster) => {
+      const on = await start(cluster, { values: map<number>() })
+      const [controller, unused] = [new AbortController(), new AbortController()]
+      const streams = [
+        on(2).values.follow({ signal: controller.signal }),
+        on(2).values.follow({ signal: unused.signal }),
+        on(2).values.follow(),
+        on(3).values.follow(),
+      ]
+      if (phase === 'reading') cluster.filter = ({ type }) => type !== 'MsgReadIndex'
+      else for (const stream of streams) await stream.next()
+      const pending = streams.map((stream) => stream.next().catch((error: unknown) => error))
+      const done = { done: true, value: undefined }
+      controller.abort()
+      await streams[1]?.return?.()
+      expect(await Promise.all(pending.slice(0, 2))).toEqual([done, done])
+      expect(getEventListeners(unused.signal, 'abort')).toEqual([])
+      await cluster.node(1).changeMembership({ remove: 3 })
+      await cluster.stop(2)
+      expect(await Promise.all(pending.slice(2))).toMatchObject([done, { reason: 'removed' }])
+    },
+  )
+
+clusterTest('refuses invalid options at the call', async (cluster) => {
+  const { values } = (await start(cluster, { values: map<number>() }))(1)
+  for (const options of [null, { prefix: 1 }, { signal: {} }, { failIfStale: 'yes' }, { after: '0' }])
+    expect(() => values.follow(options as never)).toThrow(
+      expect.objectContaining({ code: 'ERR_INVALID_OPTION' }),
+    )
+})
