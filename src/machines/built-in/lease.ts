@@ -63,7 +63,7 @@ export async function acquire(
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
   let priority = initialPriority
-  let isSent = false as boolean
+  let sentAt = -Infinity
   let lateGrants = 0
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
@@ -78,11 +78,11 @@ export async function acquire(
     for (;;) {
       signal.throwIfAborted()
       wake = new AbortController()
-      const claim = async (): Promise<readonly [sentAt: number, token: number | null]> => {
-        isSent = true
-        return [clock.now(), await table.with({ signal, priority }).claim(name, id, ttlMs, wait)]
+      const claim = (): Promise<number | null> => {
+        sentAt = clock.now()
+        return table.with({ signal, priority }).claim(name, id, ttlMs, wait)
       }
-      const [sentAt, token] = await (wait ? retry(context, signal, claim, ttlMs / 2) : claim())
+      const token = await (wait ? retry(context, signal, claim) : claim())
       signal.throwIfAborted()
       priority = 'high'
       if (token === null && !wait) return null
@@ -97,7 +97,7 @@ export async function acquire(
         )
     }
   } catch (error) {
-    if (isSent) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
+    if (sentAt > -Infinity) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
     // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error

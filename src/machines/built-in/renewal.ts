@@ -7,8 +7,6 @@ import { checkOnRead, retry, sleep } from './waiting.ts'
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
 const trustedShare = 0.9
 export const renewalsPerLease = 4
-/** A request without a response is repeated this many times within a lease. */
-export const resendsPerLease = 8
 
 interface Lease {
   readonly name: string
@@ -60,19 +58,18 @@ export class Renewal {
     const { clock } = context
     const { ttlMs } = this.#lease
     const { signal } = this
-    const send = async (): Promise<number | null> => {
-      const now = clock.now()
-      return (await renew(signal)) ? now : null
+    let { sentAt } = this.#lease
+    const send = (): Promise<boolean> => {
+      sentAt = clock.now()
+      return renew(signal)
     }
-    let sentAt: number | null = this.#lease.sentAt
-    while (sentAt !== null) {
+    do {
+      if (signal.aborted) return
       this.#expiresAt = sentAt + trustedShare * ttlMs
       this.#cancelTimer()
       this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
-      sentAt = await retry(context, signal, send, ttlMs / resendsPerLease)
-      if (signal.aborted) return
-    }
+    } while (await retry(context, signal, send))
     this.#lose('the cluster has ended its lease')
   }
 

@@ -1,7 +1,6 @@
 /** Waiting and retrying, for the clients of the built-in machines. */
 
 import { OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
-import { promiseTry } from '../../node/util/async.ts'
 import type { ClientContext } from '../client.ts'
 
 /** The pause before a request is repeated. */
@@ -49,53 +48,26 @@ export function isTemporary(error: unknown): boolean {
 /**
  * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted.
  * Lasting failures are logged: the caller only sees a pending promise, and some causes need an operator, such as a held version.
- *
- * A request that is lost with its connection fails only at its timeout, which may be longer than a lease. It is therefore also
- * repeated after `resendMs` without a response. The earlier request stays valid, so a slow cluster still makes progress.
  */
-export function retry<T>(
+export async function retry<T>(
   context: ClientContext,
   signal: AbortSignal,
   request: () => Promise<T>,
-  resendMs = Infinity,
 ): Promise<T> {
-  const { clock } = context
-  const warnAt = clock.now() + warnAfterMs
-  return new Promise((resolve, reject) => {
-    let isSettled = false
-    let cancelTimer = (): void => {}
-    const settle = <Value>(callback: (value: Value) => void, value: Value): void => {
-      isSettled = true
-      cancelTimer()
-      signal.removeEventListener('abort', abort)
-      callback(value)
-    }
-    const abort = (): void => settle(reject, signal.reason)
-    const sendAfter = (ms: number): void => {
-      cancelTimer()
-      if (ms < Infinity) cancelTimer = clock.setTimer(ms, send)
-    }
-    const fail = (error: unknown): void => {
-      if (isSettled) return
-      if (!isTemporary(error)) return settle(reject, error)
-      if (clock.now() >= warnAt) {
+  const warnAt = context.clock.now() + warnAfterMs
+  for (;;) {
+    signal.throwIfAborted()
+    try {
+      return await request()
+    } catch (error) {
+      if (!isTemporary(error)) throw error
+      if (!signal.aborted && context.clock.now() >= warnAt) {
         const cause = error instanceof RefusedError ? error.reason : 'unknown outcome'
-        context.log(
-          'warn',
-          `a lock, a job or follow() is waiting, because its request keeps failing (${cause})`,
-          {
-            err: error,
-          },
-        )
+        context.log('warn', `a lock or a job is waiting, because its request keeps failing (${cause})`, {
+          err: error,
+        })
       }
-      sendAfter(retryMs)
     }
-    const send = (): void => {
-      if (signal.aborted) return abort()
-      sendAfter(resendMs)
-      promiseTry(request).then((result) => settle(resolve, result), fail)
-    }
-    signal.addEventListener('abort', abort)
-    send()
-  })
+    await sleep(context, retryMs, signal)
+  }
 }
