@@ -123,7 +123,7 @@ export class MemberDirectory<Storage extends Closable> {
         directory: checksData ? directory() : undefined,
         onStarted: (node) => {
           hasListened = true
-          stopWhenReplaceable(node.config, node, directory())
+          void stopWhenReplaceable(node.config, node, directory())
           keepRecordCurrent(
             node,
             () => this.#record,

@@ -544,7 +544,12 @@ describe('a member with old data', () => {
     return [a, revert]
   }
 
-  for (const when of ['before its start', 'while it asks to join', 'while it stays out'])
+  for (const when of [
+    'before its start',
+    'while it asks to join',
+    'while it stays out',
+    'long before the leader can reach it',
+  ])
     rigTest(`is replaced if the member is evicted ${when}`, async (rig) => {
       const [a, revert] = await withRepairedLearner(rig)
       const evicted = rig.until(() => ids(a).length === 3)
@@ -559,6 +564,7 @@ describe('a member with old data', () => {
         for (const peer of ['a', 'b', 'c']) rig.network.cut('d', peer)
         const old = await rig.node('d', {})
         await evicted
+        if (when !== 'while it stays out') await rig.sleep(60_000)
         rig.network.heal()
         await expectStopForRepair(rig, old)
       }

@@ -25,10 +25,9 @@ import type { Parts } from '../driver/parts.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
 import type { NodeConfig } from '../runtime/config.ts'
-import { evictedOf, membersOf } from '../state/membership.ts'
+import { membersOf } from '../state/membership.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 import { rejoinIfEvicted } from './leave.ts'
-import { inviteIfOut } from './old-data.ts'
 
 /**
  * Returns the id of a node, and no `initialMembers` if the node must join.
@@ -242,18 +241,8 @@ export async function watchPeers(options: ResolvedNodeOptions, parts: MemberPart
   const { seeds, clock, electionTimeoutMs } = options
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
-  let { evicted } = applier.membership
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const { id: self } = options
-    // A process with old data does not count as contact, so its member may be evicted before a round has invited it.
-    // The leader therefore checks the address once more after an eviction.
-    for (const { id, address } of core.leader === self ? evictedOf(applier.membership) : [])
-      if (address !== null && !evicted.has(id))
-        discover({ ...options, seeds: [address] }).then(
-          (discovery) => inviteIfOut(options, address, discovery),
-          () => {},
-        )
-    evicted = applier.membership.evicted
     const isLeaderless = peers.activeLeader === null
     // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
     const watched = core.leader === self || isLeaderless ? membersOf(applier.membership) : []
@@ -338,6 +327,5 @@ function handleDiscovery(
     // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])
-    inviteIfOut(options, member.address, discovery)
   }
 }

@@ -15,7 +15,7 @@ import { includes } from '../cluster/incarnation.ts'
 import { lineageOf, readMetadata } from '../cluster/metadata.ts'
 import { noQuorumTimeouts } from '../cluster/peers.ts'
 import type { Parts } from '../driver/parts.ts'
-import { type Description, discover, type Discovery } from '../formation/discovery.ts'
+import { type Description, discover } from '../formation/discovery.ts'
 import type { Config, NodeConfig } from '../runtime/config.ts'
 import { evictedOf, type Membership, membersOf } from '../state/membership.ts'
 
@@ -31,14 +31,16 @@ export interface Directory {
 export class OldDataError extends RaftError {
   /** The id under which the cluster lists the member. */
   readonly id: NodeId
+  readonly leaderAddress: string | null
 
-  constructor(name: string, id: NodeId) {
+  constructor(name: string, id: NodeId, leaderAddress: string | null) {
     super(
       'ERR_OLD_DATA',
       `The data of node ${name} is older than what the cluster has seen of it`,
       'Start it again. It then sets that data aside and rejoins',
     )
     this.id = id
+    this.leaderAddress = leaderAddress
   }
 }
 
@@ -74,8 +76,10 @@ export async function assertCurrentData(options: NodeConfig, directory: Director
     const mayHaveRun = seen !== undefined || response.evicted.includes(recorded)
     if (recorded.id !== id && mayHaveRun && directory.mayHoldOnlyCopy()) return
     if ((transport.advertisedAddress ?? recorded.address) !== recorded.address) return
-    if (response.leader !== null && response.leader !== recorded.id)
-      throw new OldDataError(recorded.name, recorded.id)
+    if (response.leader !== null && response.leader !== recorded.id) {
+      const leader = response.members.find((member) => member.id === response.leader)
+      throw new OldDataError(recorded.name, recorded.id, leader?.address ?? null)
+    }
     await new Promise<void>((resolve) => clock.setTimer(electionTimeoutMs / 2, resolve))
   }
 }
@@ -84,34 +88,48 @@ export async function assertCurrentData(options: NodeConfig, directory: Director
  * Stops a member that stays out as soon as its next start can replace it. A running node cannot be replaced in place,
  * because the application's state machine has applied the old data.
  *
- * The leader's invitation shows that it reaches this process at a recorded address. Without that condition, a clone that only
- * advertises the address would restart forever, instead of giving its status and backups.
+ * The member sends an invitation to the leader, and stops when it receives one in return, which shows that the leader reaches
+ * this process at a recorded address. Without that condition, a clone that only advertises the address would restart
+ * forever, instead of giving its status and backups.
  */
-export function stopWhenReplaceable(
+export async function stopWhenReplaceable(
   options: NodeConfig,
-  { lifecycle, formation }: Parts,
+  { lifecycle, tasks, formation }: Parts,
   directory: Directory,
-): void {
-  let isChecking = false
+): Promise<void> {
+  let oldData: OldDataError | null = null
   formation.onInvitation = () => {
-    if (isChecking || !lifecycle.isRunning || lifecycle.isServing) return
-    isChecking = true
-    void assertCurrentData(options, directory)
-      .catch((error: unknown) => {
-        if (lifecycle.isRunning && error instanceof OldDataError) lifecycle.fail(error)
-      })
-      .finally(() => (isChecking = false))
+    if (oldData !== null && lifecycle.isRunning) lifecycle.fail(oldData)
+  }
+  while (lifecycle.isRunning) {
+    if (!lifecycle.isServing)
+      oldData = await assertCurrentData(options, directory).then(
+        () => null,
+        (error: unknown) => (error instanceof OldDataError ? error : null),
+      )
+    if (oldData !== null && (lifecycle.isRunning as boolean)) await invite(options, oldData.leaderAddress)
+    await tasks.sleep(4 * options.electionTimeoutMs)
   }
 }
 
-/** Invites the process at a recorded address if it stays out, since it may have old data. See {@link stopWhenReplaceable}. */
-export function inviteIfOut(
+/** On the leader, returns an invitation if a process that stays out responds at that recorded address. See {@link stopWhenReplaceable}. */
+export async function inviteIfOut(
+  options: Config<'id' | 'transport' | 'clock' | 'electionTimeoutMs'>,
+  { core, applier }: Parts,
+  address: string,
+): Promise<void> {
+  // The addresses include those of evicted members.
+  if (core.leader !== options.id || ![...applier.membership.addresses.values()].includes(address)) return
+  const discovery = await discover({ ...options, seeds: [address] }).catch(() => null)
+  if (discovery?.nonMembers.some((one) => one.staysOut === true && one.advertised === address) === true)
+    await invite(options, address)
+}
+
+async function invite(
   options: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
   address: string | null,
-  { nonMembers }: Discovery,
-): void {
-  if (address !== null && nonMembers.some((one) => one.staysOut === true && one.advertised === address))
-    discover({ ...options, seeds: [address] }, undefined, true).catch(() => {})
+): Promise<void> {
+  if (address !== null) await discover({ ...options, seeds: [address] }, undefined, true).catch(() => {})
 }
 
 /**

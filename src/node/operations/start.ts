@@ -26,7 +26,7 @@ import {
   soleMemberCluster,
   watchPeers,
 } from './join.ts'
-import { assertCurrentData, type Directory } from './old-data.ts'
+import { assertCurrentData, type Directory, inviteIfOut } from './old-data.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 
@@ -86,7 +86,11 @@ export async function startNode(
     snapshotSent() {},
     handleRequest: (peer, request, peerName) => detached(() => server.serve(peer, request, peerName)),
     describe(inviter) {
-      if (inviter !== undefined) detached(() => parts.formation.acceptInvitation(inviter))
+      if (inviter !== undefined)
+        detached(() => {
+          parts.formation.acceptInvitation(inviter)
+          void inviteIfOut(config, parts, inviter)
+        })
       return describeCluster(config, parts)
     },
   }
