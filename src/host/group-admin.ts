@@ -132,7 +132,7 @@ export class GroupAdmin {
     const hosts = (isRestored ? [...new Set([this.#name, ...names])] : names).map((host) =>
       this.#client.findHost(host),
     )
-    // If that host restarted, its replica would count as lost, and a group that needs it for a quorum could never replace it.
+    // If that join is given up, a group that needs the host for a quorum can never replace it.
     const joining = hosts.find(({ id }) => !this.#member.view.hasJoined(id))
     if (joining !== undefined)
       throw new GroupError(

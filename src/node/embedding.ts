@@ -228,7 +228,7 @@ class NodeView {
     return this.#node.core.status()
   }
 
-  /** Returns whether a member has completed its join. Until then, it takes a new id whenever it restarts. */
+  /** Returns whether a member has been admitted. Until then, it may be unreachable at its address and never start. */
   hasJoined(id: NodeId): boolean {
     const { identity, applier } = this.#node
     const isInitial = identity.cluster !== null && initialMemberOf(identity.cluster, id) !== undefined

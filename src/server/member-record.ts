@@ -23,10 +23,12 @@ export interface MemberRecord {
 
 export const recordFile = 'MEMBER'
 
-export function* readRecord(path: string): FileSteps<MemberRecord | 'missing' | 'damaged'> {
+export function* readRecord<Contents = MemberRecord>(
+  path: string,
+): FileSteps<Contents | 'missing' | 'damaged'> {
   try {
     const [json = '', checksum] = new TextDecoder().decode(yield* readFile(path)).split('\n')
-    return String(crc32(json)) === checksum && json !== '' ? (JSON.parse(json) as MemberRecord) : 'damaged'
+    return String(crc32(json)) === checksum && json !== '' ? (JSON.parse(json) as Contents) : 'damaged'
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return 'missing'
     if (errorCode(error) === 'EIO') return 'damaged'
@@ -34,7 +36,7 @@ export function* readRecord(path: string): FileSteps<MemberRecord | 'missing' | 
   }
 }
 
-export function writeRecord(path: string, record: MemberRecord): FileSteps {
+export function writeRecord(path: string, record: object): FileSteps {
   const json = JSON.stringify(record)
   return writeFileAtomic(dirname(path), basename(path), new TextEncoder().encode(`${json}\n${crc32(json)}\n`))
 }

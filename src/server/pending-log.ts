@@ -1,23 +1,38 @@
 import type { Cluster } from '../node/cluster/cluster-record.ts'
-import { readMetadata } from '../node/cluster/metadata.ts'
+import { type Metadata, readMetadata, writeMetadata } from '../node/cluster/metadata.ts'
 import { toAsyncStorage } from '../node/api/options.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 
+/** Makes the id of a joining node survive a restart, although its log does not exist yet. */
+export interface PendingJoin {
+  /** The metadata of an interrupted attempt, if any. */
+  readonly metadata: Metadata | null
+  save(metadata: Metadata): Promise<void>
+  /** Returns the real log. */
+  create(cluster: Cluster): Promise<AsyncStorage>
+  /** Durably deletes the saved metadata. A later repair would otherwise reuse an id that has voted. */
+  finish(): Promise<void>
+}
+
 /**
- * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission, which calls
- * `create` for the real one. Before that write a node has stored only its id, and has promised nothing to anyone.
+ * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission, which creates
+ * the real one. Before that write a node has stored only its identity, and has promised nothing to anyone.
  */
-export function pendingLog(create: (cluster: Cluster) => Promise<AsyncStorage>): AsyncStorage {
+export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const memory = toAsyncStorage(new MemStorage())
+  if (join.metadata !== null) await writeMetadata(memory, join.metadata)
   let log = memory
   const store = (): SnapshotStore => log.snapshotStore as SnapshotStore
   return {
     async writeMetadata(data) {
-      const cluster = readMetadata({ metadata: () => data }, {})?.cluster ?? null
-      if (log === memory && cluster !== null) log = await create(cluster)
+      if (log !== memory) return log.writeMetadata(data)
+      const metadata = readMetadata({ metadata: () => data }, {}) as Metadata
+      if (metadata.cluster === null) await join.save(metadata)
+      else log = await join.create(metadata.cluster)
       await log.writeMetadata(data)
+      if (log !== memory) await join.finish()
     },
     metadata: () => log.metadata(),
     hardState: () => log.hardState(),

@@ -3,7 +3,7 @@
  * (docs/guide/operations.md#corrupt-data).
  *
  * A member that has lost part of its log may have forgotten a vote or an entry that it has acknowledged, so it must not
- * continue under its id (thesis §3.8). It joins under a new one, with a log that exists only in memory. The leader commits
+ * continue under its id (thesis §3.8). It joins under a new one, which it stores beside the directory. The leader commits
  * the removal of the member with the same name before it admits the new one, and only the admission changes the directory.
  * Without a quorum, the data therefore stays where it is.
  */
@@ -16,7 +16,7 @@ import { isCorruption, JoinError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import { type Cluster, isSameCluster } from '../node/cluster/cluster-record.ts'
-import { readMetadata } from '../node/cluster/metadata.ts'
+import { type Metadata, readMetadata } from '../node/cluster/metadata.ts'
 import { finalConfState } from '../node/operations/join.ts'
 import { type Directory, OldDataError, stopWhenReplaceable } from '../node/operations/old-data.ts'
 import type { Embedding, Rejoin } from '../node/operations/start.ts'
@@ -99,6 +99,8 @@ export class MemberDirectory<Storage extends Closable> {
   readonly #settings: DirectorySettings<Storage>
   /** Holds the record while the directory of the WAL is being replaced. */
   readonly #marker: string
+  /** Holds the metadata of the new member until its log does. */
+  readonly #joinFile: string
   #storage: Storage | null = null
   #record: MemberRecord | null = null
   #replacing: Promise<unknown> = Promise.resolve()
@@ -107,6 +109,7 @@ export class MemberDirectory<Storage extends Closable> {
   constructor(settings: DirectorySettings<Storage>) {
     this.#settings = settings
     this.#marker = `${settings.path}.repair`
+    this.#joinFile = `${settings.path}.join`
   }
 
   /** @throws WalError `ERR_WAL_CORRUPT` if the data is corrupt, and the cluster does not replace this member */
@@ -131,11 +134,15 @@ export class MemberDirectory<Storage extends Closable> {
           )
         },
       })
+    const saved = await this.#run(readRecord<Metadata>(this.#joinFile))
+    const joining = typeof saved === 'object' && saved.name === name ? saved : null
     let damage: unknown = null
     try {
       const storage = await open()
       this.#storage = storage
-      const hasCluster = (readMetadata(kind.membershipLog(storage), { name })?.cluster ?? null) !== null
+      const metadata = readMetadata(kind.membershipLog(storage), { name })
+      const hasCluster = metadata !== null && metadata.cluster !== null
+      if (hasCluster && metadata.node === joining?.node) await this.#run(this.#finishJoin())
       // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty log.
       if (!(await this.#run(this.#load())) || hasCluster) return await start(null, true)
     } catch (error) {
@@ -155,7 +162,12 @@ export class MemberDirectory<Storage extends Closable> {
     log('warn', `rejoining the cluster under a new id: ${problem}`, { err: damage })
     try {
       return await start({
-        storage: pendingLog((cluster) => (this.#replacing = this.#replace(kind, cluster, state))),
+        storage: await pendingLog({
+          metadata: joining,
+          save: (metadata) => this.#run(writeRecord(this.#joinFile, metadata)),
+          create: (cluster) => (this.#replacing = this.#replace(kind, cluster, state)),
+          finish: () => this.#run(this.#finishJoin()),
+        }),
         replaces,
         seeds: record?.peers ?? [],
         isOwnCluster: ({ cluster, members }) =>
@@ -225,6 +237,11 @@ export class MemberDirectory<Storage extends Closable> {
     yield* writeRecord(`${this.#settings.path}/${recordFile}`, record)
     this.#record = record
     if (this.#hasMarker) yield* ignoreFailure({ op: 'remove', path: this.#marker })
+  }
+
+  *#finishJoin(): FileSteps {
+    yield { op: 'remove', path: this.#joinFile }
+    yield* syncDirectory(dirname(this.#joinFile))
   }
 
   /** Renames the directory of the WAL, and returns its new path. */

@@ -27,6 +27,7 @@ class Rig {
   readonly network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
   readonly #disks = new Map<string, SimulatedFileSystem>()
   readonly #processes = new Map<string, () => void>()
+  readonly #transports = new Map<string, MemTransport>()
   readonly #clock = this.time.createClock()
   readonly #random = seededRandom(1)
 
@@ -69,6 +70,11 @@ class Rig {
     return [...nodes]
   }
 
+  /** Returns the transport of the latest process on a machine. */
+  transport(name: string): MemTransport {
+    return this.#transports.get(name)!
+  }
+
   kill(name: string): void {
     this.#processes.get(name)?.()
     this.disk(name).powerLoss()
@@ -104,6 +110,7 @@ class Rig {
     this.kill(name)
     const clock = this.time.createClock()
     const transport = new MemTransport(this.network, { address: name })
+    this.#transports.set(name, transport)
     this.#processes.set(name, () => void (clock.crash(), transport.stop()))
     return {
       name: memberOn(name),
@@ -195,10 +202,11 @@ describe('a node with corrupt data', () => {
     rigTest(`stops and changes nothing if ${situation}`, async (rig) => {
       await prepare(rig)
       rig.corrupt('a', /\.wal$/)
-      const before = rig.files('a')
+      const files = () => rig.files('a', /^(?!.*raft\.join$)/)
+      const before = files()
       const refusal = { code: 'ERR_WAL_CORRUPT', cause: { code: 'ERR_JOIN' } }
       await expect(rig.node('a', {})).rejects.toMatchObject(refusal)
-      expect(rig.files('a')).toEqual(before)
+      expect(files()).toEqual(before)
     })
 
   rigTest('keeps its snapshot if all other files are missing', async (rig) => {
@@ -209,7 +217,7 @@ describe('a node with corrupt data', () => {
     const file = rig.disk('a').callSync({ op: 'open', path: '/data/raft', mode: 'read' }) as number
     rig.disk('a').callSync({ op: 'syncDirectory', file })
     await expect(rig.node('a', {})).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
-    expect(rig.disk('a').paths()).toHaveLength(1)
+    expect(Object.keys(rig.files('a', /raft\//))).toHaveLength(1)
   })
 
   rigTest('never bootstraps, whichever call of the repair a power loss interrupts', async (rig) => {
@@ -695,4 +703,101 @@ describe('a copy of the whole cluster', () => {
     for (const node of production) expect(await node.read(null)).toEqual(['kept'])
     for (const name of ['a', 'b', 'c']) expect(await (await rig.node(name, {})).read(null)).toEqual(['kept'])
   })
+})
+
+describe('an interrupted join', () => {
+  /** Starts a member, and cuts its power when the hello that confirms its admission arrives. */
+  async function crashAfterAdmission(rig: Rig, name: string, start: () => Promise<unknown>): Promise<void> {
+    await new Promise<void>((resolve) => {
+      void start()
+      const transport = rig.transport(name)
+      const intercept = async (bytes: Uint8Array): Promise<Uint8Array> => {
+        if (!/"recipient":\{"storageId":\d/.test(Buffer.from(bytes).toString())) return bytes
+        rig.kill(name)
+        resolve()
+        return new Promise(() => {})
+      }
+      const [request, listen] = [transport.request.bind(transport), transport.start.bind(transport)]
+      transport.request = (...args) => request(...args).then(intercept)
+      transport.start = (id, handler) =>
+        listen(id, {
+          ...handler,
+          handleRequest: async (peer, bytes, peerName) =>
+            handler.handleRequest!(peer, await intercept(bytes), peerName),
+        })
+    })
+  }
+
+  for (const data of ['no', 'corrupt', 'old'])
+    rigTest(`of a host with ${data} data leaves a group of two with a quorum`, async (rig) => {
+      const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
+      if (data !== 'no') {
+        await rig.host('d')
+        await rig.sleep(4000)
+        const revert = rig.copy('d')
+        await rig.host('d')
+        await rig.sleep(4000)
+        if (data === 'old') revert()
+        else rig.corrupt('d', /MANIFEST$/)
+      }
+      await crashAfterAdmission(rig, 'd', () => rig.host('d'))
+      await a.createGroup('g', { hosts: ['a', 'd'] })
+      await rig.host('d')
+      await (await a.group('g')).propose('x')
+      expect(rig.files('d', /raft\.join/)).toEqual({})
+    })
+
+  async function interruptedJoin(rig: Rig): Promise<[TestNode, number]> {
+    const [a] = await rig.grow()
+    await crashAfterAdmission(rig, 'd', () => rig.node('d', { join: ['a'] }))
+    return [a, a.members().find(({ name }) => name === 'd')!.id]
+  }
+
+  rigTest('continues under the same id at another address', async (rig) => {
+    const [a, id] = await interruptedJoin(rig)
+    rig.copy('d', 'd2')
+    const d = await rig.node('d2', { join: ['a'] })
+    expect(await d.read(null)).toEqual(['kept'])
+    expect(a.members()).toContainEqual({ id, name: 'd', address: 'd2', role: 'learner' })
+  })
+
+  rigTest('continues under a new id if the member has been removed', async (rig) => {
+    const [a, id] = await interruptedJoin(rig)
+    await a.changeMembership({ remove: 'd' })
+    const d = await rig.node('d', { join: ['a'] })
+    expect(await d.read(null)).toEqual(['kept'])
+    expect(ids(a)).not.toContain(id)
+  })
+
+  // With `nowhere`, the node gets no description of the cluster until the leader has contacted it.
+  for (const seed of ['a', 'nowhere'])
+    rigTest(
+      `is not resumed through ${seed} by a disk that is reverted after the member has run`,
+      async (rig) => {
+        const [a, id] = await interruptedJoin(rig)
+        const revert = rig.copy('d')
+        await (await rig.node('d', { join: ['a'] })).propose('later')
+        revert()
+        if (seed === 'nowhere') await expect(rig.node('d', { join: [seed] })).rejects.toThrow('nowhere')
+        const d = await rig.node('d', { join: ['a'] })
+        expect(await d.read(null)).toEqual(['kept', 'later'])
+        expect(ids(a)).not.toContain(id)
+      },
+    )
+
+  for (const role of ['learner', 'voter', 'leader'])
+    rigTest(`is not resumed by a clone while the original runs as a ${role}`, async (rig) => {
+      const [a, id] = await interruptedJoin(rig)
+      rig.copy('d', 'd2')
+      const original = await rig.node('d', { join: ['a'] })
+      await original.propose('later')
+      if (role !== 'learner') {
+        await a.changeMembership({ voterCount: 4 })
+        await rig.until(() => a.status().confState.voters.includes(id))
+      }
+      if (role === 'leader') await a.transferLeadership('d')
+      await expect(rig.node('d2', { join: ['a'] })).rejects.toMatchObject({ reason: 'name-in-use' })
+      expect(await original.read(null)).toEqual(['kept', 'later'])
+      expect(a.members().find(({ name }) => name === 'd')).toMatchObject({ id, address: 'd' })
+    })
 })

@@ -25,7 +25,12 @@ export interface Hello {
   readonly lastTerm: Term
   readonly incarnations: IncarnationReport
   /** What the sender's cluster has recorded about the recipient. */
-  readonly recipient: { readonly storageId: number | null; readonly isRemoved: boolean }
+  readonly recipient: {
+    readonly storageId: number | null
+    readonly isRemoved: boolean
+    /** Whether the recipient is known to have stored its cluster. */
+    readonly hasRun?: boolean
+  }
 }
 
 /** Validates a hello from the network. */

@@ -136,6 +136,10 @@ export class Incarnations {
     await identity.setIncarnations({ incarnation, ancestors: identity.lineage.slice(0, maxAncestors) })
   }
 
+  hasAccepted(member: NodeId): boolean {
+    return this.#accepted.has(member)
+  }
+
   /** Returns false if a message or request with this token comes from another process than the accepted one. */
   accepts(peer: NodeId, token: unknown): boolean {
     return token === undefined || token === (this.#accepted.get(peer)?.incarnation.token ?? token)

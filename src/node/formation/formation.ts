@@ -58,7 +58,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly events: EventQueue
   readonly tasks: Tasks
-  readonly core: Pick<CoreHandle, 'leader' | 'timing'>
+  readonly core: Pick<CoreHandle, 'leader' | 'timing' | 'status'>
   readonly applier: Applier
   readonly identity: Identity
   readonly peers: Peers
@@ -210,10 +210,23 @@ export class Formation {
 
   /** Handles a peer's hello, and returns this node's. */
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
-    const { lifecycle, tasks, applier, incarnations } = this.#parts
+    const { lifecycle, tasks } = this.#parts
     if (!lifecycle.isStarted) throw new RefusedError('stopped', `Node ${this.#options.id} is not running`)
     await tasks.spawn(this.#receiveHello(peer, hello, false))
-    return this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer))
+    return this.#hello(peer)
+  }
+
+  /** Returns whether a member is known to have stored its cluster, after which it may have voted or acknowledged entries. */
+  hasRun(member: NodeId): boolean {
+    const { core, applier, incarnations } = this.#parts
+    const { confState, storageIds } = applier.membership
+    // An incarnation is recorded only with the first report, which may come after the first acknowledgment.
+    const progress = core.leader === this.#options.id ? core.status().progress : []
+    return (
+      incarnations.hasAccepted(member) ||
+      (storageIds.has(member) && confState.voters.includes(member)) ||
+      progress.some(({ id, match }) => id === member && match > 0)
+    )
   }
 
   /** Reports a mismatch between the `members` option of an initial member and that of this node. */
@@ -257,15 +270,16 @@ export class Formation {
     for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
   }
 
+  #hello(peer: NodeId): Hello {
+    const { applier, incarnations } = this.#parts
+    return this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer), this.hasRun(peer))
+  }
+
   async #exchangeHellos(peer: NodeId): Promise<void> {
     const { id, kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const { lifecycle, applier, incarnations, rpc } = this.#parts
+    const { lifecycle, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
-    const request = {
-      type: 'hello',
-      kind,
-      hello: this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer)),
-    } as const
+    const request = { type: 'hello', kind, hello: this.#hello(peer) } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
       // The peer is of another kind. Any other failure is transient.
       if (error instanceof RefusedError && error.reason === 'join-rejected')

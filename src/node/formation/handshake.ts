@@ -68,7 +68,7 @@ export class Handshake {
     this.#initialState = checksum
   }
 
-  hello(peer: NodeId, membership: Membership, incarnations: IncarnationReport): Hello {
+  hello(peer: NodeId, membership: Membership, incarnations: IncarnationReport, hasRun = false): Hello {
     return {
       incarnations,
       storageId: this.#identity.storageId,
@@ -79,7 +79,11 @@ export class Handshake {
       voterCount: this.#options.voterCount,
       ...(this.#mismatches().length > 0 && { hasMismatch: true }),
       lastTerm: this.#lastTerm(),
-      recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
+      recipient: {
+        storageId: this.#storageIdOf(peer, membership),
+        isRemoved: membership.removed.has(peer),
+        hasRun,
+      },
     }
   }
 
@@ -195,10 +199,12 @@ export class Handshake {
   }
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
-    const { storageId, isRemoved } = hello.recipient
+    const { storageId, isRemoved, hasRun } = hello.recipient
     // The node has derived its id from `members`, but that member was replaced. It must join under another id.
     if (isRemoved) return { type: this.#options.choosesId ? 'wiped' : 'removed' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
+    // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
+    if (hasRun === true && this.#options.choosesId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
   }

@@ -54,6 +54,7 @@ type Parts = Pick<
   | 'proposals'
   | 'reads'
   | 'succession'
+  | 'formation'
 >
 type ChangeResult = RpcResponses['changeMembership']
 
@@ -146,7 +147,7 @@ export class Admin {
    * @throws RefusedError if the node was not added
    */
   async joinAsLeader(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
-    const { applier, peers } = this.#parts
+    const { applier, peers, formation } = this.#parts
     const { id: self, clock, electionTimeoutMs, transport } = this.#options
     this.#assertLeader()
     try {
@@ -178,13 +179,16 @@ export class Admin {
       )
       await this.changeAsLeader({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
+    // The node has moved during its join. A member that has run records its own address, so that a copy cannot change it.
+    if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
+      await this.changeAsLeader({ update: id, address }, null, context, id)
     try {
       await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
     } catch (error) {
       // The response to an earlier request may have been lost, and the node may have been promoted since. It would take
       // the refusal to demote it for a mistake in its configuration, and stop.
       const member = findMember(applier.membership, name)
-      const hasJoined = member?.id === id && member.role === 'voter'
+      const hasJoined = member?.id === id && member.role === 'voter' && member.address === address
       if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
     }
   }

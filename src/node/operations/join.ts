@@ -4,6 +4,9 @@
  * The id of an initial member follows from the `members` option. Any other node, and an initial member that has lost its
  * storage, draws a random id and asks the leader to add it. A name may be reused, but an id never is: a node that returned
  * under its old id without its storage could vote twice in one term, and two leaders could be elected (thesis §3.8).
+ *
+ * A node stores its id before it asks, and resumes an interrupted join under that id, on which a host's groups may already
+ * depend. That is safe, because a node neither votes nor acknowledges entries until it has stored its cluster.
  */
 
 import { memberIds } from '../../core/conf-state.ts'
@@ -40,18 +43,15 @@ export async function assignId(
   if (name === null) return { id: options.id, initialMembers }
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null) return { initialMembers, id: metadata.node }
-  // The other candidates may have voted for a set with this id.
-  if (metadata !== null && metadata.node >= minRandomId && isCandidate(options))
-    return { initialMembers, id: metadata.node }
+  const drawn = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
   const id = initialMembers?.find((initial) => initial.name === name)?.id
   // Once a node has seen a running cluster, it must not bootstrap another while that one is unreachable.
-  const mustJoin =
-    seeds.length > 0 && metadata !== null && (hasSeenCluster(metadata) || metadata.node >= minRandomId)
+  const mustJoin = seeds.length > 0 && (hasSeenCluster(metadata) || drawn !== null)
   if (id !== undefined && !mustJoin) {
     const { responses } = await discover(options)
     if (responses.every((response) => isExpected({ ...options, id }, response))) return { initialMembers, id }
   }
-  return { initialMembers: null, id: randomNodeId(random) }
+  return { initialMembers: null, id: drawn ?? randomNodeId(random) }
 }
 
 /** Returns whether a running cluster accepts this node as one of its initial members. */
@@ -134,6 +134,7 @@ export async function joinCluster(
   if (options.seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
   const context = tasks.context(joinTimeoutMs)
   const isAdmitted = (): boolean => identity.cluster !== null
+  let hasChangedId = false
   while (!isAdmitted()) {
     let discovery = await discover(options, accepts)
     // A cluster that the options name takes precedence over an invitation.
@@ -149,6 +150,8 @@ export async function joinCluster(
         `${response?.address} and ${other.address} belong to different clusters`,
       )
     for (const { cluster } of responses) assertVersion(cluster.version ?? 1, options.version)
+    const { id: self } = parts.config
+    if (response?.leader === self) await tasks.spawn(formation.takeNewId(`id ${self} is that of the leader`))
     let problem = response === undefined ? problems : 'the cluster has no leader'
     // If the leader was wiped and is now this node, its followers go on naming it until they have elected another.
     const isFormerSelf = response?.members.some(
@@ -171,16 +174,14 @@ export async function joinCluster(
         await tasks.when(() => isAdmitted() || clock.now() >= retryAt)
         problem = `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`
       } catch (error) {
-        if (
-          error instanceof RefusedError &&
-          ['name-in-use', 'join-rejected', 'invalid-conf-change'].includes(error.reason)
-        )
-          throw new JoinError(
-            error.reason === 'name-in-use' ? error.reason : 'rejected',
-            withoutFix(error),
-            error,
-          )
         problem = withoutFix(error)
+        const reason = error instanceof RefusedError ? error.reason : ''
+        // A stored id may have been removed since, or have been used by a copy of this storage at another address.
+        if (reason === 'removed' || (reason === 'invalid-conf-change' && !hasChangedId)) {
+          hasChangedId = true
+          await tasks.spawn(formation.takeNewId(problem))
+        } else if (['name-in-use', 'join-rejected', 'invalid-conf-change'].includes(reason))
+          throw new JoinError(reason === 'name-in-use' ? reason : 'rejected', problem, error)
       }
     }
     if (isAdmitted()) break
