@@ -88,6 +88,15 @@ class Rig {
     for (const path of paths) this.disk(name).flipBit(path, 8 * 20)
   }
 
+  /** Kills a member, and deletes a segment of its log. A host tolerates a flipped bit in its manifest, but not this. */
+  loseSegment(name: string): void {
+    this.kill(name)
+    const disk = this.disk(name)
+    disk.callSync({ op: 'remove', path: Object.keys(this.files(name, /raft\/.*\.wal$/))[0]! })
+    const file = disk.callSync({ op: 'open', path: '/data/raft', mode: 'read' }) as number
+    disk.callSync({ op: 'syncDirectory', file })
+  }
+
   files(name: string, pattern = /./): Record<string, string> {
     const disk = this.disk(name)
     const read = (path: string) => Buffer.from(disk.callSync({ op: 'readFile', path }) as Uint8Array)
@@ -353,8 +362,7 @@ describe('a host', () => {
     'with a missing segment sets its log aside, and replaces the replicas of the groups that have a quorum',
     async (rig) => {
       const { a, c: old } = await bootstrap(rig)
-      rig.kill('c')
-      rig.disk('c').callSync({ op: 'remove', path: Object.keys(rig.files('c', /\.wal$/))[0]! })
+      rig.loseSegment('c')
       const corrupt = Object.values(rig.files('c'))
       await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
       expect(Object.values(rig.files('c', /corrupt-1/))).toEqual(corrupt)
@@ -609,7 +617,7 @@ describe('a member with old data', () => {
     await a.createGroup('g')
     await writeThrough(rig, await a.group('g'), 'kept')
     const revert = rig.copy('c')
-    rig.corrupt('c', /MANIFEST$/)
+    rig.loseSegment('c')
     await rig.host('c')
     await rig.sleep(10_000)
     revert()
@@ -738,7 +746,7 @@ describe('an interrupted join', () => {
         await rig.host('d')
         await rig.sleep(4000)
         if (data === 'old') revert()
-        else rig.corrupt('d', /MANIFEST$/)
+        else rig.loseSegment('d')
       }
       await crashAfterAdmission(rig, 'd', () => rig.host('d'))
       await a.createGroup('g', { hosts: ['a', 'd'] })
