@@ -92,7 +92,12 @@ class Rig {
   loseSegment(name: string): void {
     this.kill(name)
     const disk = this.disk(name)
-    disk.callSync({ op: 'remove', path: Object.keys(this.files(name, /raft\/.*\.wal$/))[0]! })
+    disk.callSync({
+      op: 'remove',
+      path: Object.keys(this.files(name, /raft\/.*\.wal$/))
+        .sort()
+        .at(-1)!,
+    })
     const file = disk.callSync({ op: 'open', path: '/data/raft', mode: 'read' }) as number
     disk.callSync({ op: 'syncDirectory', file })
   }

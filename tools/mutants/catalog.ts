@@ -1360,6 +1360,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/server/repair.test.ts'],
   },
   {
+    id: 'N153',
+    description: 'a disk from before the end of a join resumes it, although the member has run since',
+    file: 'src/node/formation/handshake.ts',
+    find: 'hasRun === true && this.#options.choosesId',
+    replace: 'false',
+    suites: ['test/server/repair.test.ts'],
+  },
+  {
+    id: 'N154',
+    description: 'a clone from before the end of a join changes the address of the original',
+    file: 'src/node/operations/admin.ts',
+    find: ' && !formation.hasRun(id))',
+    replace: ')',
+    suites: ['test/server/repair.test.ts'],
+  },
+  {
     id: 'N152',
     description: 'a host that was replaced sets aside the only copy of a group',
     file: 'src/node/operations/old-data.ts',
