@@ -48,7 +48,8 @@ const rules = [
     'machines/(client|definition|errors|history|schema|table)',
     'node/api/(codecs|errors|state-machine)',
   ),
-  layer('server/', interfaces, 'node/', 'host/', 'machines/', 'storage/', 'transport/tcp/'),
+  layer('client/', 'node/', 'machines/'),
+  layer('server/', interfaces, 'node/', 'host/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
   layer('cli/', 'server/', 'node/', 'host/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'machines/', 'storage/mem-storage', 'transport/mem-transport'),
   layer(
@@ -58,6 +59,7 @@ const rules = [
     'node/',
     'host/',
     'machines/',
+    'client/',
     'storage/',
     'server/(repair|member-record)',
     interfaces,
@@ -70,7 +72,7 @@ const rules = [
   {
     name: 'the-root-entry-point-is-the-raft-library',
     from: { path: '^src/index\\.ts' },
-    to: { path: '^src/(host|machines|server|cli|testing|sim)/' },
+    to: { path: '^src/(host|machines|client|server|cli|testing|sim)/' },
   },
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {

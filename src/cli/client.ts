@@ -9,7 +9,7 @@ import type {
   AdminType,
   MemberView,
 } from '../server/admin-protocol.ts'
-import { formatAddress, isAddress, lookupAll, parseAddress } from '../transport/tcp/address.ts'
+import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
@@ -240,19 +240,6 @@ export class Client {
       await sleep(500, null, { signal: this.#signal })
     }
   }
-}
-
-/**
- * Returns the addresses of a name that has several, such as that of a service, or else the endpoint itself. A connection to
- * the name would reach only one process, which may be an empty replacement that knows nothing about the cluster.
- */
-async function addressesOf(endpoint: string): Promise<readonly string[]> {
-  const { host, port } = parseAddress(endpoint)
-  // If the lookup fails or is slow, so does the connection, which reports that.
-  const hosts = await Promise.race([lookupAll(host), sleep(statusTimeoutMs, [], { ref: false })]).catch(
-    () => [],
-  )
-  return hosts.length > 1 ? hosts.map((one) => formatAddress({ host: one, port })) : [endpoint]
 }
 
 /** Returns whether nothing answered, as opposed to a process that rejected the connection or the request. */

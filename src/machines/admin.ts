@@ -1,9 +1,10 @@
-/** Gives the `quorate` command access to the machines of a member, by their names and without their types. */
+/** Gives the `quorate` command and clients access to the machines of a member, by their names and without their types. */
 
 import { argumentError, describeValue } from '../core/errors.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import type { Instance } from './instance.ts'
+import type { Watcher, WatchOptions } from './watchers.ts'
 
 export interface MachineInfo {
   readonly name: string
@@ -13,11 +14,15 @@ export interface MachineInfo {
 
 /** It is a string and not a symbol, because the node and the machines may come from two copies of the package. */
 const instancesKey = 'quorate:instances'
+const watchKey = 'quorate:watch'
 
 type Instances = ReadonlyMap<string, Instance>
 
-export function exposeInstances(node: MachineHandle, instances: Instances): void {
+type Watch = (instance: Instance, options: WatchOptions) => Watcher
+
+export function exposeInstances(node: MachineHandle, instances: Instances, watch: Watch): void {
   Object.defineProperty(node, instancesKey, { value: instances, configurable: true })
+  Object.defineProperty(node, watchKey, { value: watch, configurable: true })
 }
 
 /** Returns no machines for a node that has its own `stateMachine`. */
@@ -34,6 +39,7 @@ export async function callMachine(
   type: 'commands' | 'queries',
   [name, method, ...args]: readonly unknown[],
   options: MachineCallOptions,
+  caller: Pick<MachineHandle, 'propose' | 'read'> = node as MachineHandle,
 ): Promise<unknown> {
   const { machine } = findInstance(node, name)
   if (!machine[type].has(method as string)) {
@@ -41,8 +47,14 @@ export async function callMachine(
     const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
     throw argumentError(summary, '', method)
   }
-  const methods = createMethods(name as string, machine, node as MachineHandle, options)
+  const methods = createMethods(name as string, machine, caller, options)
   return methods[method as string]?.(...args)
+}
+
+/** @throws UsageError if there is no such machine */
+export function watchMachine(node: object, name: unknown, options: WatchOptions): Watcher {
+  const instance = findInstance(node, name)
+  return (node as { readonly [watchKey]: Watch })[watchKey](instance, options)
 }
 
 /** @throws UsageError if there is no such machine */

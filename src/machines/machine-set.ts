@@ -69,7 +69,11 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
     this.#slice.clock = clock
     this.#attached = { environment, timerTask, clients }
     Object.assign(node, { machines: clients })
-    exposeInstances(node, this.instances)
+    exposeInstances(
+      node,
+      this.instances,
+      (instance, options) => new Watcher(instance, member().source, options),
+    )
   }
 
   commandVersion(call: MachineCall): number {

@@ -97,6 +97,18 @@ function resumeAll(watchers: ReadonlySet<Watcher> | undefined, sequence: number)
   if (watchers !== undefined) for (const watcher of watchers) watcher.resume(sequence)
 }
 
+/** @throws OptionsError if an option is unknown or invalid */
+export function checkWatchOptions(options: WatchOptions): void {
+  assertKnownOptions('options', options, ['after', 'key', 'prefix', 'signal', 'failIfStale'])
+  const { key, prefix, failIfStale = false } = options
+  if (typeof failIfStale !== 'boolean') throw new OptionsError('failIfStale', 'true or false', failIfStale)
+  if (key !== undefined && prefix !== undefined)
+    throw new OptionsError('prefix', 'omitted with `key`', prefix)
+  if (typeof (key ?? prefix ?? '') !== 'string')
+    throw new OptionsError(key === undefined ? 'prefix' : 'key', 'a string', key ?? prefix)
+  checkSignal(options.signal)
+}
+
 interface Feed {
   readonly name: string
   readonly history: History
@@ -120,16 +132,10 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   #error: unknown = null
 
   constructor(feed: Feed, source: WatchSource, options: WatchOptions) {
-    assertKnownOptions('options', options, ['after', 'key', 'prefix', 'signal', 'failIfStale'])
-    const { after, key, prefix, failIfStale = false } = options
-    if (typeof failIfStale !== 'boolean') throw new OptionsError('failIfStale', 'true or false', failIfStale)
-    if (key !== undefined && prefix !== undefined)
-      throw new OptionsError('prefix', 'omitted with `key`', prefix)
+    checkWatchOptions(options)
+    const { after, key, prefix, signal, failIfStale = false } = options
     this.selector = key ?? prefix ?? ''
     this.isPrefix = key === undefined
-    if (typeof this.selector !== 'string')
-      throw new OptionsError(this.isPrefix ? 'prefix' : 'key', 'a string', this.selector)
-    const signal = checkSignal(options.signal) ?? undefined
     this.#feed = feed
     this.#source = source
     this.#failsIfStale = failIfStale
@@ -148,6 +154,13 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
       (after === undefined ? this.#startNow() : this.#startAfter(after)).catch((error: unknown) =>
         this.#end(error),
       )
+  }
+
+  /** The position of the machine's latest event while the watcher waits for a later one, and otherwise `null`. */
+  get idlePosition(): string | null {
+    const { history } = this.#feed
+    const isWaiting = this.#next === null && this.#started === null && !this.#isEnded
+    return isWaiting ? history.positionOf(history.last) : null
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {

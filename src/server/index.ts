@@ -1,6 +1,7 @@
 /**
  * Runs a durable cluster member in a Node.js process: {@link openNode} combines a `RaftNode`, a write-ahead log and a TCP
- * transport, and {@link openHost} does the same for many groups. The other functions work on the directory or the storage
+ * transport, and {@link openHost} does the same for many groups. {@link connect} reaches the machines of a
+ * cluster from a process that is not a member. The other functions work on the directory or the storage
  * of a stopped node.
  *
  * @example
@@ -31,6 +32,8 @@
 
 export { openNode, type OpenNodeOptions } from './open-node.ts'
 export { openHost, type OpenHostOptions } from './open-host.ts'
+export { connect, type ConnectOptions } from './connect.ts'
+export type { Client } from '../client/client.ts'
 export type { DirectoryOptions } from './directory.ts'
 export type { NetworkOptions } from './network.ts'
 export type { TlsFiles } from './tls-files.ts'

@@ -25,6 +25,7 @@ import {
 } from './directory.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { MemberDirectory, type MemberKind } from './repair.ts'
+import { serveClients } from './serve-clients.ts'
 import { TlsLoader } from './tls-files.ts'
 
 type MemberOptions = DirectoryOptions &
@@ -199,6 +200,7 @@ async function createNetwork(
     }),
   })
   transport.setAdminHandler(admin.handler)
+  transport.setClientHandler(serveClients(admin))
   if (isReplaced) return { transport: custom, adminPort: transport, usesDefaultAddress: false }
   return {
     transport: custom === undefined ? transport : custom(transport),

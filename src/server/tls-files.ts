@@ -35,11 +35,14 @@ export class TlsLoader {
   readonly #paths: Contents
   readonly #intervalMs: number
   readonly #cluster: string
-  readonly #name: string
+  readonly #name: string | null
   #current: Contents | null = null
 
-  /** @throws OptionsError if an option is invalid */
-  constructor(files: TlsFiles, cluster: string, name: string) {
+  /**
+   * @param name - The member that the certificate must name, or `null` for a client.
+   * @throws OptionsError if an option is invalid
+   */
+  constructor(files: TlsFiles, cluster: string, name: string | null) {
     assertKnownOptions('tls', files, [...fileOptions, 'reloadIntervalMs'])
     for (const option of fileOptions) {
       const path: unknown = files[option]
@@ -70,7 +73,8 @@ export class TlsLoader {
     if (current !== null && fileOptions.every((option) => next[option] === current[option])) return current
     checkTls(next)
     const { subjectAltName = '' } = new X509Certificate(next.cert)
-    const error = validateCertificateName(subjectAltName, this.#cluster, this.#name)
+    const error =
+      this.#name === null ? null : validateCertificateName(subjectAltName, this.#cluster, this.#name)
     if (error !== null)
       throw new OptionsError(
         'tls.cert',

@@ -2,6 +2,7 @@
 
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describeValue, OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { TransportError } from './errors.ts'
@@ -268,6 +269,17 @@ export function lookupAll(host: string): Promise<readonly string[]> {
       else resolve([...new Set((records as LookupAddress[]).map(({ address }) => address))])
     }),
   )
+}
+
+/**
+ * Returns the addresses of a name that has several, such as that of a service, or else the endpoint itself. A connection to
+ * the name would reach only one process, which may be an empty replacement that knows nothing about the cluster.
+ */
+export async function addressesOf(endpoint: string): Promise<readonly string[]> {
+  const { host, port } = parseAddress(endpoint)
+  // If the lookup fails or is slow, so does the connection, which reports that.
+  const hosts = await Promise.race([lookupAll(host), sleep(3000, [], { ref: false })]).catch(() => [])
+  return hosts.length > 1 ? hosts.map((one) => formatAddress({ host: one, port })) : [endpoint]
 }
 
 function startLookup(entry: HostEntry): void {

@@ -4,6 +4,7 @@ import { describeCause } from '../../core/errors.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
 import type { AdminHandler } from './admin-call.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
+import type { ClientHandler } from './client-handler.ts'
 import type { ResolvedTcpOptions } from './options.ts'
 import { ConnectionRegistry } from './registry.ts'
 import type { Credentials } from './tls.ts'
@@ -29,7 +30,9 @@ export class TransportContext {
   handler: TransportHandler | null = null
   /** `null` if admin connections are refused. */
   adminHandler: AdminHandler | null = null
-  /** Whether all other connections are refused. */
+  /** `null` if clients are refused. */
+  clientHandler: ClientHandler | null = null
+  /** Whether all but admin connections are refused. */
   isAdminOnly = false
   listenAddress: PeerAddress | null = null
   /** The errors reported in each peer's current interval. */

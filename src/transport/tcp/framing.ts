@@ -29,7 +29,7 @@ export const FrameType = {
   description: 6,
   /** The body of a request that gets no response. Sent by the dialer. */
   notification: 7,
-  /** A part of a download on an admin stream. Sent by the listener. */
+  /** A part of a download or an upload on an admin stream, or a message on a client stream. */
   data: 8,
 } as const
 

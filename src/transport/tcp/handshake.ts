@@ -24,9 +24,10 @@ import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
 import {
-  administratorNames,
+  callerNames,
   certificateNames,
-  operatorUri,
+  type Role,
+  roleUri,
   sameCredentialsFix,
   validateCertificateName,
 } from './tls.ts'
@@ -47,10 +48,19 @@ const headerSize = 8
 /**
  * Each stream type has its own connection, so that heartbeats never queue behind bulk data. A `discovery`
  * connection carries one frame from the listener, and an `admin` connection one request of an operator. Their `from` and
- * `to` are 0. An `invitation` is a discovery whose handler is told the dialer's address.
+ * `to` are 0. An `invitation` is a discovery whose handler is told the dialer's address. A `client` connection carries the
+ * requests of a process that is not a member.
  */
-export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin' | 'invitation'
-const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery', 'admin', 'invitation']
+export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin' | 'invitation' | 'client'
+const streamTypes: readonly StreamType[] = [
+  'control',
+  'bulk',
+  'snapshot',
+  'discovery',
+  'admin',
+  'invitation',
+  'client',
+]
 
 export interface Hello extends VersionRange {
   readonly stream: StreamType
@@ -318,7 +328,7 @@ export function validateHello(
       `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${name} supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
     )
-  const hasNoId = ['discovery', 'admin', 'invitation'].includes(hello.stream)
+  const hasNoId = ['discovery', 'admin', 'invitation', 'client'].includes(hello.stream)
   if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
     return rejection(
       'malformed',
@@ -334,8 +344,8 @@ export function validateHello(
   const misrouted = hasNoId ? null : validateRoute(context, hello)
   if (misrouted !== null) return misrouted
   const error =
-    hello.stream === 'admin'
-      ? validateOperator(context, altNames)
+    hello.stream === 'admin' || hello.stream === 'client'
+      ? validateCaller(context, hello.stream, altNames)
       : validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
   return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
 }
@@ -391,19 +401,20 @@ export function validateIdentity(
   )
 }
 
-/** Returns an error unless the dialer's certificate, if certificates are in use, names an operator or a member that is not revoked. */
-function validateOperator(
+/** Returns an error unless the dialer's certificate, if certificates are in use, has the role or is a member's, and is not revoked. */
+function validateCaller(
   { options, registry }: TransportContext,
+  role: Role,
   altNames: string | null,
 ): TransportError | null {
   if (altNames === null) return null
-  const names = administratorNames(altNames, options.cluster)
+  const names = callerNames(altNames, options.cluster, role)
   const revoked = names.find((name) => registry.isRevoked(name))
   if (revoked !== undefined) return revokedError(revoked)
   if (names.length > 0) return null
   return handshakeError(
-    `Expected a certificate for ${operatorUri(options.cluster, '<name>')} or for a member`,
-    'Issue the operator a certificate with that URI as a subject alternative name',
+    `Expected a certificate for ${roleUri(role, options.cluster, '<name>')} or for a member`,
+    `Issue the ${role === 'admin' ? 'operator' : role} a certificate with that URI as a subject alternative name`,
   )
 }
 

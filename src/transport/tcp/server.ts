@@ -8,6 +8,7 @@ import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { formatAddress, isAddress, type PeerAddress } from './address.ts'
 import { maxAdminConnections, serveAdminStream } from './admin-stream.ts'
+import { ClientConnections, maxClientConnections } from './client-stream.ts'
 import { Connection } from './connection.ts'
 import {
   encodeHeader,
@@ -31,7 +32,7 @@ import {
 import type { TransportContext } from './context.ts'
 import type { PeerStats } from './status.ts'
 import {
-  administratorNames,
+  callerNames,
   certificateOptions,
   type Credentials,
   listenerOptions,
@@ -63,6 +64,7 @@ export class Listener {
   readonly #sockets = new Set<Socket>()
   /** Keyed by remote address and port, because a TLS connection has two socket objects. */
   readonly #pendingHandshakes = new Map<string, PendingHandshake>()
+  readonly #clients: ClientConnections
   #adminConnections = 0
 
   constructor(
@@ -73,6 +75,7 @@ export class Listener {
     this.#context = context
     this.#inbound = inbound
     this.#onAccept = onAccept
+    this.#clients = new ClientConnections(context)
     const tlsServer = context.credentials === null ? null : this.#createTlsServer(context.credentials)
     this.#tlsServer = tlsServer
     this.#server.on('connection', (socket: Socket) => {
@@ -246,6 +249,7 @@ export class Listener {
         rejection('unsupported', problem, 'All members must use the same transport'),
       )
     }
+    if (hello.stream === 'client') return this.#serveClient(socket, head, reply, altNames)
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
     if (hello.stream === 'invitation')
       return this.#describe(socket, reply, isAddress(hello, false) ? formatAddress(hello) : undefined)
@@ -301,9 +305,32 @@ export class Listener {
       })
     this.#adminConnections++
     socket.once('close', () => this.#adminConnections--).write(reply)
-    const names = administratorNames(altNames ?? '', options.cluster)
-    const caller = names.length === 0 ? hostOf(socket) : `${names.join(', ')} (${hostOf(socket)})`
-    serveAdminStream(context, { socket, head }, caller, names, adminHandler)
+    const names = callerNames(altNames ?? '', options.cluster, 'admin')
+    serveAdminStream(context, { socket, head }, describeCaller(socket, names), names, adminHandler)
+  }
+
+  #serveClient(socket: Socket, head: Buffer, reply: Buffer, altNames: string | null): void {
+    const { clientHandler, name, options } = this.#context
+    const serve = clientHandler?.() ?? 'unsupported'
+    if (serve === 'unsupported')
+      return this.#reject(
+        socket,
+        rejection(
+          'unsupported',
+          `Node ${name} does not serve clients`,
+          'Start it with `openNode` and `machines`',
+        ),
+      )
+    if (serve === 'starting' || this.#clients.size >= maxClientConnections) {
+      const reason = serve === 'starting' ? 'is starting' : `already has ${maxClientConnections} clients`
+      return this.#reject(socket, {
+        status: 'busy',
+        error: connectionError(`Node ${name} ${reason}`, 'Retry later'),
+      })
+    }
+    socket.write(reply)
+    const names = callerNames(altNames ?? '', options.cluster, 'client')
+    this.#clients.add(socket, head, describeCaller(socket, names), names, serve)
   }
 
   #reject(socket: Socket, { status, error }: Rejection): void {
@@ -327,6 +354,10 @@ function listenFix({ code }: NodeJS.ErrnoException): string {
 
 function hostOf({ remoteAddress }: Socket): string {
   return remoteAddress?.replace(/^::ffff:/i, '') ?? 'an unknown host'
+}
+
+function describeCaller(socket: Socket, names: readonly string[]): string {
+  return names.length === 0 ? hostOf(socket) : `${names.join(', ')} (${hostOf(socket)})`
 }
 
 function keyOf({ remoteAddress, remotePort }: Socket): string {

@@ -15,6 +15,7 @@ import {
   type PeerAddress,
 } from './address.ts'
 import type { AdminHandler } from './admin-call.ts'
+import type { ClientHandler } from './client-handler.ts'
 import { discover } from './discover.ts'
 import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
@@ -267,6 +268,11 @@ export class TcpTransport implements Transport {
   /** @internal Sets the function that serves the `quorate` command. Without one, its connections are refused. */
   setAdminHandler(handler: AdminHandler | null): void {
     this.#context.adminHandler = handler
+  }
+
+  /** @internal Sets the function that serves clients. Without one, their connections are refused. */
+  setClientHandler(handler: ClientHandler): void {
+    this.#context.clientHandler = handler
   }
 
   /** @internal Starts listening for the `quorate` command only, next to another transport. */

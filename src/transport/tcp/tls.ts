@@ -258,14 +258,17 @@ export function certificateNames(altNames: string, cluster: string): string[] {
   return namesAfter(altNames, certificateName(cluster, ''))
 }
 
-/** Returns the URI in an operator's certificate. Its scheme differs from that of a member, so it cannot be used for Raft. */
-export function operatorUri(cluster: string, name: string): string {
-  return `quorate-admin://${cluster}/${name}`
+/** What a process that is not a member may do: operate the cluster, or use its machines. Neither includes the other. */
+export type Role = 'admin' | 'client'
+
+/** Returns the URI in the certificate of an operator or a client. Its scheme differs from that of a member, so it cannot be used for Raft. */
+export function roleUri(role: Role, cluster: string, name: string): string {
+  return `quorate-${role}://${cluster}/${name}`
 }
 
-/** Returns the names under which a certificate may administer a cluster. A member has that power anyway, through Raft. */
-export function administratorNames(altNames: string, cluster: string): string[] {
-  return [...namesAfter(altNames, operatorUri(cluster, '')), ...certificateNames(altNames, cluster)]
+/** Returns the names under which a certificate has a role. A member has the power of both anyway, through Raft. */
+export function callerNames(altNames: string, cluster: string, role: Role): string[] {
+  return [...namesAfter(altNames, roleUri(role, cluster, '')), ...certificateNames(altNames, cluster)]
 }
 
 function namesAfter(altNames: string, prefix: string): string[] {

@@ -1,0 +1,328 @@
+/**
+ * The pending calls of a client. It queues them, sends them again after a failover, and numbers the commands in a session
+ * (thesis §6.3), so that a repeated one is not applied twice.
+ */
+
+import { argumentError, type RaftError } from '../core/errors.ts'
+import { assertPositive } from '../core/validate.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { OutcomeUnknownError, overloadedError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { CallOptions } from '../node/api/options.ts'
+import { checkSignal } from '../node/operations/call-options.ts'
+import {
+  type Cancellation,
+  refusalError,
+  unknownOutcomeError,
+  type Waiter,
+  Waiters,
+} from '../node/runtime/waiters.ts'
+import type { Clock } from '../node/util/clock.ts'
+import type { Link } from './link.ts'
+import {
+  decodeError,
+  kindOf,
+  maxPendingLength,
+  maxRequests,
+  type MemberStatus,
+  type Outcome,
+  type Request,
+  type RequestKind,
+} from './protocol.ts'
+
+interface Call extends Waiter {
+  readonly request: Request
+  readonly value: string
+  readonly order: number
+  readonly queue: Queue
+  /** `null` once the caller has its outcome. */
+  settle: ((error: Error | null, result?: unknown) => void) | null
+  place: { readonly session: Session; readonly sequence: number } | null
+  /** The id of the attempt that awaits its response. */
+  attempt: number | null
+  /** Whether an earlier attempt of a command may have been applied. */
+  isInDoubt: boolean
+}
+
+/** The calls of one kind, oldest first. */
+interface Queue {
+  readonly waiting: Set<Call>
+  /** They count against the limits of a connection until their response arrives, even if their callers have stopped waiting. */
+  readonly active: Set<Call>
+  activeLength: number
+  /** The memory of all its calls, approximately. */
+  bytes: number
+}
+
+interface Session {
+  readonly id: number
+  /** The sequence numbers of the active commands, in ascending order. */
+  readonly pending: Set<number>
+  nextSequence: number
+  usedAt: number
+}
+
+const maxQueueBytes = 64 * 2 ** 20
+const callOverhead = 512
+const retryMs = 100
+/** The cluster evicts the least recently used session. A command in an evicted session would fail with an unknown outcome. */
+const maxSessionIdleMs = 60_000
+const memberFailures: ReadonlySet<string> = new Set(['stopped', 'removed', 'shut-out', 'starting'])
+
+export class Calls {
+  readonly #link: Link
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+  readonly #waiters = new Waiters()
+  readonly #queues = Object.fromEntries(
+    Object.keys(maxRequests).map((kind) => [
+      kind,
+      { waiting: new Set(), active: new Set(), activeLength: 0, bytes: 0 },
+    ]),
+  ) as Record<RequestKind, Queue>
+  /** The active calls that wait to be sent again. */
+  readonly #delayed = new Set<Call>()
+  #session: Session | 'opening' | null = null
+  #nextOrder = 0
+  #cancelRetry: (() => void) | null = null
+  #onIdle: (() => void) | null = null
+
+  constructor(link: Link, clock: Clock, timeoutMs: number) {
+    this.#link = link
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+    link.onChange = () => this.#linkChanged()
+  }
+
+  /** Encodes `argument` before it returns. */
+  call(request: Request, argument: unknown, options: CallOptions): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const { timeoutMs = this.#timeoutMs } = options
+      assertPositive('timeoutMs', timeoutMs)
+      const signal = checkSignal(options.signal)
+      const value = stringifyValue(argument)
+      const queue = this.#queues[kindOf(request)]
+      if (queue.bytes >= maxQueueBytes) {
+        const error = overloadedError(`The client has ${queue.waiting.size} requests waiting`)
+        // If this rejected at once, a caller's retry loop would run in microtasks only, and no response could arrive.
+        return this.#clock.defer(() => reject(error))
+      }
+      const cancelTimer =
+        timeoutMs === Infinity
+          ? null
+          : this.#clock.setTimer(timeoutMs, () => call.cancel(this.#timeout(timeoutMs)))
+      const call: Call = {
+        request,
+        value,
+        order: this.#nextOrder++,
+        queue,
+        context: { deadline: this.#clock.now() + timeoutMs, timeoutMs, signal },
+        place: null,
+        attempt: null,
+        isInDoubt: false,
+        waiterLink: null,
+        cancel: (cancellation) => this.#cancel(call, cancellation),
+        settle: (error, result) => {
+          call.settle = null
+          cancelTimer?.()
+          this.#waiters.delete(call)
+          if (error === null) resolve(result)
+          else reject(error)
+        },
+      }
+      queue.waiting.add(call)
+      queue.bytes += value.length + callOverhead
+      this.#waiters.add(call)
+      this.#advance()
+    })
+  }
+
+  /** Waits for the pending commands, and closes the session. If that fails, the cluster eventually evicts the session. */
+  async finish(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#onIdle = resolve
+      this.#advance()
+    })
+    const session = this.#session
+    this.#session = null
+    if (session !== null && session !== 'opening') await this.call({ type: 'closeSession' }, session.id, {})
+  }
+
+  /** Rejects all present and future calls. */
+  stop(): void {
+    this.#link.stop()
+    this.#cancelRetry?.()
+    this.#waiters.close({ reason: 'stopped', message: 'the client is closed' })
+  }
+
+  #timeout(timeoutMs: number): Cancellation {
+    const cause = this.#link.isOpen ? null : this.#link.problem
+    const detail = cause === null ? '' : ` (${withoutFix(cause)})`
+    return {
+      reason: 'timeout',
+      message: `timed out after ${timeoutMs} ms${detail}`,
+      cause: cause ?? undefined,
+    }
+  }
+
+  #cancel(call: Call, cancellation: Cancellation): void {
+    const { request, attempt, isInDoubt } = call
+    call.settle?.(
+      isInDoubt || (request.type === 'command' && attempt !== null)
+        ? unknownOutcomeError('The command was sent', cancellation)
+        : refusalError('The request was not completed', cancellation),
+    )
+    if (attempt !== null) return this.#link.cancel(attempt)
+    this.#remove(call)
+    // One signal may cancel many calls. The next of them must not be sent first.
+    void Promise.resolve().then(() => this.#advance())
+  }
+
+  #remove(call: Call): void {
+    const { queue, value, place } = call
+    if (queue.active.delete(call)) queue.activeLength -= value.length
+    else queue.waiting.delete(call)
+    queue.bytes -= value.length + callOverhead
+    this.#delayed.delete(call)
+    place?.session.pending.delete(place.sequence)
+  }
+
+  #linkChanged(): void {
+    for (const { active } of Object.values(this.#queues))
+      for (const call of active) {
+        if (call.attempt !== null && call.request.type === 'command') call.isInDoubt = true
+        call.attempt = null
+        if (call.settle === null) this.#remove(call)
+        else if (this.#link.isOpen) this.#send(call)
+      }
+    this.#advance()
+  }
+
+  /** Sends the waiting calls that the limits allow. */
+  #advance(): void {
+    const { command, urgent } = this.#queues
+    if (command.bytes + urgent.bytes === 0) this.#onIdle?.()
+    if (!this.#link.isOpen) return
+    for (const kind of Object.keys(maxRequests) as RequestKind[]) {
+      const queue = this.#queues[kind]
+      for (const call of queue.waiting) {
+        if (queue.active.size >= maxRequests[kind] || queue.activeLength >= maxPendingLength) break
+        if (call.request.type === 'command' && !this.#admitCommand(call)) break
+        queue.waiting.delete(call)
+        queue.active.add(call)
+        queue.activeLength += call.value.length
+        this.#send(call)
+      }
+    }
+  }
+
+  /** Gives a command its sequence number. Returns false if it must wait. */
+  #admitCommand(call: Call): boolean {
+    const { position, urgent } = this.#queues
+    const isUrgent = call.queue === urgent
+    // A watcher must see the events of the commands that were called after `watch()`, so it takes its position first.
+    const [starting] = position.active.size > 0 ? position.active : position.waiting
+    if (!isUrgent && starting !== undefined && starting.order < call.order) return false
+    if (call.request.idempotencyKey !== undefined) return true
+    const session = this.#currentSession()
+    if (session === null) return false
+    // The cluster would otherwise discard a result that a retry needs. Half of the window is reserved for high priority.
+    const { sessionWindow } = this.#link.status as MemberStatus
+    if (session.nextSequence - acknowledgedIn(session) > Math.ceil(sessionWindow / (isUrgent ? 1 : 2)))
+      return false
+    call.place = { session, sequence: session.nextSequence++ }
+    session.pending.add(call.place.sequence)
+    session.usedAt = this.#clock.now()
+    return true
+  }
+
+  /** Returns `null` while a session is being opened. */
+  #currentSession(): Session | null {
+    const session = this.#session
+    if (session === 'opening') return null
+    if (session !== null && this.#clock.now() - session.usedAt < maxSessionIdleMs) return session
+    this.#session = 'opening'
+    // The calls below re-enter `#advance`, which is iterating over a queue.
+    void Promise.resolve().then(async () => {
+      if (session?.pending.size === 0) this.call({ type: 'closeSession' }, session.id, {}).catch(() => {})
+      const id = await this.call({ type: 'openSession' }, null, { timeoutMs: Infinity }).catch(() => null)
+      const usedAt = this.#clock.now()
+      this.#session = id === null ? null : { id: id as number, pending: new Set(), nextSequence: 1, usedAt }
+      this.#advance()
+    })
+    return null
+  }
+
+  #send(call: Call): void {
+    const { request, value, place, context } = call
+    const { maxRequestLength } = this.#link.status as MemberStatus
+    this.#delayed.delete(call)
+    if (value.length > maxRequestLength) {
+      const problem = `The encoded call has ${value.length} characters, and the limit is ${maxRequestLength}`
+      this.#remove(call)
+      return this.#fail(
+        call,
+        argumentError(problem, 'Split the call, or raise `maxCommandBytes`', value.length),
+      )
+    }
+    // The member gives up a little earlier, so that its error can tell the caller whether a command was submitted.
+    const timeoutMs = Math.min(Math.max(1, 0.95 * (context.deadline - this.#clock.now())), 2 ** 31)
+    const requestId = place && {
+      session: place.session.id,
+      sequence: place.sequence,
+      acknowledged: acknowledgedIn(place.session),
+    }
+    call.attempt = this.#link.send(
+      { ...request, timeoutMs, requestId: requestId ?? undefined },
+      value,
+      (outcome, text) => {
+        this.#responded(call, outcome, text)
+        this.#advance()
+      },
+    )
+  }
+
+  #responded(call: Call, outcome: Outcome, text: string): void {
+    const result = outcome === 'result' ? parseValue(text) : null
+    const error = outcome === 'error' ? decodeError(text) : null
+    const { request, context, place } = call
+    call.attempt = null
+    const isUnknown = error instanceof OutcomeUnknownError && error.reason === null
+    const refusal = error instanceof RefusedError ? error.reason : ''
+    if (request.type === 'command' && (outcome === 'busy' || isUnknown)) call.isInDoubt = true
+    if (error instanceof OutcomeUnknownError && !isUnknown && place?.session === this.#session)
+      this.#session = null
+    const isRepeated =
+      outcome === 'busy' ||
+      isUnknown ||
+      memberFailures.has(refusal) ||
+      // A caller learns of an overload at once, unless a later attempt can remove a doubt, or the request is the client's own.
+      (refusal === 'overloaded' && (call.isInDoubt || context.deadline === Infinity))
+    if (isRepeated && call.settle !== null) this.#delay(call)
+    else {
+      this.#remove(call)
+      if (error === null) call.settle?.(null, result)
+      else this.#fail(call, error)
+    }
+    if (memberFailures.has(refusal)) this.#link.leave(error as Error)
+  }
+
+  /** A refusal of this attempt does not show that an earlier one had no effect. */
+  #fail(call: Call, error: RaftError): void {
+    const isOutcome = ['ERR_COMMAND_REJECTED', 'ERR_RESULT_CODEC', 'ERR_OUTCOME_UNKNOWN'].includes(error.code)
+    const problem = `The command was sent, but its outcome is unknown, and its retry has failed: ${withoutFix(error)}`
+    call.settle?.(call.isInDoubt && !isOutcome ? new OutcomeUnknownError(problem, error) : error)
+  }
+
+  #delay(call: Call): void {
+    this.#delayed.add(call)
+    this.#cancelRetry ??= this.#clock.setTimer(retryMs, () => {
+      this.#cancelRetry = null
+      if (this.#link.isOpen) for (const delayed of this.#delayed) this.#send(delayed)
+    })
+  }
+}
+
+function acknowledgedIn({ pending, nextSequence }: Session): number {
+  const [oldest = nextSequence] = pending
+  return oldest - 1
+}

@@ -1,0 +1,139 @@
+/**
+ * The messages between a client and a member (docs/reference/transport.md). Each is a line of JSON, followed by a value in the
+ * encoding of the default codec. Every request except `cancel` gets one response.
+ */
+
+import { describeCause, isRaftError, OptionsError, RaftError, UsageError } from '../core/errors.ts'
+import { PositionError } from '../machines/errors.ts'
+import type { Watched } from '../machines/watchers.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import {
+  CommandRejectedError,
+  OutcomeUnknownError,
+  RefusedError,
+  ResultCodecError,
+} from '../node/api/errors.ts'
+import type { Health } from '../node/api/health.ts'
+import type { ClusterTime } from '../node/api/state-machine.ts'
+import type { Consistency } from '../node/raft-node.ts'
+import type { RequestId } from '../node/state/envelope.ts'
+
+/** One end of a connection that delivers messages in order. It closes by itself once the other end has been silent for a while. */
+export interface Channel {
+  /** The size of the messages that have been sent, but that the other end has not taken yet. */
+  readonly queuedBytes: number
+  send(message: string): void
+  close(): void
+}
+
+/** The methods of a {@link Channel} never call these synchronously. */
+export interface ChannelListener {
+  onMessage(message: string): void
+  /** Not called after `close`. `isPermanent` means that the credentials or the options of either end must change. */
+  onClose(error: Error & { readonly isPermanent?: boolean }): void
+}
+
+export interface Request {
+  readonly type:
+    | 'status'
+    | 'open'
+    | 'openSession'
+    | 'closeSession'
+    | 'command'
+    | 'query'
+    | 'position'
+    | 'poll'
+  readonly timeoutMs?: number | undefined
+  /** The version of the application that has introduced the machine or the command. */
+  readonly version?: number | undefined
+  readonly consistency?: Consistency | undefined
+  readonly priority?: 'normal' | 'high' | undefined
+  readonly idempotencyKey?: string | undefined
+  readonly requestId?: RequestId | undefined
+}
+
+/** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */
+export type Outcome = 'result' | 'error' | 'busy'
+
+/** The result of `status` and `open`. */
+export interface MemberStatus {
+  readonly name: string
+  readonly clusterId: string | null
+  readonly health: Health
+  readonly time: ClusterTime
+  readonly addresses: readonly string[]
+  readonly maxRequestLength: number
+  /** The number of results that the cluster keeps for a session. */
+  readonly sessionWindow: number
+}
+
+/** The result of `poll`. */
+export interface EventPage {
+  readonly events: readonly Watched<unknown>[]
+  /** Where to continue. It also passes the events that the watcher does not select. */
+  readonly position: string
+}
+
+/**
+ * The number of unanswered requests that a connection may have, by kind. Each kind has its own limit, so that neither a
+ * backlog of commands nor waiting watchers can delay the renewal of a lease.
+ */
+export const maxRequests = {
+  status: 2,
+  session: 4,
+  position: 64,
+  urgent: 128,
+  command: 256,
+  query: 64,
+  poll: 1024,
+}
+export type RequestKind = keyof typeof maxRequests
+
+/** No request may be added once the values of the unanswered requests of its kind have this many characters. */
+export const maxPendingLength: number = 2 ** 20
+
+export function kindOf({ type, priority }: Request): RequestKind {
+  if (type === 'open') return 'status'
+  if (type === 'openSession' || type === 'closeSession') return 'session'
+  return type === 'command' && priority === 'high' ? 'urgent' : type
+}
+
+export function encodeMessage(header: object, value: string): string {
+  return `${JSON.stringify(header)}\n${value}`
+}
+
+/** @throws SyntaxError if the message is malformed */
+export function decodeMessage(message: string): { readonly header: unknown; readonly value: string } {
+  const end = message.indexOf('\n')
+  return { header: JSON.parse(message.slice(0, Math.max(0, end))), value: message.slice(end + 1) }
+}
+
+const errorClasses = [
+  RefusedError,
+  OutcomeUnknownError,
+  CommandRejectedError,
+  ResultCodecError,
+  PositionError,
+  OptionsError,
+  UsageError,
+]
+
+/** Omits `value` and `cause`, which the codec may not support. */
+export function encodeError(thrown: unknown): string {
+  // Any other error comes from a query or a schema of the application.
+  const error = isRaftError(thrown) ? thrown : new RaftError('ERR_STATE_MACHINE', describeCause(thrown), '')
+  const fields = Object.entries(error).filter(([name]) => name !== 'value')
+  const name = errorClasses.find((errorClass) => error instanceof errorClass)?.name ?? RaftError.name
+  const all = { ...Object.fromEntries(fields), name, message: error.message }
+  try {
+    return stringifyValue(all)
+  } catch {
+    return stringifyValue({ name, code: error.code, fix: error.fix, message: error.message })
+  }
+}
+
+export function decodeError(text: string): RaftError {
+  const { message, ...fields } = parseValue(text) as { readonly message: string; readonly name: string }
+  const errorClass = errorClasses.find(({ name }) => name === fields.name) ?? RaftError
+  return Object.assign(Reflect.construct(Error, [message], errorClass) as RaftError, fields)
+}

@@ -1,0 +1,108 @@
+/** Connects a client to the members of a cluster over TCP. */
+
+import { type Client, startClient } from '../client/client.ts'
+import type { ClientTransport } from '../client/link.ts'
+import { OptionsError, redacted, unknownOptionError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import type { Machines } from '../machines/definition.ts'
+import { createLog, type Logger } from '../node/api/logger.ts'
+import { systemClock, systemRandom } from '../node/util/clock.ts'
+import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
+import { dialMember } from '../transport/tcp/client-stream.ts'
+import { TransportContext } from '../transport/tcp/context.ts'
+import { checkSecure, resolveTcpOptions } from '../transport/tcp/options.ts'
+import { type TlsFiles, TlsLoader } from './tls-files.ts'
+
+/** Options of {@link connect}. */
+export interface ConnectOptions<M extends Machines> {
+  /**
+   * The addresses of one or more members, as `host:port`. A DNS name stands for all its addresses. Once it is connected, the
+   * client also knows the addresses of the other members.
+   */
+  readonly endpoints: readonly string[]
+  /** The `machines` option of the members, or the part of it that this process uses. */
+  readonly machines: M
+  /** The `secret` of the members. Whoever has it can also join the cluster, vote and administer it. To prevent that, use `tls`. */
+  readonly secret?: string | readonly string[] | undefined
+  /**
+   * The files for mutual TLS. With a certificate for `URI:quorate-client://<cluster>/<name>`, a process can use the machines, but
+   * can neither join nor administer the cluster. The files are read again whenever the client looks for a member.
+   */
+  readonly tls?: Omit<TlsFiles, 'reloadIntervalMs'> | undefined
+  /**
+   * Allows plaintext with non-loopback addresses.
+   * @defaultValue false
+   */
+  readonly insecure?: boolean | undefined
+  /**
+   * The `cluster` option of the members.
+   * @defaultValue 'quorate'
+   */
+  readonly cluster?: string | undefined
+  /**
+   * The timeout of `connect`, and the default for commands and queries, in milliseconds. It includes failovers.
+   * @defaultValue 10,000
+   */
+  readonly timeoutMs?: number | undefined
+  /** Like the `logger` option of a node. By default, warnings and errors go to the console. */
+  readonly logger?: Logger | false | undefined
+}
+
+const optionNames = ['endpoints', 'machines', 'secret', 'tls', 'insecure', 'cluster', 'timeoutMs', 'logger']
+
+/**
+ * Gives a process the machines of a cluster of nodes, without making it a member. The client needs no disk and no port. If its
+ * member fails or loses the quorum, the client continues on another: pending commands are applied at most once, watchers miss
+ * no event, and locks stay held.
+ *
+ * @example
+ * ```ts
+ * import { map } from 'quorate/machines'
+ * import { connect } from 'quorate/node'
+ *
+ * const client = await connect({
+ *   endpoints: ['10.0.0.1:7100', '10.0.0.2:7100', '10.0.0.3:7100'],
+ *   machines: { flags: map<boolean>() },
+ *   secret: process.env['CLUSTER_SECRET'],
+ * })
+ * await client.machines.flags.set('dark-mode', true)
+ * await client.close()
+ * ```
+ *
+ * @throws OptionsError if an option is invalid
+ * @throws TransportError if every endpoint rejects the credentials or has no machines (`ERR_TRANSPORT_HANDSHAKE`), or a
+ * non-loopback address is used without `secret` or `tls` (`ERR_TRANSPORT_INSECURE`)
+ * @throws RefusedError (`timeout`) if no member with a quorum responds within `timeoutMs`
+ * @experimental
+ */
+export async function connect<M extends Machines>(options: ConnectOptions<M>): Promise<Client<M>> {
+  if (!isObject(options))
+    throw new OptionsError('options', 'an object', options, 'Pass at least { endpoints, machines }')
+  // The value is omitted because the option may be a misspelled `secret`.
+  for (const option in options)
+    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
+  const { endpoints, machines, secret, tls, insecure, cluster = 'quorate', timeoutMs = 10_000 } = options
+  const isEndpoint = (text: unknown): boolean =>
+    typeof text === 'string' && isAddress(parseAddress(text), false)
+  if (!Array.isArray(endpoints as unknown) || endpoints.length === 0 || !endpoints.every(isEndpoint))
+    throw new OptionsError('endpoints', 'an array of one or more addresses like "10.0.0.1:7100"', endpoints)
+  const log = createLog('client', systemClock, options.logger)
+  const loader = tls === undefined ? null : new TlsLoader(tls, cluster, null)
+  const context = new TransportContext(
+    resolveTcpOptions({ cluster, listen: { port: 0 }, secret, insecure, tls: await loader?.load() }),
+  )
+  for (const endpoint of endpoints)
+    checkSecure(context.options, parseAddress(endpoint).host, `connect to ${endpoint}`)
+  const transport: ClientTransport = {
+    async resolve() {
+      try {
+        if (loader !== null) context.credentials = await loader.load()
+      } catch (err) {
+        log('warn', 'cannot reload the TLS files; the previous ones stay in use', { err })
+      }
+      return (await Promise.all(endpoints.map(addressesOf))).flat()
+    },
+    dial: (address, listener) => dialMember(context, parseAddress(address), listener),
+  }
+  return startClient({ machines, transport, clock: systemClock, random: systemRandom, log, timeoutMs })
+}

@@ -1,0 +1,26 @@
+/** Connects the clients that the TCP transport accepts to the machines of a node. */
+
+import { ClientConnection } from '../client/service.ts'
+import { listMachines } from '../machines/admin.ts'
+import type { MachineHandle } from '../machines/call.ts'
+import { RaftNode } from '../node/raft-node.ts'
+import type { ClientHandler } from '../transport/tcp/client-handler.ts'
+import { revokedError } from '../transport/tcp/errors.ts'
+import type { AdminService } from './admin-service.ts'
+
+export function serveClients(admin: Pick<AdminService, 'member' | 'node'>): ClientHandler {
+  return () => {
+    const { member, node } = admin
+    if (member === null || node === null) return 'starting'
+    if (!(member instanceof RaftNode) || listMachines(member).length === 0) return 'unsupported'
+    const serving = { machines: member as MachineHandle, node: member, config: node.config }
+    return (channel, name, names) =>
+      new ClientConnection(serving, channel, {
+        name,
+        authorize() {
+          const revoked = names.find((one) => node.revocations.has(one))
+          if (revoked !== undefined) throw revokedError(revoked)
+        },
+      })
+  }
+}
