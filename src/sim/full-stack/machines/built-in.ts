@@ -14,6 +14,7 @@ import type { World } from '../world.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger } from './ledger.ts'
 import { toStateMachineOptions } from './options.ts'
+import { marks, serveClients } from './remote-clients.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
@@ -46,6 +47,7 @@ function createMachines(maxEvents: number) {
     values: map<number>({ history: { maxEvents: 1 } }),
     ledger: ledger(1),
     locks: locks(),
+    marks: marks(),
     ...jobMachines(),
   }
 }
@@ -65,9 +67,8 @@ export function machinesApplication(seed: number): Application {
       else if (choice > 5) await callLedger(machines.ledger, random)
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
-    onNodeStarted(member, process) {
-      return Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)])
-    },
+    onNodeStarted: (member, process) =>
+      Promise.all([run(member, process), serveClients({ ...previous, values }, run, member, process)]),
   })
   const codecs = { command: jsonCodec(), result: jsonCodec() }
   const { stateMachine, state } = toStateMachineOptions({ machines: previous, workload() {} })
@@ -79,6 +80,11 @@ export function machinesApplication(seed: number): Application {
     codecs,
     previous: { stateMachine, state, codecs, isOptional: true },
   }
+}
+
+/** The code of each member and each client. */
+function run(member: Member, process: MemberProcess): Promise<unknown> {
+  return Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)])
 }
 
 interface Cursor {

@@ -5,9 +5,9 @@ import type { Machines } from '../../../machines/definition.ts'
 import { assertKnownOptions } from '../../../node/api/options.ts'
 import type { Application } from '../application.ts'
 import {
-  type MemberProcess,
   type MachineWorkload,
   type OnNodeStarted,
+  type ServingProcess,
   SimulatedMachines,
   type SimulatedMember,
   toWorkload,
@@ -37,7 +37,7 @@ type Release = Pick<Application, 'stateMachine' | 'state'>
 /** Returns the equivalent options for a state machine. Other options are passed on. */
 export function toStateMachineOptions<M extends Machines>(
   options: Omit<SimulateMachinesOptions<M>, 'onNodeStarted'> & {
-    readonly onNodeStarted?: ((member: SimulatedMember<M>, process: MemberProcess) => unknown) | undefined
+    readonly onNodeStarted?: ((member: SimulatedMember<M>, process: ServingProcess) => unknown) | undefined
   },
 ): Release & Pick<Application, 'workload' | 'check'> & { readonly upgradeFrom: Release | undefined } {
   const { machines, workload, check, onNodeStarted, upgradeFrom, ...rest } = options

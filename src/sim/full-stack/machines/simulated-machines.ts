@@ -1,5 +1,6 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
+import type { ServingMember } from '../../../client/service.ts'
 import { argumentError } from '../../../core/errors.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../../../machines/call.ts'
 import { type ClientContext, createClient } from '../../../machines/client.ts'
@@ -58,7 +59,12 @@ export interface MemberProcess extends MachineProcess {
   readonly stall: (ms: number) => void
 }
 
-export type OnNodeStarted = (member: SimulatedMember<Machines>, process: MemberProcess) => unknown
+/** The process of a member, as opposed to that of a client. */
+export interface ServingProcess extends MemberProcess {
+  readonly serving: ServingMember
+}
+
+export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
 
 /** A node whose commands and queries have the simulator's tags. */
 export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'whileLeader'> {
@@ -186,10 +192,15 @@ export class SimulatedMachines extends MachineSet {
       sleep,
       random: rng.fork('member'),
     }
+    // The simulator's node is a whole RaftNode, with the whole configuration.
+    const serving = { machines: handle, node, config } as unknown as ServingMember
     world.spawn(
-      promiseTry(() => this.#onNodeStarted?.(member, { ...process, stall })).catch((error: unknown) => {
-        if (!signal.aborted && !failuresOfCalls.some((errorClass) => error instanceof errorClass)) throw error
-      }),
+      promiseTry(() => this.#onNodeStarted?.(member, { ...process, stall, serving })).catch(
+        (error: unknown) => {
+          if (!signal.aborted && !failuresOfCalls.some((errorClass) => error instanceof errorClass))
+            throw error
+        },
+      ),
     )
   }
 }

@@ -4,6 +4,7 @@ import type { Application } from '../application.ts'
 import { Clients } from '../clients.ts'
 import { Copies } from '../copies.ts'
 import { Load } from '../load.ts'
+import { clientCoverage } from '../machines/remote-clients.ts'
 import { startNemesis } from '../nemesis.ts'
 import { commonCoverage, type Scenario } from '../scenario.ts'
 import type { World } from '../world.ts'
@@ -16,6 +17,7 @@ import { startCorruption } from './repair.ts'
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
   ...commonCoverage,
+  ...clientCoverage,
   'all replicas deleted',
   'bootstrapped by expected size',
   'checksum computed',
