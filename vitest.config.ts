@@ -19,6 +19,7 @@ const extended = [
   'tools/core-sim/test/browser/**/*.test.ts',
   'examples/scenarios/test/cli.test.ts',
   'test/cli/**/*.test.ts',
+  'test/client/connect.test.ts',
   'test/server/node-cluster.test.ts',
   'test/storage/crash/processes.test.ts',
   'test/storage/fs/lock-workers.test.ts',

@@ -8,7 +8,7 @@ import { versionOf } from '../machines/machine-set.ts'
 import type { WatchOptions } from '../machines/watchers.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
-import { StopHooks } from '../node/requests/stop-hooks.ts'
+import { StopHooks, taskTimeoutFactor } from '../node/requests/stop-hooks.ts'
 import { settlesWithin } from '../node/util/async.ts'
 import { Calls } from './calls.ts'
 import { Link, type LinkOptions } from './link.ts'
@@ -24,13 +24,13 @@ export interface Client<M extends Machines> extends AsyncDisposable {
   /** The name of the member that serves this client, or `null` while it is looking for one. */
   readonly member: string | null
   /**
-   * Ends the client's jobs and locks as `node.stop()` does, waits for pending commands, and disconnects. Watchers end, and
+   * Lets running jobs finish and gives up locks as `node.stop()` does, waits for pending commands, and disconnects. Watchers end, and
    * later calls are refused with `stopped`. It does not reject if the cluster is unreachable.
    */
   close(options?: {
     /**
      * The time in milliseconds for jobs and locks, and then again for pending commands. 0 skips both.
-     * @defaultValue 1,000
+     * @defaultValue 1,000, and 5,000 for running jobs
      */
     readonly timeoutMs?: number | undefined
   }): Promise<void>
@@ -64,7 +64,7 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
   }
   await link.opened.promise
 
-  const lifecycle = { isServing: true }
+  const lifecycle = { isServing: true, departure: null }
   const stopHooks = new StopHooks({ clock }, lifecycle)
   const stopListeners = new Set<() => void>()
   const onStop: ClientContext['onStop'] = (listener) => {
@@ -82,6 +82,8 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
     time: () => link.time(),
     onStop,
     beforeStop: (listener) => stopHooks.add(() => listener()),
+    isStopping: () => stopHooks.isStopping || !lifecycle.isServing,
+    runTask: (task) => stopHooks.runTask(task),
   }
 
   const machines: Record<string, unknown> = {}
@@ -114,8 +116,8 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
     machines[name] = resolved.client === undefined ? client : resolved.client(client as never, context)
   }
 
-  const shutDown = async (waitMs: number): Promise<void> => {
-    await stopHooks.run(waitMs)
+  const shutDown = async (waitMs: number, taskMs: number): Promise<void> => {
+    await stopHooks.run(waitMs, taskMs)
     lifecycle.isServing = false
     for (const notify of stopListeners) notify()
     if (waitMs > 0) await settlesWithin(clock, waitMs, calls.finish())
@@ -126,7 +128,7 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
     assertKnownOptions('options', closeOptions, ['timeoutMs'])
     const { timeoutMs: waitMs = 1000 } = closeOptions
     if (waitMs !== 0) assertPositive('timeoutMs', waitMs)
-    return (closed ??= shutDown(waitMs))
+    return (closed ??= shutDown(waitMs, closeOptions.timeoutMs ?? taskTimeoutFactor * waitMs))
   }
   return {
     machines: machines as MachineClients<M>,

@@ -130,7 +130,7 @@ export class ClientConnection implements ChannelListener {
       this.#channel.send(response)
     }
     if (isBusy()) return void Promise.resolve().then(() => respond('busy', String))
-    promiseTry(() => this.#run(request, value === '' ? null : parseValue(value), controller.signal)).then(
+    promiseTry(() => this.#run(request, parseArgument(value), controller.signal)).then(
       (result) => respond('result', () => limited(stringifyValue(result))),
       (error: unknown) => respond('error', () => limited(encodeError(error))),
     )
@@ -226,6 +226,14 @@ export class ClientConnection implements ChannelListener {
     if (events.length === 0 && this.#member.node.health() === 'stopped')
       throw new RefusedError('stopped', `Node ${this.#member.node.name} has stopped`)
     return { events, position }
+  }
+}
+
+function parseArgument(text: string): unknown {
+  try {
+    return text === '' ? null : parseValue(text)
+  } catch (cause) {
+    throw argumentError(`Cannot decode the request: ${describeCause(cause)}`, '', undefined)
   }
 }
 

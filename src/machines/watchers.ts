@@ -128,6 +128,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   /** Cancels the barrier that the watcher may need in order to find its start. */
   readonly #catchUp = new AbortController()
   #changed: Deferred<void> | null = null
+  #hasStarted = false
   #isEnded = false
   #error: unknown = null
 
@@ -159,7 +160,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   /** The position of the machine's latest event while the watcher waits for a later one, and otherwise `null`. */
   get idlePosition(): string | null {
     const { history } = this.#feed
-    const isWaiting = this.#next === null && this.#started === null && !this.#isEnded
+    const isWaiting = this.#hasStarted && this.#next === null && !this.#isEnded
     return isWaiting ? history.positionOf(history.last) : null
   }
 
@@ -234,6 +235,7 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
   #seek(from: number): void {
     const { history, waiting } = this.#feed
     const wasWaiting = this.#next === null
+    this.#hasStarted = true
     this.#next = null
     for (let sequence = from; sequence <= history.last && this.#next === null; sequence++) {
       const key = history.at(sequence)?.key

@@ -1,0 +1,302 @@
+import { CommandRejectedError, OutcomeUnknownError, RefusedError, UsageError } from 'quorate'
+import { defineMachine, locks, map, PositionError, scheduler } from 'quorate/machines'
+import { describe, expect } from 'vitest'
+import { z } from 'zod'
+import type { ClientNetwork } from '../../src/sim/full-stack/machines/client-network.ts'
+import { start, take } from '../machines/cluster.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { connectTo } from './cluster.ts'
+
+const counter = defineMachine({
+  state: () => ({ total: 0 }),
+  commands: {
+    add({ state }, amount: number) {
+      if (amount < 0) throw new CommandRejectedError('negative', { details: { amount: BigInt(amount) } })
+      return (state.total += amount)
+    },
+    echo: (_, text: string) => text,
+  },
+  queries: {
+    total: ({ state }) => state.total,
+    large: (_, length: number) => 'x'.repeat(length),
+    broken() {
+      throw new TypeError('the query is broken')
+    },
+  },
+  schemas: { add: [z.number()], echo: [z.string().transform((text) => `${text}!`)] },
+})
+const machines = {
+  counter,
+  values: map<number>({ history: { maxEvents: 50 } }),
+  locks: locks(),
+  jobs: scheduler(),
+}
+
+const failure = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error)
+
+/** Breaks the connection in place of the response to the next command, and calls `then`. */
+function loseNextResult(network: ClientNetwork, then = (): void => {}): void {
+  let id: string | undefined
+  network.route = (message, direction) => {
+    if (message.includes('"type":"command"')) id ??= /"id":\d+/.exec(message)?.[0]
+    if (direction === 'request' || !message.includes(`${id},`)) return 1
+    network.route = () => 1
+    then()
+    return null
+  }
+}
+
+describe('the calls of a client', () => {
+  clusterTest('return the results and the errors of a member', async (cluster) => {
+    await start(cluster, machines)
+    const { counter: remote, values } = (await connectTo(cluster, machines)).machines
+    expect([await remote.add(2), await remote.total(), await values.get('a')]).toEqual([2, 2, undefined])
+    const rejection = await failure(remote.add(-1))
+    expect(rejection).toBeInstanceOf(CommandRejectedError)
+    expect(rejection).toMatchObject({ reason: 'negative', details: { amount: -1n } })
+    await expect(remote.broken()).rejects.toMatchObject({
+      code: 'ERR_STATE_MACHINE',
+      message: expect.stringContaining('is broken'),
+    })
+    await expect(remote.large(2 ** 24)).rejects.toThrow(/Cannot send the result/)
+    await expect(remote.echo('x'.repeat(2 ** 21))).rejects.toThrow(/The encoded call has/)
+    await expect(remote.add((() => {}) as never)).rejects.toThrow(/argument 1 is invalid/)
+    await expect(remote.with({ consistency: 'x' as never }).total()).rejects.toMatchObject({
+      code: 'ERR_INVALID_OPTION',
+      option: 'consistency',
+    })
+    const keyed = remote.with({ idempotencyKey: 'once' })
+    expect([await keyed.add(1), await keyed.add(1)]).toEqual([3, 3])
+    await expect(keyed.add(2)).rejects.toMatchObject({ reason: 'idempotency-key-reused', applied: 'no' })
+  })
+
+  clusterTest('are validated by the member, once', async (cluster) => {
+    await start(cluster, machines)
+    const lax = defineMachine({
+      state: () => ({}),
+      commands: { add(_, _amount: unknown) {}, total() {}, added() {} },
+      since: { added: 2 },
+    })
+    const remote = (await connectTo(cluster, { counter: lax, other: lax })).machines
+    await expect(remote.counter.add('1')).rejects.toThrow(/counter.add, because argument 1 is invalid/)
+    await expect(remote.counter.total()).rejects.toBeInstanceOf(UsageError)
+    await expect(remote.other.total()).rejects.toThrow(/No machine is named "other"/)
+    await expect(remote.counter.added()).rejects.toMatchObject({ reason: 'version-not-active' })
+    expect(await (await connectTo(cluster, machines)).machines.counter.echo('a')).toBe('a!')
+  })
+
+  clusterTest('apply a command once if its response is lost', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    loseNextResult(network)
+    expect(await client.machines.counter.add(1)).toBe(1)
+    expect(client.member).not.toBe('2')
+    expect(await on(1).counter.total()).toBe(1)
+  })
+
+  clusterTest('apply each of a burst once, although members crash meanwhile', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client } = await connectTo(cluster, machines, [1, 2, 3])
+    const { add } = client.machines.counter.with({ timeoutMs: 60_000 })
+    const calls = Array.from({ length: 3000 }, () => add(1))
+    await calls[700]
+    cluster.crash(1)
+    expect(new Set(await Promise.all(calls)).size).toBe(3000)
+    expect(await on(2).counter.total()).toBe(3000)
+  })
+
+  clusterTest('are refused only if no attempt can have been applied', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client, network, reach } = await connectTo(cluster, machines)
+    const { add } = client.machines.counter
+    loseNextResult(network, () => (reach.ids = []))
+    expect(await failure(add(1))).toBeInstanceOf(OutcomeUnknownError)
+    const refusal = await failure(add(1))
+    expect(refusal).toBeInstanceOf(RefusedError)
+    expect(refusal).toMatchObject({
+      reason: 'timeout',
+      message: expect.stringContaining('refuses connections'),
+    })
+    reach.ids = [3]
+    expect([await add(1), await on(1).counter.total()]).toEqual([2, 2])
+  })
+
+  clusterTest('have an unknown outcome if another member refuses the retry', async (cluster) => {
+    await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    loseNextResult(network, () => {
+      for (const id of [1, 3])
+        cluster.node(id).propose = () => Promise.reject(new RefusedError('version-not-active', 'Too early'))
+    })
+    expect(await failure(client.machines.counter.add(1))).toBeInstanceOf(OutcomeUnknownError)
+  })
+
+  clusterTest('continue in a new session if the cluster has evicted theirs', async (cluster) => {
+    await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    let session = 0
+    network.route = (message) => {
+      session = Number(/"session":(\d+)/.exec(message)?.[1] ?? session)
+      return 1
+    }
+    const { add } = client.machines.counter
+    await add(1)
+    await cluster.node(1).closeSession(session)
+    await expect(add(1)).rejects.toMatchObject({ reason: 'session-expired' })
+    expect(await add(1)).toBe(2)
+    await cluster.node(1).closeSession(session)
+    await cluster.sleep(61_000)
+    expect(await add(1)).toBe(3)
+  })
+
+  clusterTest(
+    'are refused beyond the limit of the queue, except those with high priority',
+    async (cluster) => {
+      await start(cluster, machines)
+      const { client, network } = await connectTo(cluster, machines)
+      const { counter: remote } = client.machines
+      network.route = () => 100
+      const controller = new AbortController()
+      const { echo } = remote.with({ signal: controller.signal })
+      const flood = Array.from({ length: 140 }, () => failure(echo('x'.repeat(500_000))))
+      expect(await flood.at(-1)).toMatchObject({ reason: 'overloaded' })
+      expect(await remote.with({ priority: 'high', timeoutMs: 1000 }).add(1)).toBe(1)
+      controller.abort()
+      expect(await flood[100]).toMatchObject({ reason: 'aborted' })
+      expect(await remote.add(1)).toBe(2)
+      expect([client.member, cluster.host(2).warnings]).toEqual(['2', []])
+    },
+  )
+})
+
+describe('a client', () => {
+  clusterTest('leaves a member that is cut off, and reads its own writes on the next', async (cluster) => {
+    await start(cluster, machines)
+    const { client, reach } = await connectTo(cluster, machines, [2, 1])
+    cluster.partition([2], [1, 3])
+    expect(await client.machines.counter.add(1)).toBe(1)
+    expect(client.member).toBe('1')
+
+    cluster.network.heal()
+    await cluster.node(2).barrier()
+    cluster.filter = ({ type, to }) => type !== 'MsgApp' || to !== 3
+    await client.machines.counter.add(1)
+    reach.ids = [3]
+    await cluster.stop(1)
+    await cluster.until(() => client.member === null)
+    const total = client.machines.counter.with({ consistency: 'local' }).total()
+    await cluster.sleep(3000)
+    cluster.filter = () => true
+    expect(await total).toBe(2)
+  })
+
+  clusterTest('does not continue in another cluster at the same address', async (cluster) => {
+    await start(cluster, machines)
+    const { client, warnings } = await connectTo(cluster, machines, [2])
+    const status = cluster.node(1).status()
+    await cluster.restart(2)
+    cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
+    await cluster.until(() => client.member === null)
+    await expect(client.machines.counter.total()).rejects.toThrow(/belongs to the cluster other/)
+    expect(warnings.join()).toContain('no member serves this client')
+  })
+
+  clusterTest('cannot connect without a quorum', async (cluster) => {
+    await start(cluster, machines)
+    for (const id of [1, 3]) cluster.crash(id)
+    await expect(connectTo(cluster, machines)).rejects.toThrow(/Cannot connect within 10000 ms: .* no-quorum/)
+  })
+
+  clusterTest('keeps a lock through the crash of its member', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client } = await connectTo(cluster, machines, [1, 2, 3])
+    const lock = await client.machines.locks.acquire('a')
+    cluster.crash(1)
+    await cluster.sleep(30_000)
+    expect(await on(2).locks.acquire('a', { ifAvailable: true })).toBeNull()
+    expect(lock.signal.aborted).toBe(false)
+    await lock.release()
+    expect(await on(2).locks.acquire('a', { ifAvailable: true })).not.toBeNull()
+  })
+
+  clusterTest("runs jobs by the cluster's time, whatever its own clock shows", async (cluster) => {
+    await start(cluster, machines)
+    const { client, clock } = await connectTo(cluster, machines)
+    clock.wallOffsetMs = 86_400_000
+    const delays: number[] = []
+    client.machines.jobs.schedule('tick', { everyMs: 1000 }, ({ slot }) => {
+      delays.push(cluster.node(1).time().timestamp - slot)
+    })
+    await cluster.sleep(5500)
+    expect(delays.filter((delay) => delay >= 0 && delay < 200)).toHaveLength(5)
+  })
+
+  clusterTest(
+    'finishes its commands, gives up its locks and ends its watchers when it closes',
+    async (cluster) => {
+      const on = await start(cluster, machines)
+      const { client } = await connectTo(cluster, machines)
+      const { counter: remote, values, locks: remoteLocks } = client.machines
+      const lock = await remoteLocks.acquire('a')
+      lock.signal.addEventListener('abort', () => void failure(lock.release()))
+      const [next, added] = [values.watch().next(), remote.add(1)]
+      await client.close()
+      expect([await next, await added, client.member]).toEqual([{ done: true, value: undefined }, 1, null])
+      expect(await on(1).locks.acquire('a', { ifAvailable: true })).not.toBeNull()
+      await expect(remote.add(1)).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'stopped' })
+      expect(await values.watch().next()).toMatchObject({ done: true })
+    },
+  )
+})
+
+describe('a watcher of a client', () => {
+  clusterTest('starts from the present, before the commands that follow the call', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { values } = (await connectTo(cluster, machines)).machines
+    await values.set('old', 0)
+    await on(1).values.set('old', 1)
+    const barrier = cluster.node(2).barrier.bind(cluster.node(2))
+    cluster.node(2).barrier = (options) => cluster.sleep(100).then(() => barrier(options))
+    const changes = values.watch()
+    await values.set('new', 2)
+    await values.set('later', 3)
+    expect((await changes.next()).value).toMatchObject({ event: { key: 'new' } })
+  })
+
+  clusterTest('misses and repeats no event when its member crashes', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { values } = (await connectTo(cluster, machines)).machines
+    const events = take(values.watch({ prefix: 'a' }), 20)
+    await values.set('b', 0)
+    for (let i = 0; i < 20; i++) {
+      await on(1).values.update([`a${i}`, 'b'].map((key) => ({ key, value: i })))
+      if (i === 7) cluster.crash(2)
+    }
+    expect((await events).map(({ event }) => event.value)).toEqual([...Array(20).keys()])
+  })
+
+  clusterTest('does not expire because of the events of other keys', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { values } = (await connectTo(cluster, machines)).machines
+    await values.set('b', 0)
+    const [changes, slow] = [values.watch({ key: 'a' }), values.watch()]
+    for (let i = 0; i < 200; i++) await values.set('b', i)
+    await cluster.sleep(1500)
+    cluster.crash(2)
+    await on(1).values.set('a', 1)
+    expect((await changes.next()).value).toMatchObject({ event: { key: 'a' } })
+    await expect(take(slow, 200)).rejects.toBeInstanceOf(PositionError)
+  })
+
+  clusterTest('rejects invalid options, and ends with its signal', async (cluster) => {
+    await start(cluster, machines)
+    const { values } = (await connectTo(cluster, machines)).machines
+    expect(() => values.watch({ key: 1 as never })).toThrow(/`key` to be a string/)
+    await expect(values.watch({ after: 'x' }).next()).rejects.toMatchObject({ reason: 'unknown' })
+    const controller = new AbortController()
+    const next = values.watch({ signal: controller.signal }).next()
+    await cluster.sleep(100)
+    controller.abort()
+    expect(await next).toMatchObject({ done: true })
+  })
+})

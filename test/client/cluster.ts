@@ -1,0 +1,31 @@
+/** Clients of a cluster on virtual time. */
+
+import { seededRandom } from 'quorate'
+import type { MachineNode, Machines } from 'quorate/machines'
+import { startClient } from '../../src/client/client.ts'
+import { defaultLimits } from '../../src/node/api/internals.ts'
+import { ClientNetwork, type Server } from '../../src/sim/full-stack/machines/client-network.ts'
+import type { TestCluster } from '../support/driver-cluster.ts'
+
+export function serverOf(cluster: TestCluster, id: number, version = 1): Server {
+  const node = cluster.node(id) as MachineNode<Machines>
+  const { clock, logs } = cluster.host(id)
+  const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>
+    logs.push({ level, message, fields }) > 0
+  const config = { clock, log, version, maxCommandBytes: 2 ** 20, limits: defaultLimits }
+  return { clock, member: { machines: node, node, config } }
+}
+
+/** Connects a client to the first of `ids`. It can reach the others afterwards. */
+export async function connectTo<M extends Machines>(cluster: TestCluster, machines: M, ids = [2, 1, 3]) {
+  const clock = cluster.time.createClock()
+  const reach = { ids: ids.slice(0, 1) }
+  const servers = () => new Map(reach.ids.map((id) => [String(id), serverOf(cluster, id)]))
+  const network = new ClientNetwork(cluster.time, clock, servers)
+  const warnings: string[] = []
+  const log = (level: string, message: string): boolean => level === 'info' || warnings.push(message) > 0
+  const options = { machines, transport: network, clock, random: seededRandom(1), log, timeoutMs: 10_000 }
+  const client = await startClient(options)
+  reach.ids = ids
+  return { client, machines: client.machines, network, clock, reach, warnings }
+}

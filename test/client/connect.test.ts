@@ -1,0 +1,272 @@
+/** Clients on real sockets, and in real processes. */
+
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { join } from 'node:path'
+import { locks, type MachineNode, map } from 'quorate/machines'
+import { connect, type ConnectOptions, type TlsFiles } from 'quorate/node'
+import { TcpTransport } from 'quorate/tcp'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { encodeMessage } from '../../src/client/protocol.ts'
+import { parseAddress } from '../../src/transport/tcp/address.ts'
+import { TransportContext } from '../../src/transport/tcp/context.ts'
+import { dial, type DialResult } from '../../src/transport/tcp/dial.ts'
+import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
+import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
+import { freeAddress, Member, type Options, secret } from '../server/nodes.ts'
+import { bundleProgram } from '../support/bundle.ts'
+import { TestCa } from '../support/certificates.ts'
+import { TestProcess } from '../support/child.ts'
+import { quorate } from '../support/command.ts'
+import { Recorder, until } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const machines = { values: map<string>(), locks: locks() }
+const program = bundleProgram(new URL('program.ts', import.meta.url))
+
+async function startMember(options: Partial<Options> = {}) {
+  const member = await Member.create('a', { ...options, stateMachine: undefined, machines } as never)
+  const node = (await member.open()) as unknown as MachineNode<typeof machines>
+  await node.barrier()
+  return { member, node }
+}
+
+async function connectTo({ address }: Member, options: Partial<ConnectOptions<typeof machines>> = {}) {
+  const client = await connect({
+    endpoints: [address],
+    machines,
+    logger: false,
+    timeoutMs: 30_000,
+    ...options,
+  })
+  onTestFinished(() => client.close({ timeoutMs: 0 }))
+  return client
+}
+
+test('a script holds a lock, writes and watches through a kill of the leader, and exits after close()', async () => {
+  const members = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
+  const run = (...args: string[]): TestProcess => {
+    const child = new TestProcess([program, ...args])
+    onTestFinished(async () => void (await child.kill()))
+    return child
+  }
+  const processes = Object.keys(members).map((name) =>
+    run('member', name, temporaryDirectory(), JSON.stringify(members)),
+  )
+  await until(() => processes.every(({ output }) => output.includes('ready')), 'the members')
+  const script = run('script', members.a)
+  await until(() => script.output.includes('writing through a'), 'the script')
+  await processes[0]?.kill()
+
+  expect([await script.exited, script.output]).toEqual([0, expect.any(String)])
+  const counts = Array.from({ length: 40 }, (_, i) => i + 1)
+  expect(JSON.parse(script.output.trim().split('\n').at(-1) as string)).toEqual({
+    results: counts,
+    events: counts,
+    member: expect.stringMatching(/^[bc]$/),
+  })
+})
+
+describe('connect', () => {
+  test.each([
+    [{ endpoints: [] }, 'ERR_INVALID_OPTION'],
+    [{ endpoints: '127.0.0.1:1' }, 'ERR_INVALID_OPTION'],
+    [{ endpoints: ['no port'] }, 'ERR_INVALID_OPTION'],
+    [{ machines: {} }, 'ERR_INVALID_OPTION'],
+    [{ timeoutMs: 0 }, 'ERR_INVALID_OPTION'],
+    [{ secrett: secret }, 'ERR_INVALID_OPTION'],
+    [{ endpoints: ['192.0.2.1:7100'] }, 'ERR_TRANSPORT_INSECURE'],
+    [{ timeoutMs: 100 }, 'ERR_REFUSED'],
+  ])('rejects %j with %s', async (options, code) => {
+    const connected = connect({ endpoints: [await freeAddress()], machines, ...(options as object) })
+    await expect(connected).rejects.toMatchObject({ code })
+  })
+
+  test('rejects a wrong secret or cluster without waiting for its timeout', async () => {
+    const { member } = await startMember({ secret })
+    for (const options of [{}, { secret: `${secret}!` }, { secret, cluster: 'other' }])
+      await expect(connectTo(member, options)).rejects.toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
+    expect((await connectTo(member, { secret })).member).toBe('a')
+  })
+
+  test('rejects a host, and a node without machines', async () => {
+    const [a, b] = [await Member.create('a'), await Member.create('b')]
+    await Promise.all([a.open(), b.openHost()])
+    for (const member of [a, b]) await expect(connectTo(member)).rejects.toThrow(/does not serve clients/)
+  })
+
+  test('receives more large results at once than the member buffers', async () => {
+    const { member, node } = await startMember()
+    const value = 'x'.repeat(400_000)
+    await node.machines.values.set('large', value)
+    const { values } = (await connectTo(member)).machines
+    const results = await Promise.all(Array.from({ length: 100 }, () => values.get('large')))
+    expect(results.every((result) => result === value)).toBe(true)
+    expect(member.logs.warn).toEqual([])
+  })
+})
+
+describe("a client's certificate", async () => {
+  const authority = await TestCa.create()
+  async function issue(uri: string) {
+    const [directory, pem] = [temporaryDirectory(), await authority.issue(`URI:${uri}`)]
+    const files: TlsFiles = {
+      ca: join(directory, 'ca'),
+      cert: join(directory, 'cert'),
+      key: join(directory, 'key'),
+    }
+    for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(files[name], String(pem[name]))
+    return { files, pem }
+  }
+
+  test('can use the machines, but can neither join, vote nor administer', async () => {
+    const { member, node } = await startMember({ tls: (await issue('quorate://quorate/a')).files })
+    const { files, pem } = await issue('quorate-client://quorate/b')
+    await (await connectTo(member, { tls: files })).machines.values.set('a', '1')
+
+    const credentials = ['--ca', files.ca, '--cert', files.cert, '--key', files.key]
+    const { error } = await quorate('status', '--endpoints', member.address, ...credentials)
+    expect(error).toContain('Expected a certificate for quorate-admin://')
+    const peer = new TcpTransport({ cluster: 'quorate', name: 'b', listen: { port: 0 }, tls: pem })
+    onTestFinished(() => peer.stop())
+    await peer.start(7, new Recorder())
+    await expect(peer.discover(member.address)).rejects.toThrow(
+      'Expected a certificate for quorate://quorate/b',
+    )
+    peer.setPeer(node.id, member.address, 'a')
+    await expect(peer.request(node.id, new Uint8Array(1))).rejects.toThrow(/Expected a certificate/)
+
+    const operator = await issue('quorate-admin://quorate/operator')
+    await expect(connectTo(member, { tls: operator.files })).rejects.toThrow(/for quorate-client:/)
+  })
+
+  test('loses its connection when it is revoked', async () => {
+    const { member, node } = await startMember({ tls: (await issue('quorate://quorate/a')).files })
+    const { files } = await issue('quorate-client://quorate/script')
+    const client = await connectTo(member, { tls: files })
+    await node.revoke('script')
+    await expect(client.machines.values.with({ timeoutMs: 500 }).set('a', '1')).rejects.toThrow(/timed out/)
+    expect(await node.machines.values.get('a')).toBeUndefined()
+    await expect(connectTo(member, { tls: files })).rejects.toThrow(/script has been revoked/)
+  })
+})
+
+describe('a member', () => {
+  const frame = (message: string): Buffer => {
+    const payload = Buffer.from(message)
+    return Buffer.concat([encodeHeader(FrameType.data, [payload]), payload])
+  }
+  const request = (id: number, type: string, value = '', rest = {}): Buffer =>
+    frame(encodeMessage({ id, type, ...rest }, value))
+
+  /** Returns an open connection, and the responses that it reads. It sends pings, so that the member cannot time it out. */
+  async function rawClient(
+    { address }: Member,
+    sendsOpen = true,
+  ): Promise<{ socket: Socket; responses: string[] }> {
+    const context = new TransportContext(resolveTcpOptions({ cluster: 'quorate', listen: { port: 0 } }))
+    const { socket } = (await new Promise<unknown>((resolve) => {
+      dial(context, parseAddress(address), 'client', resolve)
+    })) as DialResult
+    const ping = Buffer.concat([encodeHeader(FrameType.ping, [Buffer.alloc(4)]), Buffer.alloc(4)])
+    const timer = setInterval(() => socket.write(ping), 100)
+    socket.once('close', () => clearInterval(timer))
+    onTestFinished(() => void socket.destroy())
+    const responses: string[] = []
+    const reader = new FrameReader({ [FrameType.data]: 2 ** 24, [FrameType.pong]: 4 }, (type, payload) => {
+      if (type === FrameType.data) responses.push(payload.toString('utf8', 0, 400))
+    })
+    socket.on('data', (chunk: Buffer) => reader.push(chunk)).resume()
+    if (sendsOpen) socket.write(request(0, 'open'))
+    await until(() => !sendsOpen || responses.splice(0).length > 0, 'the response to `open`')
+    return { socket, responses }
+  }
+
+  const closed = (socket: Socket): Promise<unknown> => once(socket, 'close').catch(() => {})
+
+  test('disconnects a client that sends garbage or exceeds a limit, and keeps serving others', async () => {
+    const { member } = await startMember()
+    const client = await connectTo(member)
+    const poll = (id: number, prefix = ''): Buffer =>
+      request(id, 'poll', JSON.stringify(['values', { prefix }]))
+    for (const garbage of [
+      Buffer.alloc(100, 0xff),
+      frame('no header'),
+      frame('null\n'),
+      frame('{"id":1,"type":"constructor"}\n'),
+      frame('{"id":{},"type":"status"}\n'),
+      request(1, 'query', 'x'.repeat(2 ** 21)),
+      Buffer.concat([poll(1), poll(1)]),
+      Buffer.concat(Array.from({ length: 20_000 }, (_, id) => poll(id))),
+      Buffer.concat(Array.from({ length: 20 }, (_, id) => poll(id, 'x'.repeat(500_000)))),
+    ]) {
+      const { socket } = await rawClient(member)
+      socket.write(garbage)
+      await closed(socket)
+    }
+    const early = await rawClient(member, false)
+    early.socket.write(request(1, 'command', '["values","set","a","1"]'))
+    await closed(early.socket)
+    expect(await client.machines.values.get('a')).toBeUndefined()
+    expect(member.logs.error).toEqual([])
+  })
+
+  test('answers an invalid call with a coded error, and proposes nothing', async () => {
+    const { member, node } = await startMember()
+    const { socket, responses } = await rawClient(member)
+    const revision = await node.barrier()
+    const set = '["values","set","a","1"]'
+    const calls: [type: string, value: string, options?: object][] = [
+      ['command', '[]'],
+      ['command', '{'],
+      ['command', '["values","get","a"]'],
+      ['command', '["values","set",1,"1"]'],
+      ['command', '["__proto__","constructor"]'],
+      ['command', JSON.stringify(['values', 'delete', ...Array<string>(200_000).fill('')])],
+      ['command', `["values","set","a",${'['.repeat(100_000)}${']'.repeat(100_000)}]`],
+      ['command', set, { requestId: { session: 'x' } }],
+      ['command', set, { timeoutMs: null }],
+      ['command', set, { idempotencyKey: 7 }],
+      ['query', set],
+      ['poll', '["values",{"key":1}]'],
+      ['position', '[null]'],
+      ['closeSession', '"x"'],
+    ]
+    for (const [id, [type, value, options]] of calls.entries()) {
+      socket.write(request(id, type, value, options))
+      await until(() => responses.length > id, `the response to ${value.slice(0, 40)}`)
+      expect(responses[id]).toMatch(/"outcome":"error".*"ERR_INVALID_(ARGUMENT|OPTION)"/s)
+    }
+    expect(await node.barrier()).toBe(revision)
+  })
+
+  test('buffers few results for a client that does not read', async () => {
+    const { member, node } = await startMember()
+    await node.machines.values.set('large', 'x'.repeat(400_000))
+    const client = await connectTo(member)
+    const { socket, responses } = await rawClient(member)
+    socket.pause()
+    for (let round = 0; round < 10; round++) {
+      const ids = Array.from({ length: 20 }, (_, i) => 20 * round + i)
+      socket.write(Buffer.concat(ids.map((id) => request(id, 'query', '["values","get","large"]'))))
+      await client.machines.values.set('round', String(round))
+    }
+    socket.resume()
+    await until(() => responses.length === 200, 'all responses')
+    // The buffers of the operating system hold a few more.
+    expect(responses.filter((response) => response.includes('"result"')).length).toBeLessThan(60)
+    expect(node.health()).toBe('ready')
+  })
+
+  test('limits the incomplete requests of all clients together', async () => {
+    const { member } = await startMember({ tcp: { frameTimeoutMs: 600_000 } })
+    const client = await connectTo(member)
+    const part = frame('x'.repeat(2 ** 24)).subarray(0, 15 * 2 ** 20)
+    const clients = await Promise.all(Array.from({ length: 20 }, () => rawClient(member)))
+    for (const { socket } of clients) socket.write(part)
+    await until(() => clients.filter(({ socket }) => socket.destroyed).length >= 3, 'closed connections')
+    expect(member.logs.warn.join()).toContain('bytes of buffered messages')
+    await client.machines.values.set('a', '1')
+  })
+})
