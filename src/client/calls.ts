@@ -241,15 +241,17 @@ export class Calls {
     if (session === 'opening') return null
     if (session !== null && this.#clock.now() - session.usedAt < maxSessionIdleMs) return session
     this.#session = 'opening'
-    // The calls below re-enter `#advance`, which is iterating over a queue.
-    void Promise.resolve().then(async () => {
-      if (session?.pending.size === 0) this.call({ type: 'closeSession' }, session.id, {}).catch(() => {})
-      const id = await this.call({ type: 'openSession' }, null, { timeoutMs: Infinity }).catch(() => null)
-      const usedAt = this.#clock.now()
-      this.#session = id === null ? null : { id: id as number, pending: new Set(), nextSequence: 1, usedAt }
-      this.#advance()
-    })
+    // Its calls would otherwise re-enter `#advance`, which is iterating over a queue.
+    void Promise.resolve().then(() => this.#replaceSession(session))
     return null
+  }
+
+  async #replaceSession(old: Session | null): Promise<void> {
+    if (old?.pending.size === 0) this.call({ type: 'closeSession' }, old.id, {}).catch(() => {})
+    const id = await this.call({ type: 'openSession' }, null, { timeoutMs: Infinity }).catch(() => null)
+    const usedAt = this.#clock.now()
+    this.#session = id === null ? null : { id: id as number, pending: new Set(), nextSequence: 1, usedAt }
+    this.#advance()
   }
 
   #send(call: Call): void {

@@ -37,6 +37,7 @@ export interface Client<M extends Machines> extends AsyncDisposable {
 }
 
 export interface ClientOptions<M extends Machines> extends LinkOptions {
+  readonly name: string
   readonly machines: M
   readonly timeoutMs: number
 }
@@ -76,6 +77,7 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
     return () => void stopListeners.delete(notify)
   }
   const context: ClientContext = {
+    name: options.name,
     clock,
     random,
     log,
@@ -111,7 +113,7 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
       name,
       signatures,
       caller,
-      (watch) => new RemoteWatcher({ request, onStop }, watch),
+      (watch) => new RemoteWatcher({ clock, request, onStop, staleness: () => link.staleness() }, watch),
     )
     machines[name] = resolved.client === undefined ? client : resolved.client(client as never, context)
   }

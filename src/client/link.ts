@@ -35,6 +35,8 @@ export interface LinkOptions {
 const statusIntervalMs = 500
 /** If all clients left their members at each election, their handshakes could keep the members from completing it. */
 const electionGraceMs = 2000
+/** With the default timeouts, a member reports `no-quorum` after the same time. */
+const staleAfterMs = 5000
 const minBackoffMs = 50
 const maxBackoffMs = 1000
 
@@ -73,6 +75,13 @@ export class Link {
     const passedMs = Math.floor(this.#options.clock.now() - this.#statusAt)
     this.#elapsed = Math.max(this.#elapsed, elapsed + passedMs)
     return { timestamp: timestamp + passedMs, elapsed: this.#elapsed }
+  }
+
+  /** Returns the error for `failIfStale`, or `null` if a member has recently served this client. */
+  staleness(): Error | null {
+    if (this.#isOpen || this.#options.clock.now() - this.#statusAt < staleAfterMs) return null
+    const problem = `Cannot continue to watch, because no member serves this client: ${withoutFix(this.problem)}`
+    return new RefusedError('stale', problem, null, this.problem)
   }
 
   /** Returns the id of the request. */

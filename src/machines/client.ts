@@ -51,9 +51,9 @@ export interface CommonMethods<Methods, Event> {
 export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> &
   CommonMethods<MachineMethods<Handlers>, Event>
 
-/** The member on which the `client` function of a machine runs. Use its clock and randomness, which `simulate` controls. */
+/** The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock and randomness, which `simulate` controls. */
 export interface ClientContext {
-  /** The `name` of the node, or else its id. */
+  /** The `name` of the node or the client, or else the id of the node. */
   readonly name: string
   /** The `clock` option of the node. */
   readonly clock: Clock

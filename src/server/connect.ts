@@ -1,5 +1,6 @@
 /** Connects a client to the members of a cluster over TCP. */
 
+import { hostname } from 'node:os'
 import { type Client, startClient } from '../client/client.ts'
 import type { ClientTransport } from '../client/link.ts'
 import { OptionsError, redacted, unknownOptionError } from '../core/errors.ts'
@@ -10,7 +11,7 @@ import { systemClock, systemRandom } from '../node/util/clock.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { dialMember } from '../transport/tcp/client-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
-import { checkSecure, resolveTcpOptions } from '../transport/tcp/options.ts'
+import { checkName, checkSecure, resolveTcpOptions } from '../transport/tcp/options.ts'
 import { type TlsFiles, TlsLoader } from './tls-files.ts'
 
 /** Options of {@link connect}. */
@@ -40,6 +41,11 @@ export interface ConnectOptions<M extends Machines> {
    */
   readonly cluster?: string | undefined
   /**
+   * Identifies this process in logs, and as the holder of its locks and jobs. It has the form of a member's name.
+   * @defaultValue the host name and the process id, such as `web-1-4711`
+   */
+  readonly name?: string | undefined
+  /**
    * The timeout of `connect`, and the default for commands and queries, in milliseconds. It includes failovers.
    * @defaultValue 10,000
    */
@@ -48,7 +54,17 @@ export interface ConnectOptions<M extends Machines> {
   readonly logger?: Logger | false | undefined
 }
 
-const optionNames = ['endpoints', 'machines', 'secret', 'tls', 'insecure', 'cluster', 'timeoutMs', 'logger']
+const optionNames = [
+  'endpoints',
+  'machines',
+  'secret',
+  'tls',
+  'insecure',
+  'cluster',
+  'name',
+  'timeoutMs',
+  'logger',
+]
 
 /**
  * Gives a process the machines of a cluster of nodes, without making it a member. The client needs no disk and no port. If its
@@ -84,9 +100,15 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
   const { endpoints, machines, secret, tls, insecure, cluster = 'quorate', timeoutMs = 10_000 } = options
   const isEndpoint = (text: unknown): boolean =>
     typeof text === 'string' && isAddress(parseAddress(text), false)
-  if (!Array.isArray(endpoints as unknown) || endpoints.length === 0 || !endpoints.every(isEndpoint))
+  if (!Array.isArray(options.endpoints) || endpoints.length === 0 || !endpoints.every(isEndpoint))
     throw new OptionsError('endpoints', 'an array of one or more addresses like "10.0.0.1:7100"', endpoints)
-  const log = createLog('client', systemClock, options.logger)
+  const {
+    name = `${hostname()
+      .replaceAll(/[^\w.-]/g, '-')
+      .slice(0, 100)}-${process.pid}`,
+  } = options
+  checkName(name)
+  const log = createLog(name, systemClock, options.logger)
   const loader = tls === undefined ? null : new TlsLoader(tls, cluster, null)
   const context = new TransportContext(
     resolveTcpOptions({ cluster, listen: { port: 0 }, secret, insecure, tls: await loader?.load() }),
@@ -104,5 +126,5 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
     },
     dial: (address, listener) => dialMember(context, parseAddress(address), listener),
   }
-  return startClient({ machines, transport, clock: systemClock, random: systemRandom, log, timeoutMs })
+  return startClient({ name, machines, transport, clock: systemClock, random: systemRandom, log, timeoutMs })
 }

@@ -56,7 +56,7 @@ describe('the calls of a client', () => {
     expect(rejection).toMatchObject({ reason: 'negative', details: { amount: -1n } })
     await expect(remote.broken()).rejects.toMatchObject({
       code: 'ERR_STATE_MACHINE',
-      message: expect.stringContaining('is broken'),
+      message: expect.stringContaining('is broken') as unknown,
     })
     await expect(remote.large(2 ** 24)).rejects.toThrow(/Cannot send the result/)
     await expect(remote.echo('x'.repeat(2 ** 21))).rejects.toThrow(/The encoded call has/)
@@ -74,7 +74,7 @@ describe('the calls of a client', () => {
     await start(cluster, machines)
     const lax = defineMachine({
       state: () => ({}),
-      commands: { add(_, _amount: unknown) {}, total() {}, added() {} },
+      commands: { add: (_, amount: unknown) => amount, total() {}, added() {} },
       since: { added: 2 },
     })
     const remote = (await connectTo(cluster, { counter: lax, other: lax })).machines
@@ -115,7 +115,7 @@ describe('the calls of a client', () => {
     expect(refusal).toBeInstanceOf(RefusedError)
     expect(refusal).toMatchObject({
       reason: 'timeout',
-      message: expect.stringContaining('refuses connections'),
+      message: expect.stringContaining('refuses connections') as unknown,
     })
     reach.ids = [3]
     expect([await add(1), await on(1).counter.total()]).toEqual([2, 2])
@@ -286,6 +286,22 @@ describe('a watcher of a client', () => {
     await on(1).values.set('a', 1)
     expect((await changes.next()).value).toMatchObject({ event: { key: 'a' } })
     await expect(take(slow, 200)).rejects.toBeInstanceOf(PositionError)
+  })
+
+  clusterTest('with failIfStale outlasts a failover, but not the loss of the quorum', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { values } = (await connectTo(cluster, machines, [1, 2, 3])).machines
+    const [strict, patient] = [values.watch({ failIfStale: true }), values.follow()]
+    await patient.next()
+    const first = strict.next()
+    cluster.crash(1)
+    await on(2).values.set('a', 1)
+    expect((await first).value).toMatchObject({ event: { key: 'a' } })
+    cluster.crash(2)
+    await expect(strict.next()).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'stale' })
+    await cluster.start(1)
+    await values.set('b', 2)
+    expect((await take(patient, 2)).map(({ change }) => change?.key)).toEqual(['a', 'b'])
   })
 
   clusterTest('rejects invalid options, and ends with its signal', async (cluster) => {

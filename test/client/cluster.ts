@@ -24,7 +24,15 @@ export async function connectTo<M extends Machines>(cluster: TestCluster, machin
   const network = new ClientNetwork(cluster.time, clock, servers)
   const warnings: string[] = []
   const log = (level: string, message: string): boolean => level === 'info' || warnings.push(message) > 0
-  const options = { machines, transport: network, clock, random: seededRandom(1), log, timeoutMs: 10_000 }
+  const options = {
+    name: 'script',
+    machines,
+    transport: network,
+    clock,
+    random: seededRandom(1),
+    log,
+    timeoutMs: 10_000,
+  }
   const client = await startClient(options)
   reach.ids = ids
   return { client, machines: client.machines, network, clock, reach, warnings }

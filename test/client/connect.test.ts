@@ -64,7 +64,7 @@ test('a script holds a lock, writes and watches through a kill of the leader, an
   expect(JSON.parse(script.output.trim().split('\n').at(-1) as string)).toEqual({
     results: counts,
     events: counts,
-    member: expect.stringMatching(/^[bc]$/),
+    member: expect.stringMatching(/^[bc]$/) as unknown,
   })
 })
 

@@ -22,6 +22,7 @@ const common = {
   secret: 'correct horse battery staple',
   timeoutMs: 60_000,
 }
+const print = (line: string): boolean => process.stdout.write(`${line}\n`)
 const [role, name = '', directory = '', members = ''] = process.argv.slice(2)
 
 if (role === 'member') {
@@ -29,7 +30,7 @@ if (role === 'member') {
   await node.barrier()
   // The test makes the first member the leader, because that is the script's only endpoint.
   if (name === 'a') await node.transferLeadership('a')
-  console.log('ready')
+  print('ready')
 } else {
   const client = await connect({ ...common, endpoints: [name] })
   const [results, events]: [number[], number[]] = [[], []]
@@ -39,11 +40,11 @@ if (role === 'member') {
   const watched = watch()
   await client.machines.locks.request('count', { ttlMs: 30_000 }, async () => {
     while (results.push(await client.machines.counter.increment()) < 40) {
-      if (results.length === 10) console.log(`writing through ${client.member}`)
+      if (results.length === 10) print(`writing through ${client.member}`)
       await sleep(20)
     }
   })
   await watched
-  console.log(JSON.stringify({ results, events, member: client.member }))
+  print(JSON.stringify({ results, events, member: client.member }))
   await client.close()
 }

@@ -102,7 +102,15 @@ async function runClient<M extends WithMarks>(
     world.log(() => `client: ${message}`)
     return true
   }
-  const options = { machines, transport: network, clock, random: toRandom(rng), log, timeoutMs: 5000 }
+  const options = {
+    name: 'client',
+    machines,
+    transport: network,
+    clock,
+    random: toRandom(rng),
+    log,
+    timeoutMs: 5000,
+  }
   let client: Client<M>
   try {
     client = await startClient(options)
