@@ -3,6 +3,7 @@
 import { Argument, Command, CommanderError, Option } from 'commander'
 import { RaftError } from 'quorate'
 import { integerArg, seedArg } from '../arguments.ts'
+import { ExpectationError } from './expect.ts'
 import { formatTable } from './format.ts'
 import { jsonOutput } from './output/json.ts'
 import { type Colorize, textOutput, type Write } from './output/text.ts'
@@ -50,7 +51,9 @@ export async function runCli(
     .option('--seed <integer>', 'random seed; the same seed reproduces a run', seedArg, defaultSeed)
     .option('--verbose', 'log every state change, message, vote and commit')
     .addOption(new Option('--json', 'print every event as a line of JSON').conflicts('verbose'))
-    .addOption(realTimeOption('--real-time', 'run the basic scenario with one task per node, on real timers'))
+    .addOption(
+      realTimeOption('--real-time', `run one task per node, on real timers (${realTimeNames(scenarios)})`),
+    )
     .addOption(
       realTimeOption('--data <directory>', 'the same, with logs in files that the next run continues'),
     )
@@ -65,8 +68,8 @@ export async function runCli(
     return await run(program.parse(args, { from: 'user' }), scenarios, terminal)
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2
-    if (!(error instanceof RaftError)) throw error
-    terminal.error(`error: ${error.message}`)
+    if (!(error instanceof RaftError || error instanceof ExpectationError)) throw error
+    terminal.error(`${error instanceof RaftError ? 'error' : 'check failed'}: ${error.message}`)
     return 1
   }
 }
@@ -85,8 +88,10 @@ async function run(
     )
   if (list) out(formatScenarios(scenarios))
   else if (realTime || data !== undefined) {
-    if (scenario !== scenarios[0]) program.error('error: --real-time and --data run only the basic scenario')
-    await runInRealTime(nodes, data, out)
+    const script =
+      scenario.runInRealTime ??
+      program.error(`error: --real-time and --data run only these scenarios: ${realTimeNames(scenarios)}`)
+    await runInRealTime(script, nodes, data, out)
   } else {
     const output = json ? jsonOutput(out, error) : (verbose ? verboseOutput : textOutput)(out, colorize)
     if (!runScenario(scenario, nodes, seed, output).passed) return 1
@@ -96,6 +101,12 @@ async function run(
 
 function realTimeOption(flags: string, description: string): Option {
   return new Option(flags, description).conflicts(['seed', 'verbose', 'json'])
+}
+
+function realTimeNames(scenarios: Scenarios): string {
+  return scenarios
+    .flatMap((scenario) => (scenario.runInRealTime === undefined ? [] : scenario.name))
+    .join(', ')
 }
 
 function formatScenarios(scenarios: Scenarios): string {

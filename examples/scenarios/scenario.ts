@@ -7,6 +7,7 @@ import type { Events } from './events.ts'
 import type { DemoNode } from './node.ts'
 import { ScenarioContext } from './context.ts'
 import { ExpectationError } from './expect.ts'
+import type { RealTimeContext } from './real-time.ts'
 
 /** A narrated script that checks its own outcome. */
 export interface Scenario {
@@ -17,6 +18,8 @@ export interface Scenario {
   readonly nodes: { readonly default: number; readonly allowed: readonly number[]; readonly reason: string }
   readonly raft?: ClusterOptions['raft']
   run(demo: ScenarioContext): void
+  /** The same events on `RaftNode`, for `--real-time` and `--data`. The logs may hold the entries of earlier runs. */
+  readonly runInRealTime?: (demo: RealTimeContext) => Promise<void>
 }
 
 export interface ScenarioResult {

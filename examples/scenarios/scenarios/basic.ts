@@ -22,4 +22,8 @@ export const basic: Scenario = {
     )
     demo.checkValue('greeting', 'hello')
   },
+  async runInRealTime(demo) {
+    const runs = await demo.write(await demo.elect(), { op: 'increment', key: 'runs', by: 1 })
+    await demo.checkValues({ runs })
+  },
 }

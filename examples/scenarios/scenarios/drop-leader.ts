@@ -1,5 +1,8 @@
 /** Committed entries survive the loss of a leader; uncommitted entries may not (§5.4, figure 3). */
 
+import { RaftError } from 'quorate'
+
+import { encodeCommand } from '../command.ts'
 import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
 
@@ -42,5 +45,25 @@ export const dropLeader: Scenario = {
     demo.checkValue('kept', 'yes')
     demo.checkValue('lost', null)
     demo.checkValue('after', 'yes')
+  },
+  async runInRealTime(demo) {
+    const oldLeader = await demo.elect()
+    const { node } = oldLeader
+    const runs = await demo.write(oldLeader, { op: 'increment', key: 'runs', by: 1 })
+
+    demo.network.isolate(node.id)
+    demo.narrate(`node ${node.id} is disconnected, and a client sends it "put lost=yes"`)
+    // The client gives up before the node reconnects. The node would otherwise pass the command on to the new leader.
+    const lost = node.propose(encodeCommand({ op: 'put', key: 'lost', value: 'yes' }), { timeoutMs: 300 })
+    const error: unknown = await lost.catch((thrown: unknown) => thrown)
+    demo.check('the write to the old leader is not acknowledged', error instanceof RaftError)
+    demo.narrate(`the call fails with ${(error as RaftError).code}`)
+    await demo.write(await demo.elect(demo.others(oldLeader)), { op: 'put', key: 'after', value: 'yes' })
+    await demo.waitFor('the old leader has stepped down', () => node.status().role !== 'leader')
+    demo.narrate(`node ${node.id} has stepped down, because no majority responds (thesis §6.2)`)
+
+    demo.network.heal()
+    demo.narrate(`node ${node.id} reconnects, and its uncommitted entry is overwritten (§5.3)`)
+    await demo.checkValues({ lost: null, after: 'yes', runs })
   },
 }

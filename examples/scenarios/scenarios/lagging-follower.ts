@@ -1,6 +1,7 @@
 /** A majority keeps committing while one follower is disconnected (§5.3, §5.5). */
 
 import { waitUntil } from '../expect.ts'
+import type { Member } from '../real-time.ts'
 import type { Scenario } from '../scenario.ts'
 
 export const laggingFollower: Scenario = {
@@ -48,5 +49,23 @@ export const laggingFollower: Scenario = {
     demo.check('the term is unchanged', leader.status().term === before.term)
     demo.checkValue('color', 'green')
     demo.checkValue('visits', '2')
+  },
+  async runInRealTime(demo) {
+    const leader = await demo.elect()
+    const runs = await demo.write(leader, { op: 'increment', key: 'runs', by: 1 })
+    await demo.write(leader, { op: 'put', key: 'color', value: 'red' })
+    await demo.checkValues({ color: 'red' })
+
+    const { node: lagging, store } = demo.others(leader)[0] as Member
+    demo.network.isolate(lagging.id)
+    demo.narrate(`node ${lagging.id} is disconnected after applying index ${lagging.status().applied}`)
+    await demo.write(leader, { op: 'put', key: 'color', value: 'green' })
+    await demo.waitFor('the disconnected node times out', () => lagging.status().role === 'pre-candidate')
+    demo.check('the disconnected node has missed the write', store.get('color') === 'red')
+    demo.narrate(`node ${lagging.id} still has color=red, and gets no pre-votes (thesis §9.6)`)
+
+    demo.network.heal()
+    demo.narrate(`node ${lagging.id} reconnects, and the leader resends the missing entries (§5.3)`)
+    await demo.checkValues({ color: 'green', runs })
   },
 }

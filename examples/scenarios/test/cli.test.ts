@@ -110,17 +110,33 @@ test.each(scenarios.filter(({ name }) => name !== 'split-vote'))(
   },
 )
 
-test('--real-time starts anew, and --data continues the previous run', async () => {
-  const data = `--data=${join(folder, 'data')}`
-  for (const [flag, runs] of [
-    ['--real-time', 1],
-    [data, 1],
-    [data, 2],
-  ] as const) {
-    const { code, out } = await run([flag])
-    expect([code, out.filter((line) => line.endsWith(`runs=${runs}`)).length]).toEqual([0, 3])
-  }
-  expect((await run([data, '--nodes=5'])).code).toBe(1)
+test.concurrent.for([
+  ['basic', ''],
+  ['lagging-follower', 'color=green '],
+  ['drop-leader', 'lost=(none) after=yes '],
+])(
+  '%s starts anew with --real-time, and continues the previous run with --data',
+  async ([name = '', values]) => {
+    const data = `--data=${join(folder, name)}`
+    for (const [flags, nodes, runs] of [
+      [['--real-time', '--nodes=5'], 5, 1],
+      [[data], 3, 1],
+      [[data], 3, 2],
+    ] as const) {
+      const { code, out, error } = await run([name, ...flags])
+      expect([code, error]).toEqual([0, []])
+      expect(out.filter((line) => line.endsWith(`has ${values}runs=${runs}`))).toHaveLength(nodes)
+    }
+    expect((await run([name, data, '--nodes=5'])).code).toBe(1)
+  },
+)
+
+test('reports a failed check in real time and exits with 1', async () => {
+  const runInRealTime: Scenario['runInRealTime'] = (demo) => demo.checkValues({ sky: 'green' })
+  expect(await run(['--real-time'], [{ ...scenarios[0], runInRealTime }])).toMatchObject({
+    code: 1,
+    error: ['check failed: node 1 has sky=green, not sky=(none)'],
+  })
 })
 
 test('--json prints exactly the documented event types', async () => {
@@ -185,7 +201,7 @@ test.each([
   ['split-vote --nodes 5', '--nodes of split-vote must be one of 4, 6, 8 ('],
   ['--seed -1', "argument '-1' is invalid. Expected an integer from 0 to 4294967295"],
   ['--seed 1.5', "argument '1.5' is invalid"],
-  ['partition --real-time', 'only the basic scenario'],
+  ['partition --real-time', 'only these scenarios: basic, lagging-follower, drop-leader'],
   ['--real-time --seed 1', 'cannot be used with'],
   ['--verbose --json', 'cannot be used with'],
 ])('rejects %s', async (args, message) => {
