@@ -23,7 +23,7 @@ export class PositionError extends RaftError {
   }
 }
 
-/** The holder of a lock could not renew its lease in time (`ERR_LOCK_LOST`), so another one may be granted the lock. */
+/** A lock's lease was not renewed in time, or it was released by force (`ERR_LOCK_LOST`). Another request may now hold it. */
 export class LockLostError extends RaftError {
   static override readonly name = 'LockLostError'
 

@@ -46,11 +46,13 @@ export type { Watched, WatchOptions } from './watchers.ts'
 export type { Followed, FollowOptions } from './built-in/follow.ts'
 export type { MapChange, MapPage } from './built-in/map-types.ts'
 export type { HeldLock, Lock } from './built-in/lease.ts'
+export type { LockMode } from './built-in/lock-table.ts'
 export {
   type LockInfo,
   type LockOptions,
   locks,
   type LocksClient,
+  type LockSnapshot,
   type WaitingLockOptions,
 } from './built-in/locks.ts'
 export {

@@ -115,7 +115,7 @@ describe('locks', () => {
     controller.abort('gave up')
     await expect(cancelled).rejects.toBe('gave up')
     expect(await on(2).locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
-    expect(await on(2).locks.query()).toEqual([{ name: 'a', token: held.token, waiting: 3 }])
+    expect(await on(2).locks.query()).toMatchObject({ held: [{ token: held.token }], pending: { length: 3 } })
     const releasedAt = cluster.time.now
     await held.release()
     await expect(held.release()).rejects.toThrow('twice')
@@ -126,7 +126,7 @@ describe('locks', () => {
     await expect(on(1).locks.request('a', () => Promise.reject(new Error('failed')))).rejects.toThrow(
       'failed',
     )
-    expect(await on(2).locks.query()).toEqual([])
+    expect(await on(2).locks.query()).toEqual({ held: [], pending: [] })
   })
 
   // If it failed, a service that takes a lock at its start would crash, and the rollout could not finish.
@@ -152,10 +152,20 @@ describe('locks', () => {
   clusterTest('a lock has at most 10,000 requests', async (cluster) => {
     const on = await start(cluster, { locks: locks() })
     await Promise.all(
-      range(10_000).map((i) => cluster.node(1).propose(['locks', 'claim', 'a', `${i}`, 60_000, true])),
+      range(10_000).map((i) =>
+        cluster
+          .node(1)
+          .propose([
+            'locks',
+            'claim',
+            'a',
+            `${i}`,
+            { mode: 'exclusive', member: 'm', ttlMs: 60_000, wait: true },
+          ]),
+      ),
     )
     await expect(on(2).locks.acquire('a')).rejects.toMatchObject({ reason: 'too-many-waiters' })
-    expect(await on(2).locks.query()).toMatchObject([{ waiting: 9999 }])
+    expect(await on(2).locks.query()).toMatchObject({ held: { length: 1 }, pending: { length: 9999 } })
   })
 
   clusterTest('an isolated holder is aborted before the lock passes on', async (cluster) => {

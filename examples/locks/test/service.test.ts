@@ -22,7 +22,7 @@ test('grants a lock to one client at a time while every member is killed in turn
 
   // Without a quorum, the member ends the response of the holder.
   const held = await fetch(`${a.url}/locks/kept`, { method: 'POST' })
-  expect((await b.request('/locks')).body).toContainEqual(expect.objectContaining({ name: 'kept' }))
+  expect((await b.request('/locks')).body).toMatchObject({ held: [{ name: 'kept', member: 'a' }] })
   await Promise.all([b.kill(), c.kill()])
   await held.text()
   await expect

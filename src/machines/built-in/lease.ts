@@ -4,13 +4,14 @@ import { UsageError } from '../../core/errors.ts'
 import { RefusedError } from '../../node/api/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { LockLostError } from '../errors.ts'
-import type { LockCommands } from './lock-table.ts'
+import { forcedEvent, type LockCommands, type LockMode } from './lock-table.ts'
 import { Renewal, renewalsPerLease } from './renewal.ts'
 import { checkOnRead, retry, retryMs, sleep } from './waiting.ts'
 
 /** A granted lock. */
 export interface Lock {
   readonly name: string
+  readonly mode: LockMode
   /**
    * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease has ended, so
    * have the protected resource refuse a token lower than one it has seen.
@@ -19,7 +20,7 @@ export interface Lock {
   /**
    * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's monotonic clock.
    * It is also aborted when the lock is released, and when the node is about to stop. The node then keeps renewing the lease
-   * while it waits for the release.
+   * while it waits for the release. After a forced release, it is aborted once this member learns of that.
    */
   readonly signal: AbortSignal
 }
@@ -35,6 +36,7 @@ export interface HeldLock extends Lock, AsyncDisposable {
 }
 
 export interface LeaseOptions {
+  readonly mode?: LockMode
   readonly ttlMs: number
   readonly wait: boolean
   /** Applies until the request has a lease, so that a flood of new requests cannot delay the renewals. */
@@ -53,7 +55,7 @@ export async function acquire(
   table: Table,
   context: ClientContext,
   name: string,
-  { ttlMs, wait, priority: initialPriority, signal: callerSignal }: LeaseOptions,
+  { mode = 'exclusive', ttlMs, wait, priority: initialPriority, signal: callerSignal }: LeaseOptions,
 ): Promise<HeldLock | null> {
   callerSignal?.throwIfAborted()
   const { clock, random } = context
@@ -62,25 +64,30 @@ export async function acquire(
   const { signal } = controller
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
+  const request = { mode, member: context.name, ttlMs, wait }
   let priority = initialPriority
   let sentAt = -Infinity
   let lateGrants = 0
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
   signal.addEventListener('abort', () => wake.abort())
-  const turns = table.watch({ key: id, signal })
-  const awaitTurns = async (): Promise<void> => {
-    for await (const _ of turns) wake.abort()
+  let lease = null as Lease | null
+  const events = table.watch({ prefix: id })
+  const endWatch = (): void => void events.return?.()
+  const watch = async (): Promise<void> => {
+    for await (const { event } of events)
+      if (lease === null) wake.abort()
+      else if (event === forcedEvent(id, lease.token)) lease.lose('it was released by force')
   }
-  // The watcher only shortens the wait. If it fails, the next renewal finds out that it is this request's turn.
-  awaitTurns().catch(() => {})
+  // The watcher only saves time. If it fails, the next renewal finds out that it is this request's turn, or that the lock is lost.
+  watch().catch(() => {})
   try {
     for (;;) {
       signal.throwIfAborted()
       wake = new AbortController()
       const claim = (): Promise<number | null> => {
         sentAt = clock.now()
-        return table.with({ signal, priority }).claim(name, id, ttlMs, wait)
+        return table.with({ signal, priority }).claim(name, id, request)
       }
       const token = await (wait ? retry(context, signal, claim) : claim())
       signal.throwIfAborted()
@@ -89,7 +96,7 @@ export async function acquire(
       if (token === null) await sleep(context, ttlMs / renewalsPerLease, wake.signal)
       // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
       else if (clock.now() < sentAt + ttlMs / 2)
-        return new Lease(table, context, { name, id, token, ttlMs }, sentAt)
+        return (lease = new Lease(table, context, { name, mode, id, token, ttlMs, onEnd: endWatch }, sentAt))
       else if (++lateGrants === maxLateGrants)
         throw new LockLostError(
           name,
@@ -102,7 +109,7 @@ export async function acquire(
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
   } finally {
-    void turns.return?.()
+    if (lease === null) endWatch()
     stop.unsubscribe()
     callerSignal?.removeEventListener('abort', abort)
   }
@@ -130,13 +137,16 @@ function onStopping(context: ClientContext, listener: (error: Error) => void): S
 
 interface Grant {
   readonly name: string
+  readonly mode: LockMode
   readonly id: string
   readonly token: number
   readonly ttlMs: number
+  readonly onEnd: () => void
 }
 
 class Lease implements HeldLock {
   readonly name: string
+  readonly mode: LockMode
   readonly token: number
   readonly signal: AbortSignal
   readonly #table: Table
@@ -149,6 +159,7 @@ class Lease implements HeldLock {
   constructor(table: Table, context: ClientContext, grant: Grant, sentAt: number) {
     const { name, id, token, ttlMs } = grant
     this.name = name
+    this.mode = grant.mode
     this.token = token
     this.signal = this.#controller.signal
     this.#table = table
@@ -162,10 +173,15 @@ class Lease implements HeldLock {
     )
     const lease = this.#renewal.signal
     lease.addEventListener('abort', () => {
+      grant.onEnd()
       this.#stop.unsubscribe()
       this.#controller.abort(lease.reason)
     })
     checkOnRead(this.signal, () => lease.aborted)
+  }
+
+  lose(problem: string): void {
+    this.#renewal.end(new LockLostError(this.name, problem))
   }
 
   async release(): Promise<void> {

@@ -1,13 +1,28 @@
 /**
- * The replicated part of locks: a queue of requests for each name, whose first request holds the lock. Every request has a
- * lease, so that the requests of a member that has died leave the queue.
+ * The replicated part of locks: a queue of requests for each name. An exclusive request can be granted if it is the first, and
+ * a shared one if no exclusive request precedes it. Every request has a lease, so that the requests of a member that has died
+ * leave the queue.
  */
 
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import type { CommandContext } from '../definition.ts'
 import { type Table, table } from '../table.ts'
 
-interface Request {
+/** Any number of `shared` requests may hold a lock together. An `exclusive` one holds it alone. */
+export type LockMode = 'exclusive' | 'shared'
+
+interface Requester {
+  readonly mode: LockMode
+  readonly member: string
+}
+
+export interface Claim extends Requester {
+  readonly ttlMs: number
+  /** Without it, a request that cannot be granted is not added. */
+  readonly wait: boolean
+}
+
+interface Request extends Requester {
   /** The revision of the first claim, which orders the queue. */
   readonly arrival: number
   readonly ttlMs: number
@@ -15,6 +30,8 @@ interface Request {
   term: number | null
   /** `null` until the request has been granted. */
   token: number | null
+  /** The timestamp of the grant, or else that of the first claim. */
+  since: number
 }
 
 /** The state of {@link locks}. */
@@ -23,20 +40,27 @@ export interface LockTable {
   readonly requests: Table<Request>
   /** The ids of the requests, by `queueKey`. */
   readonly queues: Table<string>
+  /** The rows of `queues` whose requests are exclusive, so that a renewal need not read the shared ones before it. */
+  readonly exclusive: Table<string>
   /** The number of requests, by lock name. A lock without requests has no row. */
   readonly counts: Table<number>
 }
 
 export function createLockTable(): LockTable {
-  return { requests: table(), queues: table(), counts: table() }
+  return { requests: table(), queues: table(), exclusive: table(), counts: table() }
 }
 
-/** An event is the id of a request that has become the first of its queue. */
+/** An event is the id of a request that can now be granted, or a {@link forcedEvent}. */
 type Context = CommandContext<LockTable, string>
 
+/** It starts with the id, so that one watcher receives both events of a request. */
+export function forcedEvent(id: string, token: number): string {
+  return `${id} lost ${token}`
+}
+
 export interface LockCommands {
-  /** Adds a request or renews its lease. Returns its token if it is the first of its queue. It is safe to repeat. */
-  readonly claim: (context: Context, name: string, id: string, ttlMs: number, wait: boolean) => number | null
+  /** Adds a request or renews its lease. Returns its token if it can be granted. It is safe to repeat. */
+  readonly claim: (context: Context, name: string, id: string, claim: Claim) => number | null
   /** Renews the lease of a holder. Returns false if it has lost the lock. */
   readonly renew: (context: Context, name: string, id: string, token: number) => boolean
   /** Removes a request, if it still exists. */
@@ -44,26 +68,31 @@ export interface LockCommands {
 }
 
 const maxRequestsPerLock = 10_000
+const arrivalDigits = 16
 
 export const lockCommands: LockCommands = {
-  claim(context, name, id, ttlMs, wait) {
-    const { state, term, revision } = context
+  claim(context, name, id, { mode, member, ttlMs, wait }) {
+    const { state, term, revision, timestamp } = context
     let request = state.requests.get(requestKey(name, id))
     if (request === undefined) {
+      request = { mode, member, arrival: revision, ttlMs, term, token: null, since: timestamp }
+      if (!wait && !isGrantable(state, name, request)) return null
       const count = state.counts.get(name) ?? 0
-      if (count > 0 && !wait) return null
       if (count >= maxRequestsPerLock)
         throw new CommandRejectedError('too-many-waiters', {
           message: `Cannot wait for the lock ${JSON.stringify(name)}, which already has ${count} requests`,
         })
-      request = { arrival: revision, ttlMs, term, token: null }
       state.requests.set(requestKey(name, id), request)
       state.queues.set(queueKey(name, request), id)
+      if (mode === 'exclusive') state.exclusive.set(queueKey(name, request), id)
       state.counts.set(name, count + 1)
     }
     startLease(context, name, id, request)
     // Only the requester's own command grants the lock, so the requester knows a time before which the lease began.
-    if (firstOf(state, name) === id) request.token ??= revision
+    if (request.token === null && isGrantable(state, name, request)) {
+      request.token = revision
+      request.since = timestamp
+    }
     return request.token
   },
 
@@ -78,15 +107,34 @@ export const lockCommands: LockCommands = {
     const key = requestKey(name, id)
     const request = state.requests.get(key)
     if (request === undefined) return
-    const wasFirst = firstOf(state, name) === id
+    const place = queueKey(name, request)
     state.requests.delete(key)
-    state.queues.delete(queueKey(name, request))
+    state.queues.delete(place)
+    state.exclusive.delete(place)
     clearTimer(key)
-    const next = firstOf(state, name)
-    if (next === undefined) return void state.counts.delete(name)
-    state.counts.set(name, (state.counts.get(name) as number) - 1)
-    if (wasFirst) emit(next)
+    const count = (state.counts.get(name) as number) - 1
+    if (count === 0) return void state.counts.delete(name)
+    state.counts.set(name, count)
+    for (const [nextId, next] of requestsOf(state, name, place)) {
+      // A shared request was not in the way of the shared ones behind it.
+      if ((request.mode === 'shared' && next.mode === 'shared') || !isGrantable(state, name, next)) break
+      emit(nextId)
+    }
   },
+}
+
+/** Removes the holders of a lock, or only the one with `token`. Returns their number. */
+export function forceRelease(context: Context, name: string, token?: number): number {
+  const { state, emit } = context
+  let count = 0
+  for (const [id, request] of requestsOf(state, name)) {
+    if (!isGrantable(state, name, request)) break
+    if (request.token === null || request.token !== (token ?? request.token)) continue
+    emit(forcedEvent(id, request.token))
+    lockCommands.release(context, name, id)
+    count++
+  }
+  return count
 }
 
 /**
@@ -114,16 +162,47 @@ function requestKey(name: string, id: string): string {
 
 /** The quotes keep a name from being the prefix of another, and the padding makes the order of the keys numeric. */
 function queueKey(name: string, { arrival }: Request): string {
-  return JSON.stringify(name) + String(arrival).padStart(16, '0')
+  return JSON.stringify(name) + String(arrival).padStart(arrivalDigits, '0')
 }
 
-function firstOf({ queues }: LockTable, name: string): string | undefined {
-  const [first] = queues.entries({ prefix: JSON.stringify(name) })
-  return first?.[1]
+/** Returns whether no request that conflicts with this one precedes it. */
+function isGrantable({ queues, exclusive }: LockTable, name: string, request: Request): boolean {
+  const [first] = (request.mode === 'shared' ? exclusive : queues).keys({ prefix: JSON.stringify(name) })
+  return first === undefined || first >= queueKey(name, request)
 }
 
-/** Returns the token of a lock's holder, or `null` if it has none. */
-export function tokenOf(state: LockTable, name: string): number | null {
-  const id = firstOf(state, name)
-  return id === undefined ? null : (state.requests.get(requestKey(name, id)) as Request).token
+function* requestsOf(
+  state: LockTable,
+  name: string,
+  after?: string,
+): Generator<[id: string, request: Request]> {
+  for (const [, id] of state.queues.entries({ prefix: JSON.stringify(name), after }))
+    yield [id, state.requests.get(requestKey(name, id)) as Request]
+}
+
+/** A request as the query `list` returns it. */
+interface ListedRequest extends Requester {
+  readonly name: string
+  readonly token: number | null
+  readonly since: number
+}
+
+export interface RequestPage {
+  readonly requests: readonly ListedRequest[]
+  /** The argument `after` for the next page, or `null` if this is the last. */
+  readonly next: string | null
+}
+
+const pageSize = 1000
+
+/** Returns requests for one lock or for all, grouped by lock, and in the order of each queue. */
+export function listRequests(state: LockTable, only?: string, after?: string): RequestPage {
+  const prefix = only === undefined ? '' : JSON.stringify(only)
+  const rows = [...state.queues.entries({ prefix, after, limit: pageSize })]
+  const requests = rows.map(([key, id]) => {
+    const name = JSON.parse(key.slice(0, -arrivalDigits)) as string
+    const { mode, member, token, since } = state.requests.get(requestKey(name, id)) as Request
+    return { name, mode, member, token, since }
+  })
+  return { requests, next: rows[pageSize - 1]?.[0] ?? null }
 }

@@ -1,16 +1,41 @@
-/** Exclusive locks, shaped like the Web Locks API. */
+/** Exclusive and shared locks, shaped like the Web Locks API. */
 
 import { UsageError } from '../../core/errors.ts'
 import { defineMachine, type Machine } from '../definition.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
-import { createLockTable, expireLease, lockCommands, tokenOf } from './lock-table.ts'
-import { checkOptions, leaseTime, text } from './schemas.ts'
+import {
+  createLockTable,
+  expireLease,
+  forceRelease,
+  listRequests,
+  lockCommands,
+  type LockMode,
+  type Claim,
+  type RequestPage,
+} from './lock-table.ts'
+import { RequestOrder } from './request-order.ts'
+import {
+  abortSignal,
+  boolean,
+  checkOptions,
+  leaseTime,
+  optional,
+  positiveInteger,
+  type Rule,
+  schema,
+  text,
+} from './schemas.ts'
 
 /** Options of a request for a lock. */
 export interface LockOptions {
+  /**
+   * Shared requests hold the lock together. One that follows a waiting exclusive request waits behind it.
+   * @defaultValue 'exclusive'
+   */
+  readonly mode?: LockMode | undefined
   /** Gives up waiting, with the signal's reason. It has no effect once the lock is granted. */
   readonly signal?: AbortSignal | undefined
-  /** Yields `null` instead of waiting if the lock is taken. Without a quorum, the request fails like any command. */
+  /** Yields `null` instead of waiting if the lock cannot be granted at once. Without a quorum, the request fails like any command. */
   readonly ifAvailable?: boolean | undefined
   /**
    * The time after which the lock passes on if its holder stops renewing it, from 100 ms to one day. Keep it at several
@@ -23,16 +48,28 @@ export interface LockOptions {
 /** Options with which a request waits for the lock. */
 export type WaitingLockOptions = LockOptions & { readonly ifAvailable?: false | undefined }
 
-/** A lock that is held or requested. */
+/** A request for a lock, which is granted or waiting. */
 export interface LockInfo {
   readonly name: string
-  /** The holder's token, or `null` while the lock is passing to the next request. */
+  readonly mode: LockMode
+  /** The name of the member that made the request. */
+  readonly member: string
+  /** The fencing token, or `null` while the request is waiting. */
   readonly token: number | null
-  /** The number of other requests. */
-  readonly waiting: number
+  /** The milliseconds for which the request has held the lock, or has been waiting, by the cluster's wall time. */
+  readonly ageMs: number
 }
 
-/** Locks as `node.machines` exposes them. Requests are granted in the order of the log. Locks are not reentrant. */
+/** The result of {@link LocksClient.query}. The requests for one lock are adjacent, and in the order of its queue. */
+export interface LockSnapshot {
+  readonly held: LockInfo[]
+  readonly pending: LockInfo[]
+}
+
+/**
+ * Locks as `node.machines` exposes them. The requests for a lock are granted in the order in which they reach the leader, and
+ * those of one member in the order of its calls. Locks are not reentrant.
+ */
 export interface LocksClient {
   /**
    * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the callback's result.
@@ -58,14 +95,25 @@ export interface LocksClient {
   acquire(name: string, options?: WaitingLockOptions): Promise<HeldLock>
   /** With `ifAvailable`, returns `null` if the lock is taken. */
   acquire(name: string, options: LockOptions): Promise<HeldLock | null>
-  /** Returns the locks that are held or requested, in the order of their names. It reads 1,000 of them at a time. */
-  query(): Promise<LockInfo[]>
+  /**
+   * Returns the holders and the waiting requests of all locks, or of the named one. It reads 1,000 requests at a time, so a
+   * larger result is not from a single moment.
+   */
+  query(name?: string): Promise<LockSnapshot>
+  /**
+   * Takes a lock from its holders, and returns their number. The waiting requests follow, with higher tokens. A former holder
+   * may still be running until its signal is aborted, so only the token protects a resource from it.
+   *
+   * With `token`, only the holder with that token loses the lock. Pass it if you may repeat the call, so that a repetition
+   * cannot affect the next holder.
+   */
+  forceRelease(name: string, options?: { readonly token?: number | undefined }): Promise<number>
 }
 
-const pageSize = 1000
+const lockMode: Rule = ['"exclusive" or "shared"', (value) => value === 'exclusive' || value === 'shared']
 
 /**
- * Returns a machine of exclusive locks, with fair waiting, automatic renewal and fencing tokens.
+ * Returns a machine of exclusive and shared locks, with fair waiting, automatic renewal and fencing tokens.
  *
  * @example
  * ```ts
@@ -79,33 +127,42 @@ const pageSize = 1000
  * @experimental
  */
 export function locks(): Machine<LocksClient> {
+  const token = schema<number>(...positiveInteger)
+  const claim = schema<Claim>('a mode, a member, a lease and whether to wait', (value) => {
+    const { mode, member, ttlMs, wait } = Object(value) as Partial<Claim>
+    return lockMode[1](mode) && typeof member === 'string' && leaseTime[1](ttlMs) && boolean[1](wait)
+  })
   return defineMachine({
     kind: 'locks',
     state: createLockTable,
     eventKey: (id: string) => id,
-    commands: { ...lockCommands },
+    commands: { ...lockCommands, forceRelease },
     queries: {
-      list: ({ state }, after?: string): LockInfo[] =>
-        Array.from(state.counts.entries({ after, limit: pageSize }), ([name, count]) => ({
-          name,
-          token: tokenOf(state, name),
-          waiting: count - 1,
-        })),
+      list: ({ state }, name?: string, after?: string) => listRequests(state, name, after),
     },
     onTimer: expireLease,
-    schemas: { claim: [text], release: [text] },
+    schemas: {
+      claim: [text, text, claim],
+      renew: [text, text, token],
+      release: [text, text],
+      forceRelease: [text, optional(token)],
+      list: [optional(text), optional(text)],
+    },
     client(table, context) {
+      const order = new RequestOrder(context)
+
       async function acquireLock(name: string, options: LockOptions = {}): Promise<HeldLock | null> {
-        checkOptions(options, {
-          signal: [
-            'an AbortSignal',
-            (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
-          ],
-          ifAvailable: ['true or false', (value) => typeof value === 'boolean'],
-          ttlMs: leaseTime,
-        })
-        const { ttlMs = 10_000, ifAvailable = false, signal } = options
-        return acquire(table, context, name, { ttlMs, wait: !ifAvailable, priority: 'normal', signal })
+        if (typeof name !== 'string')
+          throw new UsageError(
+            'ERR_INVALID_ARGUMENT',
+            'Cannot request a lock whose name is not a string',
+            '',
+            name,
+          )
+        checkOptions(options, { mode: lockMode, signal: abortSignal, ifAvailable: boolean, ttlMs: leaseTime })
+        const { mode = 'exclusive', ttlMs = 10_000, ifAvailable = false, signal } = options
+        const lease = { mode, ttlMs, wait: !ifAvailable, priority: 'normal', signal } as const
+        return order.acquire(name, lease, () => acquire(table, context, name, lease))
       }
 
       async function request(name: string, ...rest: [Callback] | [LockOptions, Callback]): Promise<unknown> {
@@ -120,7 +177,7 @@ export function locks(): Machine<LocksClient> {
         const lock = await acquireLock(name, options)
         let result: unknown
         try {
-          result = await callback(lock && { name, token: lock.token, signal: lock.signal })
+          result = await callback(lock && { name, mode: lock.mode, token: lock.token, signal: lock.signal })
         } catch (error) {
           await lock?.release().catch(() => {})
           throw error
@@ -129,19 +186,40 @@ export function locks(): Machine<LocksClient> {
         return result
       }
 
-      async function query(): Promise<LockInfo[]> {
-        const all: LockInfo[] = []
-        for (;;) {
-          const page = await table.list(all.at(-1)?.name)
-          all.push(...page)
-          if (page.length < pageSize) return all
-        }
+      async function query(name?: string): Promise<LockSnapshot> {
+        return readLocks(
+          (after) => table.list(name, after),
+          () => context.time().timestamp,
+        )
+      }
+
+      async function force(name: string, options: { readonly token?: number } = {}): Promise<number> {
+        checkOptions(options, { token: positiveInteger })
+        return table.forceRelease(name, options.token)
       }
 
       // One implementation serves the overloads, which only rule out `null`.
-      return { request, acquire: acquireLock, query } as LocksClient
+      return { request, acquire: acquireLock, query, forceRelease: force } as LocksClient
     },
   })
 }
 
 type Callback = (lock: Lock | null) => unknown
+
+/** Reads all pages of the query `list`. The `quorate` command also uses it. */
+export async function readLocks(
+  list: (after?: string) => Promise<RequestPage>,
+  now: () => number,
+): Promise<LockSnapshot> {
+  const snapshot: LockSnapshot = { held: [], pending: [] }
+  for (let after: string | null | undefined; after !== null;) {
+    const page: RequestPage = await list(after)
+    for (const { since, ...request } of page.requests)
+      snapshot[request.token === null ? 'pending' : 'held'].push({
+        ...request,
+        ageMs: Math.max(0, now() - since),
+      })
+    after = page.next
+  }
+  return snapshot
+}

@@ -9,7 +9,7 @@ import type { SchemaResult, StandardSchema } from '../schema.ts'
 import { type Table, table, type TableRange } from '../table.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
 import type { MapChange, MapPage } from './map-types.ts'
-import { checkOptions, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
+import { checkOptions, optional, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
 
 /** Options of {@link map}. */
 export interface MapOptions<Value> {
@@ -206,14 +206,6 @@ function isEqual(a: unknown, b: unknown): boolean {
     Object.keys(a).length === properties.size &&
     Object.entries(a).every(([name, item]) => properties.has(name) && isEqual(item, properties.get(name)))
   )
-}
-
-function optional<Value>(inner: StandardSchema<Value>): StandardSchema<Value | undefined> {
-  return {
-    '~standard': {
-      validate: (value) => (value === undefined ? { value } : inner['~standard'].validate(value)),
-    },
-  }
 }
 
 function updatesSchema<Value>(values: StandardSchema<Value | undefined>): StandardSchema<MapUpdate<Value>[]> {

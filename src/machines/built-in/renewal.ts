@@ -45,8 +45,8 @@ export class Renewal {
   }
 
   /** Stops renewing the lease. */
-  end(): void {
-    this.#controller.abort()
+  end(reason?: Error): void {
+    this.#controller.abort(reason)
   }
 
   /**

@@ -14,7 +14,8 @@ export const text: StandardSchema<string> = /* @__PURE__ */ schema(
   (value) => typeof value === 'string',
 )
 
-type Rules = Readonly<Record<string, readonly [expected: string, isValid: (value: unknown) => boolean]>>
+export type Rule = readonly [expected: string, isValid: (value: unknown) => boolean]
+type Rules = Readonly<Record<string, Rule>>
 
 /** @throws OptionsError if an option is unknown, or is set and breaks its rule */
 export function checkOptions(options: unknown, rules: Rules): void {
@@ -27,17 +28,17 @@ export function checkOptions(options: unknown, rules: Rules): void {
   }
 }
 
-export const positiveInteger: Rules[string] = [
+export const positiveInteger: Rule = [
   'an integer >= 1',
   (value) => Number.isSafeInteger(value) && (value as number) >= 1,
 ]
-export const leaseTime: Rules[string] = [
+export const leaseTime: Rule = [
   'a number from 100 to 86,400,000',
   (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
 ]
-export const string: Rules[string] = ['a string', (value) => typeof value === 'string']
-export const boolean: Rules[string] = ['true or false', (value) => typeof value === 'boolean']
-export const abortSignal: Rules[string] = [
+export const string: Rule = ['a string', (value) => typeof value === 'string']
+export const boolean: Rule = ['true or false', (value) => typeof value === 'boolean']
+export const abortSignal: Rule = [
   'an AbortSignal',
   (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
 ]
@@ -48,4 +49,12 @@ export function optionsSchema<T>(rules: Rules): StandardSchema<T> {
     if (options !== undefined) checkOptions(options, rules)
     return true
   })
+}
+
+export function optional<Value>(inner: StandardSchema<Value>): StandardSchema<Value | undefined> {
+  return {
+    '~standard': {
+      validate: (value) => (value === undefined ? { value } : inner['~standard'].validate(value)),
+    },
+  }
 }
