@@ -50,7 +50,7 @@ const rules = [
   ),
   layer('client/', 'node/', 'machines/'),
   layer('server/', interfaces, 'node/', 'host/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
-  layer('cli/', 'server/', 'node/', 'host/', 'storage/', 'transport/tcp/'),
+  layer('cli/', 'server/', 'node/', 'host/', 'machines/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'machines/', 'storage/mem-storage', 'transport/mem-transport'),
   layer(
     'sim/',

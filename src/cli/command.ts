@@ -16,6 +16,11 @@ export type OptionName =
   | 'local'
   | 'group'
   | 'machine'
+  | 'token'
+  | 'backup'
+  | 'prefix'
+  | 'after'
+  | 'limit'
   | 'from'
   | 'to'
   | 'name'
@@ -49,9 +54,14 @@ export const options: Readonly<Record<OptionName, Option>> = {
   json: { help: 'Print JSON' },
   yes: { help: 'Do not ask for confirmation' },
   watch: { help: 'Redraw the status every second' },
-  local: { help: "Save the first endpoint's state, without a quorum" },
+  local: { help: "Use the first endpoint's state, without a quorum" },
   group: { value: 'GROUP', help: 'The group, in a cluster of hosts' },
   machine: { value: 'NAME', help: 'The name in the `machines` option, if several would fit' },
+  token: { value: 'TOKEN', help: 'Affect only the holder with this token' },
+  backup: { value: 'FILE', help: 'Read this backup instead of a running cluster' },
+  prefix: { value: 'TEXT', help: 'Print only the keys that start with this text' },
+  after: { value: 'KEY', help: 'Print only the keys that follow this one' },
+  limit: { value: 'COUNT', help: 'The maximum number of rows, up to 10000 (100)' },
   from: { value: 'HOST', help: 'The host that gives up its replica. It may be down' },
   to: { value: 'HOST', help: 'The host that gets a replica' },
   name: { value: 'NAME', help: 'The `name` with which the member will start' },

@@ -7,16 +7,19 @@ import { type Commands, type Invocation, type OptionName, options, type Values }
 import { CommandError, exitCodes, toCommandError, usageError } from './errors.ts'
 import { commandHelp, generalHelp, usageOf } from './help.ts'
 import { hostCommands } from './host-commands.ts'
+import { lockCommands } from './lock-commands.ts'
+import { machineCommands } from './machine-commands.ts'
 import { offlineCommands } from './offline-commands.ts'
 import { type Io, Terminal } from './terminal.ts'
 
 const sections = {
   'For a running cluster': clusterCommands,
   'For a running cluster of hosts': hostCommands,
+  'For machines': { ...lockCommands, ...machineCommands },
   'For a backup or a stopped member': offlineCommands,
 }
 
-export const commands: Commands = { ...clusterCommands, ...hostCommands, ...offlineCommands }
+export const commands: Commands = Object.assign({}, ...Object.values(sections)) as Commands
 
 /** Advice for the commands of etcdctl. */
 const equivalents: Readonly<Record<string, string>> = {

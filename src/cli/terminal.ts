@@ -103,7 +103,9 @@ export function table(rows: readonly (readonly string[])[]): string[] {
   const length = (cell = ''): number => stripVTControlCharacters(cell).length
   const widths = (rows[0] ?? []).map((_, i) => rows.reduce((max, row) => Math.max(max, length(row[i])), 0))
   return rows.map((row, index) => {
-    const line = row.map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - length(cell))).join('  ')
+    const line = row
+      .map((cell, i) => (i === row.length - 1 ? cell : cell + ' '.repeat((widths[i] ?? 0) - length(cell))))
+      .join('  ')
     return index === 0 ? style('bold', line.trimEnd()) : line.trimEnd()
   })
 }
@@ -119,6 +121,16 @@ export function wrap(text: string, prefix = ''): string[] {
     else lines.push(' '.repeat(prefix.length) + word)
   }
   return lines
+}
+
+/** Keeps the application's data from controlling the terminal. */
+export function escapeControls(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
+/** Formats a name or a key of the application. It is quoted if it is empty, or has spaces, quotes or control characters. */
+export function printable(text: string): string {
+  return /^[^\s"\p{Cc}]+$/u.test(text) ? text : escapeControls(JSON.stringify(text))
 }
 
 export function formatBytes(bytes: number): string {

@@ -3,6 +3,8 @@
 import type { GroupInfo } from '../host/group-admin.ts'
 import type { DegradedGroup } from '../host/host-health.ts'
 import type { MachineInfo } from '../machines/admin.ts'
+import type { RowPage, TableInfo } from '../machines/rows.ts'
+import type { TableRange } from '../machines/table.ts'
 import type { Health } from '../node/api/health.ts'
 import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 
@@ -22,12 +24,15 @@ export interface MemberView extends ClusterStatus {
   } | null
 }
 
-interface MachineRequest {
+export interface StateRequest {
+  group?: string | undefined
+  /** Reads the member's own state, without a quorum. */
+  isLocal?: boolean | undefined
+}
+
+interface MachineRequest extends StateRequest {
   /** The name of the machine, the name of the method and the arguments, as an array in the encoding of `jsonCodec`. */
   call: string
-  group?: string | undefined
-  /** Has a query read the member's own state, without a quorum. */
-  isLocal?: boolean | undefined
 }
 
 /** The arguments and the result of each type of request. */
@@ -45,6 +50,8 @@ export interface AdminRequests {
   /** The results are in the encoding of `jsonCodec`. */
   queryMachine: { args: MachineRequest; result: string }
   commandMachine: { args: MachineRequest; result: string }
+  listTables: { args: StateRequest; result: readonly { name: string; tables: readonly TableInfo[] }[] }
+  readRows: { args: StateRequest & { machine: string; table: string; range: TableRange }; result: RowPage }
   listGroups: { args: object; result: readonly GroupInfo[] }
   moveReplica: { args: { group: string; from: string; to: string }; result: GroupInfo }
   /** The member asks for the parts of the backup, with `data` frames. */

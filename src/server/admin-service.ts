@@ -2,7 +2,8 @@
 
 import { argumentError, describeValue, isRaftError, OptionsError } from '../core/errors.ts'
 import { RaftHost } from '../host/raft-host.ts'
-import { callMachine, listMachines } from '../machines/admin.ts'
+import { callMachine, findInstance, listMachines } from '../machines/admin.ts'
+import { listTables, readRows } from '../machines/rows.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
@@ -10,7 +11,7 @@ import type { CallOptions } from '../node/api/options.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
-import type { AdminRequest, AdminRequests, AdminResponse, AdminType } from './admin-protocol.ts'
+import type { AdminRequest, AdminRequests, AdminResponse, AdminType, StateRequest } from './admin-protocol.ts'
 import { type Access, authorize } from './authorize.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
@@ -102,6 +103,23 @@ const handlers: Handlers = {
   },
   queryMachine: { kind: 'read', run: machineCaller('queries') },
   commandMachine: { kind: 'change', run: machineCaller('commands') },
+  listTables: {
+    kind: 'read',
+    async run(member, request, options) {
+      const node = await readableNodeOf(member, request, options)
+      return listMachines(node).map(({ name }) => ({
+        name,
+        tables: listTables(findInstance(node, name).store),
+      }))
+    },
+  },
+  readRows: {
+    kind: 'read',
+    async run(member, { machine, table, range, ...request }, options) {
+      const node = await readableNodeOf(member, request, options)
+      return readRows(findInstance(node, machine).store, table, { ...range })
+    },
+  },
   listGroups: { kind: 'query', run: (member) => hostOf(member).groups() },
   moveReplica: {
     kind: 'change',
@@ -177,6 +195,16 @@ async function nodeOf(
   if (group !== undefined) return hostOf(member).group(group, options)
   if (!(member instanceof RaftHost)) return member
   throw argumentError(`${member.name} is a host, so this command needs a group`, '', undefined)
+}
+
+async function readableNodeOf(
+  member: AdministeredMember,
+  { group, isLocal }: StateRequest,
+  options: CallOptions,
+): Promise<Node> {
+  const node = await nodeOf(member, group, options)
+  if (isLocal !== true) await node.barrier(options)
+  return node
 }
 
 export class AdminService {

@@ -1,0 +1,92 @@
+/** The commands for the built-in locks. */
+
+import { type LockInfo, type LockSnapshot, readLocks } from '../machines/built-in/locks.ts'
+import type { Commands } from './command.ts'
+import { CommandError, usageError } from './errors.ts'
+import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
+import { formatDuration, plural, printable, table } from './terminal.ts'
+
+export const lockCommands: Commands = {
+  'lock list': {
+    args: ['[LOCK]'],
+    options: machineOptions,
+    summary: 'List the holders of locks, and the waiting requests',
+    details:
+      'The requests for each lock are in the order of its queue. AGE is the time for which a request has held the lock or has been waiting, by the clock of this computer.',
+    example: 'lock list import',
+    async run(invocation) {
+      const machines = await findMachines(invocation, 'locks')
+      const held: (LockInfo & { machine: string })[] = []
+      const pending: typeof held = []
+      for (const machine of machines) {
+        const snapshot = await query(machine, invocation.args.at(0))
+        for (const request of snapshot.held) held.push({ machine: machine.name, ...request })
+        for (const request of snapshot.pending) pending.push({ machine: machine.name, ...request })
+      }
+      const rows = [...held, ...pending]
+        .sort(
+          (a, b) => a.machine.localeCompare(b.machine) || Number(a.name > b.name) - Number(a.name < b.name),
+        )
+        .map(({ machine, name, mode, member, token, ageMs }) => [
+          machine,
+          printable(name),
+          token === null ? 'waiting' : 'held',
+          mode,
+          printable(member),
+          String(token ?? '-'),
+          formatDuration(ageMs),
+        ])
+      const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE']
+      return {
+        json: { held, pending },
+        lines:
+          rows.length === 0
+            ? ['No lock is held or requested.']
+            : table([header, ...rows].map((row) => row.slice(machines.length === 1 ? 1 : 0))),
+      }
+    },
+  },
+
+  'lock release': {
+    args: ['LOCK'],
+    options: ['token', 'yes', ...machineOptions],
+    summary: 'Take a lock from its holders',
+    details:
+      'The next request gets the lock with a higher token. A former holder may still be running until its signal is aborted, so only the token protects a resource from it. A request that is granted while you confirm keeps the lock.',
+    example: 'lock release import --token 42',
+    async run(invocation) {
+      const { args, values, terminal } = invocation
+      const [name] = args
+      if (values.token !== undefined && !/^[1-9]\d*$/.test(values.token))
+        throw usageError(`Expected a positive integer in --token, got "${values.token}"`)
+      const machine = await findMachine(invocation, 'locks')
+      const { held } = await query(machine, name)
+      const holders = held.filter(({ token }) => token === Number(values.token ?? token))
+      const lock = `the lock ${printable(name)}`
+      if (holders.length === 0) {
+        const condition = values.token === undefined ? '' : ` with the token ${values.token}`
+        throw new CommandError('ERR_REFUSED', `Nobody holds ${lock}${condition}. See \`quorate lock list\``)
+      }
+      const members = [...new Set(holders.map(({ member }) => printable(member)))].join(', ')
+      await terminal.confirm(
+        `${plural(holders.length, 'holder')} on ${members} will lose ${lock}, and may still be running when the next one starts.`,
+        values.yes === true,
+      )
+      const released: LockInfo[] = []
+      for (const holder of holders)
+        if ((await machine.command<number>('forceRelease', name, holder.token)) > 0) released.push(holder)
+      return {
+        json: { released },
+        lines: [
+          released.length === 0
+            ? `Nothing has changed, because ${lock} was released in the meantime.`
+            : `Took ${lock} from ${plural(released.length, 'holder')}.`,
+        ],
+      }
+    },
+  },
+}
+
+function query(machine: RemoteMachine, name: string | undefined): Promise<LockSnapshot> {
+  return readLocks((after) => machine.query('list', name, after), Date.now)
+}

@@ -1,0 +1,148 @@
+/** The commands that print the stored data of machines, from a running cluster or from a backup. */
+
+import { statSync } from 'node:fs'
+import {
+  listTables,
+  maxPageRows,
+  readRows,
+  type RowPage,
+  type StoredRow,
+  type TableInfo,
+} from '../machines/rows.ts'
+import { readSnapshot, type StoredMachine } from '../machines/snapshot.ts'
+import type { TableRange } from '../machines/table.ts'
+import { TimeSlice } from '../machines/time-slice.ts'
+import { isRaftError } from '../core/errors.ts'
+import { decodeBackup } from '../node/snapshots/backup-format.ts'
+import { initialMembership } from '../node/state/membership.ts'
+import { readHeader } from '../node/state/snapshot-format.ts'
+import { ChunkReader } from '../node/util/chunks.ts'
+import { readBackup } from './backup-file.ts'
+import { Client } from './client.ts'
+import { type Commands, connectionOptions, type Invocation, type OptionName } from './command.ts'
+import { firstEndpoint } from './connect.ts'
+import { CommandError, usageError } from './errors.ts'
+import { findReplica } from './remote-machine.ts'
+import { escapeControls, printable, table as formatTable } from './terminal.ts'
+
+interface Source {
+  machines(): Promise<readonly { readonly name: string; readonly tables: readonly TableInfo[] }[]>
+  rows(machine: string, table: string, range: TableRange): Promise<RowPage>
+}
+
+const sourceOptions: readonly OptionName[] = ['backup', 'local', 'group', ...connectionOptions]
+
+export const machineCommands: Commands = {
+  'machine list': {
+    args: [],
+    options: sourceOptions,
+    summary: 'List the machines and their tables',
+    details:
+      'A table in the state of a machine is named state.NAME, and its plain fields are the rows of `fields`. Empty tables are omitted.',
+    example: 'machine list --backup app.backup',
+    async run(invocation) {
+      const machines = await (await openSource(invocation)).machines()
+      const rows = machines.flatMap(({ name, tables }) =>
+        tables.length === 0
+          ? [[printable(name), '-', '0']]
+          : tables.map((table) => [printable(name), printable(table.name), String(table.rows)]),
+      )
+      return {
+        json: machines.map(({ name, tables }) => ({ name, tables })),
+        lines:
+          rows.length === 0
+            ? ['There are no machines.']
+            : formatTable([['MACHINE', 'TABLE', 'ROWS'], ...rows]),
+      }
+    },
+  },
+
+  'machine rows': {
+    args: ['MACHINE', 'TABLE'],
+    options: ['prefix', 'after', 'limit', ...sourceOptions],
+    summary: "Print the rows of a machine's table",
+    details:
+      'The rows are in the order of their keys. A page ends at --limit or after about 1 MiB, and a longer value is truncated. Values are JSON; one that starts with ! has types that JSON lacks, such as a Date.',
+    example: 'machine rows flags state.values --prefix beta-',
+    async run(invocation) {
+      const [machine, table] = invocation.args
+      const { prefix, after, limit: given = '100' } = invocation.values
+      const limit = Number(given)
+      if (!Number.isInteger(limit) || limit < 1 || limit > maxPageRows)
+        throw usageError(`Expected an integer from 1 to ${maxPageRows} in --limit, got "${given}"`)
+      const { rows, more } = await (
+        await openSource(invocation)
+      ).rows(machine, table, { prefix, after, limit })
+      const next = more ? (rows.at(-1) as StoredRow).key : null
+      const cells = rows.map(({ key, text, isTruncated }) => [
+        printable(key),
+        escapeControls(text) + (isTruncated ? ' (truncated)' : ''),
+      ])
+      return {
+        json: { rows: rows.map(toJson), next },
+        lines: [
+          ...formatTable([['KEY', 'VALUE'], ...cells]),
+          ...(next === null ? [] : ['', `There are more rows. Continue with --after ${printable(next)}`]),
+        ],
+      }
+    },
+  },
+}
+
+function toJson({ key, text, isTruncated }: StoredRow): object {
+  try {
+    if (!isTruncated) return { key, value: JSON.parse(text) as unknown }
+  } catch {
+    // The value has types that JSON lacks.
+  }
+  return { key, text, isTruncated }
+}
+
+async function openSource(invocation: Invocation): Promise<Source> {
+  const { values, terminal } = invocation
+  const { backup, group, local: isLocal } = values
+  if (backup !== undefined) {
+    if (group !== undefined || isLocal === true) throw usageError('Pass --backup without --group and --local')
+    return openBackup(backup, invocation)
+  }
+  const local = isLocal === true ? new Client(values, terminal) : null
+  const { client, endpoint } =
+    local === null ? await findReplica(invocation) : { client: local, endpoint: firstEndpoint(local) }
+  return {
+    machines: () => client.call(endpoint, { type: 'listTables', group, isLocal }),
+    rows: (machine, table, range) =>
+      client.call(endpoint, { type: 'readRows', machine, table, range, group, isLocal }),
+  }
+}
+
+/** Holds the whole state in memory, as a member does. */
+async function openBackup(file: string, { terminal }: Invocation): Promise<Source> {
+  if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true) throw usageError(`${file} is not a file`)
+  const machines = await readBackup(file, 'Reading', terminal, async (backup) => {
+    const { info, data } = await decodeBackup(backup)
+    const reader = new ChunkReader(data)
+    await readHeader({ ...info, confState: initialMembership([]).confState }, reader, false)
+    const stored = await readSnapshot(reader.rest(), new TimeSlice()).catch((error: unknown) => {
+      if (isRaftError(error) || terminal.signal.aborted) throw error
+      throw new CommandError(
+        'ERR_BACKUP',
+        `${file} has no machines that this release can read. Its members may have their own \`stateMachine\``,
+      )
+    })
+    // The last frame shows that the backup is complete.
+    for await (const _ of data);
+    return stored
+  })
+  const find = (name: string): StoredMachine => {
+    const machine = machines.get(name)
+    if (machine !== undefined) return machine
+    throw usageError(
+      `No machine is named "${name}"; the machines are ${[...machines.keys()].join(', ') || 'none'}`,
+    )
+  }
+  return {
+    machines: () =>
+      Promise.resolve(Array.from(machines, ([name, { store }]) => ({ name, tables: listTables(store) }))),
+    rows: (machine, table, range) => Promise.resolve(readRows(find(machine).store, table, range)),
+  }
+}

@@ -1,0 +1,52 @@
+/** Reads the stored rows of machines for the `quorate` command. It needs none of the application's code. */
+
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import type { Store } from './store.ts'
+import { BufferedTable, type TableRange } from './table.ts'
+
+export interface TableInfo {
+  readonly name: string
+  readonly rows: number
+}
+
+export interface StoredRow {
+  readonly key: string
+  /** The value in the encoding of the default codec. */
+  readonly text: string
+  /** Whether `text` is only the beginning of a value that would not fit into a page. */
+  readonly isTruncated: boolean
+}
+
+export interface RowPage {
+  readonly rows: readonly StoredRow[]
+  /** Whether the range has further rows. */
+  readonly more: boolean
+}
+
+/** These limits bound the time for which one request blocks the member's event loop, and the size of its response. */
+export const maxPageRows = 10_000
+const maxPageLength = 2 ** 20
+
+export function listTables(store: Store): TableInfo[] {
+  return store.tables.map((name) => ({ name, rows: store.rows(name).size }))
+}
+
+/** @throws UsageError or OptionsError if the table has no rows, or the range is invalid */
+export function readRows(store: Store, table: string, { limit = 0, ...bounds }: TableRange): RowPage {
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxPageRows)
+    throw new OptionsError('limit', `an integer from 1 to ${maxPageRows}`, limit)
+  if (!store.tables.includes(table)) {
+    const summary = `No table with rows is named ${describeValue(table)}; those with rows are ${store.tables.join(', ') || 'none'}`
+    throw argumentError(summary, '', table)
+  }
+  const stored = store.rows(table)
+  const rows: StoredRow[] = []
+  let length = 0
+  for (const key of new BufferedTable(table, stored).keys(bounds)) {
+    if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
+    const text = stored.get(key) as string
+    rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })
+    length += key.length + text.length
+  }
+  return { rows, more: false }
+}

@@ -1,0 +1,159 @@
+/** The commands for locks and for the rows of machines, against members on real sockets. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { defineMachine, locks, type MachineHost, type MachineNode, map, table } from 'quorate/machines'
+import { expect, test, vi } from 'vitest'
+import { bootstrapCluster, Member } from '../server/nodes.ts'
+import { quorate } from '../support/command.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const machines = {
+  bank: defineMachine({
+    state: () => ({ accounts: table([['savings', 5]]), opened: new Date(0) }),
+    commands: {},
+  }),
+  flags: map<unknown>(),
+  mutexes: locks(),
+}
+const options = { stateMachine: undefined, machines } as never
+const machinesOf = (node: unknown) => (node as MachineNode<typeof machines>).machines
+
+function runner({ address }: Member) {
+  const run = (line: string) => quorate(...line.split(' '), '--endpoints', address, '--timeout', '30')
+  return { run, json: async (line: string) => JSON.parse((await run(`${line} --json`)).out) as unknown }
+}
+
+async function openOne() {
+  const member = await Member.create('a')
+  return { ...machinesOf(await member.open(options)), ...runner(member) }
+}
+
+test('lists locks, and takes one from its holders after a confirmation', async () => {
+  const { members, nodes } = await bootstrapCluster(options)
+  const { run, json } = runner(members[2])
+  const [a, b] = [machinesOf(nodes[0]).mutexes, machinesOf(nodes[1]).mutexes]
+  expect((await run('lock list')).out).toBe('No lock is held or requested.\n')
+  const shared = { mode: 'shared', ttlMs: 600_000 } as const
+  const [first, second] = [await a.acquire('import', shared), await b.acquire('import', shared)]
+  const third = await a.acquire('import', shared)
+  const next = b.acquire('import')
+  const other = await a.acquire('a\u001B[2J b')
+  await vi.waitFor(async () => expect((await a.query()).pending).toHaveLength(1), 30_000)
+  const lines = (await run('lock list')).out.trimEnd().split('\n')
+  expect(lines.map((line) => line.split(/ {2,}/).slice(0, 5))).toEqual([
+    ['LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN'],
+    ['"a\\u001b[2J b"', 'held', 'exclusive', 'a', `${other.token}`],
+    ['import', 'held', 'shared', 'a', `${first.token}`],
+    ['import', 'held', 'shared', 'b', `${second.token}`],
+    ['import', 'held', 'shared', 'a', `${third.token}`],
+    ['import', 'waiting', 'exclusive', 'b', '-'],
+  ])
+
+  const unconfirmed = await run('lock release import')
+  expect([unconfirmed.code, unconfirmed.error]).toEqual([
+    2,
+    expect.stringContaining('3 holders on a, b will lose'),
+  ])
+  expect(await run('lock release import --yes --token x')).toMatchObject({ code: 2 })
+  expect(await run(`lock release import --yes --token ${other.token}`)).toMatchObject({ code: 1 })
+  expect(await json(`lock release import --yes --token ${second.token}`)).toMatchObject({
+    released: [{ member: 'b' }],
+  })
+  expect(await json('lock list import')).toMatchObject({
+    held: { length: 2 },
+    pending: [{ machine: 'mutexes' }],
+  })
+  expect((await run('lock release import --yes')).out).toBe('Took the lock import from 2 holders.\n')
+  expect((await next).token).toBeGreaterThan(third.token)
+  await vi.waitFor(() => expect(first.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' }), 30_000)
+  await Promise.all([(await next).release(), other.release()])
+  expect((await run('lock release import --yes')).error).toContain('Nobody holds the lock import')
+})
+
+test('prints the same tables and rows from a running cluster and from its backup', async () => {
+  const { flags, run, json } = await openOne()
+  await flags.update(['a', 'b1', 'b2', 'b3'].map((key, i) => ({ key, value: { i } })))
+  const file = join(temporaryDirectory(), 'app.backup')
+  await run(`backup ${file}`)
+  for (const source of ['', ' --local', ` --backup ${file}`]) {
+    expect((await run(`machine list${source}`)).out).toMatch(
+      /^MACHINE +TABLE +ROWS\n[^]*^flags +state.values +4$/m,
+    )
+    expect((await run(`machine rows flags state.values --prefix b --limit 2${source}`)).out).toBe(
+      'KEY  VALUE\nb1   {"i":1}\nb2   {"i":2}\n\nThere are more rows. Continue with --after b2\n',
+    )
+    expect(await json(`machine rows flags state.values --after b2${source}`)).toEqual({
+      rows: [{ key: 'b3', value: { i: 3 } }],
+      next: null,
+    })
+    expect(await json(`machine rows bank fields${source}`)).toMatchObject({
+      rows: [
+        { key: 'accounts', text: 'table' },
+        { key: 'opened', text: expect.stringMatching(/^!/) as unknown },
+      ],
+    })
+    for (const [args, problem] of [
+      ['none fields', 'the machines are bank, flags, mutexes'],
+      ['bank accounts', 'those with rows are fields, state.accounts'],
+      ['bank fields --limit 10001', '--limit'],
+    ])
+      expect(await json(`machine rows ${args}${source}`)).toEqual({
+        error: {
+          code: 'ERR_INVALID_ARGUMENT',
+          message: expect.stringContaining(problem as string) as unknown,
+        },
+      })
+  }
+
+  for (const length of [20, -1]) {
+    writeFileSync(`${file}.cut`, readFileSync(file).subarray(0, length))
+    expect(await json(`machine list --backup ${file}.cut`)).toMatchObject({ error: { code: 'ERR_BACKUP' } })
+  }
+})
+
+test('a page is bounded in bytes, and a longer value is truncated', async () => {
+  const member = await Member.create('a')
+  const large = defineMachine({
+    state: () => ({ rows: table<string>() }),
+    commands: { add: ({ state }, key: string, length: number) => state.rows.set(key, 'x'.repeat(length)) },
+  })
+  const node = await member.open({ stateMachine: undefined, machines: { large } } as never)
+  const { add } = (node as unknown as MachineNode<{ large: typeof large }>).machines.large
+  for (const [key, length] of Object.entries({ a: 600_000, b: 1_100_000, c: 1 })) await add(key, length)
+  const { rows, next } = (await runner(member).json('machine rows large state.rows')) as {
+    rows: { value?: string; text?: string; isTruncated?: boolean }[]
+    next: string
+  }
+  expect([
+    next,
+    ...rows.map(({ value, text, isTruncated }) => [value?.length, text?.length, isTruncated]),
+  ]).toEqual(['b', [600_000, undefined, undefined], [undefined, 2 ** 20, true]])
+})
+
+test('says so if the members have their own state machine', async () => {
+  const member = await Member.create('a')
+  await member.open()
+  const { run } = runner(member)
+  const file = join(temporaryDirectory(), 'app.backup')
+  await run(`backup ${file}`)
+  expect((await run('machine list')).out).toBe('There are no machines.\n')
+  expect((await run('lock list')).error).toContain('has no locks()')
+  expect((await run(`machine list --backup ${file}`)).error).toContain('their own `stateMachine`')
+})
+
+test('on hosts, shows the locks and the rows of one group, and of its backup', async () => {
+  const member = await Member.create('a')
+  const host = (await member.openHost(options)) as unknown as MachineHost<typeof machines>
+  const { run, json } = runner(member)
+  await host.createGroup('g')
+  const { mutexes, flags } = (await host.group('g')).machines
+  await Promise.all([mutexes.acquire('x'), flags.set('k', 1)])
+  expect(await json('lock release x --group g --yes')).toMatchObject({ released: [{ member: 'a' }] })
+  const file = join(temporaryDirectory(), 'g.backup')
+  await run(`group backup g ${file}`)
+  for (const source of ['--group g', `--backup ${file}`])
+    expect(await json(`machine rows flags state.values ${source}`)).toMatchObject({
+      rows: [{ key: 'k', value: 1 }],
+    })
+})
