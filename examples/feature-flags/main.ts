@@ -7,7 +7,7 @@ import { openNode } from 'quorate/node'
 const { NAME = 'a', PORT = '3401', DIRECTORY = '.data/feature-flags/a', MEMBERS = '{}' } = process.env
 const machines = {
   flags: map<boolean>(),
-  owners: map<string>().since(2), // Version 2.
+  owners: map<string>(), // Second release.
 }
 const members = JSON.parse(MEMBERS) as Record<string, string>
 const node = await openNode({ name: NAME, directory: DIRECTORY, members, machines })
@@ -37,7 +37,7 @@ async function handle(request: IncomingMessage, response: ServerResponse): Promi
   const [, path, name = ''] = request.url?.split('/') ?? []
   const body = request.method === 'POST' ? await json(request) : undefined
   if (path === 'flags' && typeof body === 'boolean') return flags.set(name, body)
-  if (path === 'owners' && typeof body === 'string') return node.machines.owners.set(name, body) // Version 2.
+  if (path === 'owners' && typeof body === 'string') return node.machines.owners.set(name, body) // Second release.
   if (path === 'health' && node.health() === 'ready') return 'ready'
   if (path !== 'events') return void response.writeHead(path === 'health' ? 503 : 400)
   const closed = new AbortController()

@@ -2,8 +2,14 @@
 
 import type { RaftNode } from '../node/raft-node.ts'
 
-/** A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. */
-export type MachineCall = readonly [machine: string, method: string, ...args: unknown[]] | readonly []
+/**
+ * A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. The leader
+ * proposes the two shorter forms itself, to continue the migration of a machine and to fire timers.
+ */
+export type MachineCall =
+  | readonly [machine: string, method: string, ...args: unknown[]]
+  | readonly [machine: string]
+  | readonly []
 
 /** The command that fires the due timers of all machines. */
 export const fireTimers: MachineCall = []

@@ -7,10 +7,11 @@ import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
 import { asyncAdvice } from './errors.ts'
 import type { HistoryOptions } from './history.ts'
+import { type AnyMigration, functionsOf, type Migration } from './migrations.ts'
 import type { StandardSchema } from './schema.ts'
 import type { TimerOptions } from './timers.ts'
 
-/** The first argument of a command, a timer handler and a migration. It is the same on every member. */
+/** The first argument of a command and of a timer handler. */
 export interface CommandContext<State, Event = unknown> extends ApplyContext {
   /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
   readonly state: State
@@ -28,7 +29,7 @@ export interface QueryContext<State> {
   readonly state: State
   /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
   readonly position: string
-  /** The version of the application in effect. */
+  /** The version in effect, or the one before a migration that this machine has yet to complete. */
   readonly version: number
 }
 
@@ -49,9 +50,8 @@ type ArgumentSchemas<Args> = {
 /** The argument of {@link defineMachine}. */
 export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   /**
-   * Returns a new initial state, the same on every member. It is a plain object, each of whose fields is a {@link table} or
-   * a value that the default codec supports. When a later version changes its shape, return the same value, add a migration,
-   * and declare the return type as the union of both shapes.
+   * Returns a new initial state: a plain object, each of whose fields is a {@link table} or a value that the default codec
+   * supports. A release may add fields. A field that is stored already keeps its value, and only a migration changes its shape.
    */
   readonly state: () => State
   /** Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under any name. */
@@ -59,8 +59,8 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
   readonly eventKey?: ((event: Event) => string) | undefined
   /**
-   * Synchronous, deterministic functions that change the state. One that throws changes nothing, and fails for its caller
-   * with a `CommandRejectedError`.
+   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing, and fails for its
+   * caller with a `CommandRejectedError`. The leader runs them, possibly more than once, so they must have no side effects.
    */
   readonly commands: Commands & Handlers<CommandContext<State, Event>>
   /** Synchronous functions that read the state. The caller receives a copy of the result. */
@@ -75,15 +75,13 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
         >
       }>
     | undefined
-  /** The version of the application that introduced a command. Until it is in effect, the command is refused. */
+  /** The version whose data a command needs. Until the machine has it, the command is refused with `version-not-active`. */
   readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
-   * Converts the state when a version of the application is activated, in place or by returning a new one. A new cluster
-   * runs every migration. An exception stops the node. Until the activation, commands and queries receive the earlier state.
+   * Converts the data when a version is activated, once all members run a release that has it. Until then, commands and
+   * queries receive the earlier shape. A new cluster runs every migration on the initial state.
    */
-  readonly migrations?:
-    | Uninferred<Readonly<Record<number, (context: CommandContext<State, Event>) => State | void>>>
-    | undefined
+  readonly migrations?: Uninferred<Readonly<Record<number, Migration<State>>>> | undefined
   /** Limits the events that each member retains for watchers. */
   readonly history?: HistoryOptions | undefined
   /**
@@ -97,18 +95,13 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
 
 /** A machine for the `machines` option. It has no state of its own, so any number of nodes may share it. */
 export interface Machine<Client = unknown, State = unknown> {
-  /**
-   * Returns the same machine, as one that the given version of the application adds. Until that version is in effect, its
-   * commands and queries are refused with `version-not-active`.
-   */
-  since(version: number): Machine<Client, State>
   /** Exists only for type inference. */
   readonly types?: { readonly client: Client; readonly state: State }
   /** @internal */
   readonly resolved: ResolvedMachine
 }
 
-/** Machines by name. The names are stored in the log, so they must never change. */
+/** Machines by name. The data is stored under the name, so a machine with a new name starts empty. */
 export type Machines = Readonly<Record<string, Machine>>
 
 /** The type of `node.machines`. */
@@ -126,13 +119,11 @@ export interface ResolvedMachine {
   readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
   readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
   readonly commandVersions: ReadonlyMap<string, number>
-  readonly migrations: ReadonlyMap<number, Handler<CommandContext<unknown>>>
+  readonly migrations: ReadonlyMap<number, AnyMigration>
   readonly eventKey: ((event: unknown) => string) | undefined
   readonly onTimer: ((context: CommandContext<unknown>, key: string) => void) | undefined
   readonly client: ((machine: never, context: ClientContext) => unknown) | undefined
   readonly history: { readonly maxEvents: number; readonly maxBytes: number }
-  /** The version of the application that adds the machine. */
-  readonly firstVersion: number
 }
 
 /**
@@ -175,17 +166,7 @@ export function defineMachine<
 >(
   definition: MachineDefinition<State, Event, Commands, Queries, Client>,
 ): Machine<Uninferred<Client>, Uninferred<State>> {
-  return toMachine(resolveDefinition(definition as never))
-}
-
-function toMachine<Client, State>(resolved: ResolvedMachine): Machine<Client, State> {
-  return {
-    resolved,
-    since(version) {
-      assertInteger('version', version, 1)
-      return toMachine({ ...resolved, firstVersion: version })
-    },
-  }
+  return { resolved: resolveDefinition(definition as never) }
 }
 
 type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown, unknown>
@@ -222,15 +203,18 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
   assertKnownOptions('since', since, [...commands.keys()])
   for (const [name, version] of Object.entries(since)) assertInteger(`since.${name}`, version, 1)
-  const migrations = new Map<number, Handler<unknown>>()
-  for (const [version, migrate] of toHandlers('migrations', definition.migrations ?? {})) {
+  const migrations = new Map<number, AnyMigration>()
+  // The integer keys of an object are in ascending order.
+  for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
     assertInteger(
       'migrations',
       Number(version),
       2,
       'Name each migration after the version that it converts to',
     )
-    migrations.set(Number(version), migrate)
+    const option = `migrations.${version}`
+    for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
+    migrations.set(Number(version), migration as AnyMigration)
   }
   assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
   const { maxEvents = 4000, maxBytes = 4 * 2 ** 20 } = history
@@ -249,7 +233,6 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     onTimer,
     client,
     history: { maxEvents, maxBytes },
-    firstVersion: 1,
   }
 }
 

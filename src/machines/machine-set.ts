@@ -4,41 +4,60 @@ import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
-import { RefusedError } from '../node/api/errors.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
+import type { Effects, HasEffects } from '../node/state/effects.ts'
+import { systemClock } from '../node/util/clock.ts'
 import { exposeInstances } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
-import type { Machines } from './definition.ts'
+import { defineMachine, type Machines } from './definition.ts'
+import { MachineDraft } from './draft.ts'
+import { decodeEffect, resultOf } from './effect.ts'
 import { Instance, type InstanceOwner } from './instance.ts'
+import { LeaderWork } from './leader-work.ts'
 import { createMember } from './member.ts'
-import { readSnapshot, type StoredMachine, writeSnapshot } from './snapshot.ts'
+import { storedVersion } from './migrations.ts'
+import { readSnapshot, writeSnapshot } from './snapshot.ts'
+import type { Store } from './store.ts'
 import { TimeSlice } from './time-slice.ts'
-import { TimerTask } from './timer-task.ts'
 import { Watcher } from './watchers.ts'
 
-export class MachineSet implements StateMachine<MachineCall, unknown, MachineCall, unknown>, Attachable {
+/** Stands for a machine that this release lacks. */
+const unknownMachine = /* @__PURE__ */ (() => defineMachine({ state: () => ({}), commands: {} }).resolved)()
+
+export class MachineSet
+  implements StateMachine<MachineCall, unknown, MachineCall, unknown>, Attachable, HasEffects
+{
   readonly version: number
-  /** In the order of their names, so that the order of the `machines` option affects neither timers nor checksums. */
+  readonly 'quorate:effects': Effects = {
+    draft: (limits) => new MachineDraft(this.instances, limits),
+    apply: (effect, context) => this.#applyEffect(effect, context),
+  }
+  /** The machines of this release, in the order of their names. */
   protected readonly instances: Map<string, Instance> = new Map()
+  /**
+   * Also has the machines that only another release defines. If this member dropped their data, they would be lost for all
+   * members once it leads and sends its snapshot.
+   */
+  protected readonly allInstances: Map<string, Instance> = new Map()
+  /** The version in effect. */
+  protected activeVersion = 1
   readonly #slice = new TimeSlice()
-  /** False only before the first snapshot, while the initial members compare their states. */
-  #isRestored = false
+  readonly #owner: InstanceOwner = {
+    dueChanged: () => this.#attached?.leaderWork.changed(),
+    log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
+  }
   #attached: {
     readonly environment: NodeEnvironment
-    readonly timerTask: TimerTask
+    readonly leaderWork: LeaderWork
     readonly clients: object
   } | null = null
 
   constructor(machines: Machines) {
     this.version = versionOf(machines)
-    const owner: InstanceOwner = {
-      timersChanged: () => this.#attached?.timerTask.changed(),
-      log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
-    }
-    for (const [name, { resolved }] of Object.entries(machines).sort(([a], [b]) => (a < b ? -1 : 1)))
-      this.instances.set(name, new Instance(name, resolved, owner))
+    for (const [name, { resolved }] of Object.entries(machines).sort(byName))
+      this.instances.set(name, this.#instanceOf(name, resolved))
   }
 
   get machines(): object {
@@ -65,9 +84,12 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
       })
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
-    const timerTask = new TimerTask(node, environment, () => instances.map(({ store }) => store))
+    const leaderWork = new LeaderWork(node, environment, {
+      timers: () => this.timerStores(),
+      migration: () => instances.find((one) => one.isBehind(one.rows, this.activeVersion))?.name,
+    })
     this.#slice.clock = clock
-    this.#attached = { environment, timerTask, clients }
+    this.#attached = { environment, leaderWork, clients }
     Object.assign(node, { machines: clients })
     exposeInstances(
       node,
@@ -77,65 +99,81 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
   }
 
   commandVersion(call: MachineCall): number {
-    if (isFireTimers(call)) return 1
-    const { machine } = this.#find(call, 'commands')
-    return Math.max(machine.firstVersion, machine.commandVersions.get(call[1]) ?? 1)
+    if (
+      Array.isArray(call) &&
+      (call.length === 0 || (call.length === 1 && this.instances.has(call[0] as string)))
+    )
+      return 1
+    return this.#find(call, 'commands').machine.commandVersions.get(call[1] as string) ?? 1
   }
 
-  /**
-   * An unknown command stops the node. Its proposer knew it, so the members that run the same code apply it, and a member that
-   * skipped it would diverge from them.
-   */
+  /** Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may. */
   apply(call: MachineCall, context: ApplyContext): unknown {
-    if (!isFireTimers(call)) return this.#find(call, 'commands').apply(call[1], call.slice(2), context)
-    for (const instance of this.instances.values()) instance.fireTimers(context)
-    return undefined
+    const clock = { ...systemClock, now: () => 0 }
+    const draft = new MachineDraft(this.instances, {
+      clock,
+      maxEffectBytes: Infinity,
+      maxCommandMs: Infinity,
+    })
+    return this.#applyEffect(draft.evaluate(call, context), context)
   }
 
   query(call: MachineCall, { version }: VersionContext): unknown {
-    const instance = this.#find(call, 'queries')
-    const { name, machine } = instance
-    if (machine.firstVersion <= version) return instance.query(call[1] as string, call.slice(2), version)
-    const problem = `The machine ${name} needs version ${machine.firstVersion} of the application, but version ${version} is in effect`
-    throw new RefusedError('version-not-active', problem)
+    return this.#find(call, 'queries').query(call[1] as string, call.slice(2), version)
   }
 
-  migrate(context: ApplyContext): void {
-    for (const instance of this.#activeAt(context.version)) instance.migrate(context)
+  /** The leader then converts the data of each machine in steps, which are effects like those of commands. */
+  migrate({ version }: VersionContext): void {
+    this.activeVersion = version
+    this.#owner.dueChanged()
   }
 
-  snapshot({ version }: VersionContext): SnapshotView {
-    const stored = new Map<string, StoredMachine>()
-    for (const instance of this.#activeAt(version))
-      if (instance.isUsed || instance.isInitial) stored.set(instance.name, instance.capture())
+  snapshot(): SnapshotView {
+    const stored = new Map(this.#written().map(([name, instance]) => [name, instance.capture()]))
     return { serialize: () => writeSnapshot(stored, this.#slice) }
   }
 
-  async restoreFrom(chunks: AsyncIterable<Uint8Array>, { version }: VersionContext): Promise<void> {
+  async restoreFrom(chunks: AsyncIterable<Uint8Array>, context: VersionContext): Promise<void> {
     const stored = await readSnapshot(chunks, this.#slice)
-    // A host that has been upgraded may create a group with a machine that the other hosts lack. They can do without it until
-    // a command uses it.
-    for (const [name, { isUsed }] of stored)
-      if (isUsed && !this.instances.has(name))
-        throw new Error(`the snapshot has the machine ${name}, which the \`machines\` option lacks`)
-    // A member that replays the log from an earlier snapshot would run the migrations that this one would skip.
-    for (const { name, machine } of this.#activeAt(version))
-      if (!stored.has(name) && [...machine.migrations.keys()].some((target) => target <= version))
-        throw new Error(`the snapshot lacks the machine ${name}; add it with since(${version + 1})`)
-    for (const [name, instance] of this.instances) instance.restore(stored.get(name))
-    this.#isRestored = true
+    for (const name of stored.keys()) this.#instanceOf(name)
+    for (const [name, instance] of this.allInstances) instance.restore(stored.get(name))
+    this.migrate(context)
   }
 
-  /** In a running cluster it omits the unused machines, which some members lack during an upgrade that adds them. */
-  checksum({ version }: VersionContext): string {
-    const compared = this.#activeAt(version).filter(({ isUsed }) => isUsed || !this.#isRestored)
+  checksum(): string {
     // The members may retain different numbers of events.
-    const summary = compared.map(({ name, store, history }) => [name, store.checksum, history.last])
+    const summary = this.#written().map(([name, { rows, history }]) => [
+      name,
+      rows.store.checksum,
+      rows.staged?.checksum,
+      history.last,
+    ])
     return crc32(encodeText(JSON.stringify(summary))).toString(16)
   }
 
-  #activeAt(version: number): Instance[] {
-    return [...this.instances.values()].filter(({ machine }) => machine.firstVersion <= version)
+  /** Returns the stores whose timers this member would fire now as the leader. */
+  protected timerStores(): Store[] {
+    return [...this.instances.values()]
+      .filter((one) => one.machine.onTimer !== undefined && !one.isMigrating(one.rows, this.activeVersion))
+      .map(({ store }) => store)
+  }
+
+  #applyEffect(effect: Uint8Array, context: ApplyContext): unknown {
+    const [outcome, ...changes] = decodeEffect(effect)
+    for (const change of changes) this.#instanceOf(change[0]).apply(change, context)
+    return resultOf(outcome)
+  }
+
+  #instanceOf(name: string, machine = unknownMachine): Instance {
+    let instance = this.allInstances.get(name)
+    if (instance === undefined)
+      this.allInstances.set(name, (instance = new Instance(name, machine, this.#owner)))
+    return instance
+  }
+
+  /** Returns the machines that have data. They are the same on all replicas, whichever release each one runs. */
+  #written(): [string, Instance][] {
+    return [...this.allInstances].filter(([, { store }]) => storedVersion(store) > 0).sort(byName)
   }
 
   /** @throws UsageError if there is no such machine, command or query */
@@ -148,8 +186,7 @@ export class MachineSet implements StateMachine<MachineCall, unknown, MachineCal
       instance === undefined
         ? `Unknown machine ${describeValue(name)}; the machines of this member are`
         : `Unknown method ${describeValue(method)}; the ${kind} of ${instance.name} on this member are`
-    const fix = 'Declare additions with `since`, and never remove a machine or a command'
-    throw argumentError(`${summary} ${[...known].join(', ')}`, fix, call)
+    throw argumentError(`${summary} ${[...known].join(', ')}`, '', call)
   }
 }
 
@@ -168,14 +205,14 @@ export function versionOf(machines: Machines): number {
         'a machine, such as the result of defineMachine() or map()',
         machine,
       )
-    const { firstVersion, commandVersions, migrations } = machine.resolved
-    version = Math.max(version, firstVersion, ...commandVersions.values(), ...migrations.keys())
+    const { commandVersions, migrations } = machine.resolved
+    version = Math.max(version, ...commandVersions.values(), ...migrations.keys())
   }
   return version
 }
 
-function isFireTimers(call: MachineCall): call is readonly [] {
-  return Array.isArray(call) && call.length === 0
+function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
+  return a < b ? -1 : 1
 }
 
 function once<T>(create: () => T): () => T {

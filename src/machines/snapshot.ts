@@ -1,27 +1,30 @@
 /**
  * The snapshot of a set of machines: a sequence of records, each of which is a JSON array preceded by its length as a uint32.
- * The `rows` and `events` records belong to the `machine` record before them.
+ * The `rows`, `staged` and `events` records belong to the `machine` record before them.
  */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../node/util/chunks.ts'
+import type { MachineRows } from './effect.ts'
 import type { StoredEvent } from './history.ts'
 import { Store } from './store.ts'
 import type { TimeSlice } from './time-slice.ts'
 
-export interface StoredMachine {
-  readonly store: Store
+export interface StoredMachine extends MachineRows {
   /** The retained events, the last of which has the sequence number `lastEvent`. */
   readonly events: StoredEvent[]
   readonly lastEvent: number
-  readonly isUsed: boolean
 }
 
 type SnapshotRecord =
-  | readonly ['machine', name: string, lastEvent: number, isUsed: boolean]
-  | readonly ['rows', table: string, rows: [key: string, text: string][]]
+  | readonly ['format', format: number]
+  | readonly ['machine', name: string, lastEvent: number]
+  | readonly ['rows' | 'staged', table: string, rows: [key: string, text: string][]]
   | readonly ['events', events: StoredEvent[]]
   | readonly ['end']
+
+/** The log after a snapshot of an earlier format has calls instead of effects, so it cannot be applied either. */
+const format = 2
 
 /** The approximate size of a record, which takes about a millisecond to write. */
 const recordBytes = 64 * 1024
@@ -40,14 +43,20 @@ export async function* writeSnapshot(
 }
 
 function* recordsOf(machines: ReadonlyMap<string, StoredMachine>): Generator<SnapshotRecord> {
-  for (const [name, { store, events, lastEvent, isUsed }] of machines) {
-    yield ['machine', name, lastEvent, isUsed]
-    for (const table of store.tables)
-      for (const rows of batches(store.rows(table).entries(), ([key, text]) => key.length + text.length))
-        yield ['rows', table, rows]
+  yield ['format', format]
+  for (const [name, { store, staged, events, lastEvent }] of machines) {
+    yield ['machine', name, lastEvent]
+    yield* rowsOf('rows', store)
+    if (staged !== null) yield* rowsOf('staged', staged)
     for (const batch of batches(events, ({ key, bytes }) => key.length + bytes)) yield ['events', batch]
   }
   yield ['end']
+}
+
+function* rowsOf(type: 'rows' | 'staged', store: Store): Generator<SnapshotRecord> {
+  for (const table of store.tables)
+    for (const rows of batches(store.rows(table).entries(), ([key, text]) => key.length + text.length))
+      yield [type, table, rows]
 }
 
 function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator<T[]> {
@@ -69,19 +78,25 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Ma
   const reader = new ChunkReader(chunks)
   const machines = new Map<string, StoredMachine>()
   let machine: StoredMachine | undefined
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const length = await reader.readUint32()
     const bytes = length === null ? null : await reader.read(length)
     if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
     const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
+    if (isFirst && (record[0] !== 'format' || record[1] !== format))
+      throw new RangeError(
+        'the snapshot is from another version of quorate, whose machines have another format',
+      )
     if (record[0] === 'end') return machines
     if (record[0] === 'machine') {
-      machine = { store: new Store(), events: [], lastEvent: record[2], isUsed: record[3] }
+      machine = { store: new Store(), staged: null, events: [], lastEvent: record[2] }
       machines.set(record[1], machine)
-    } else if (machine !== undefined && record[0] === 'rows')
-      machine.store.apply(record[2].map(([key, text]) => [record[1], key, text]))
-    else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
-    else throw new RangeError('the snapshot has a format that this version of `machines` cannot read')
+    } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {
+      const store = record[0] === 'rows' ? machine.store : (machine.staged ??= new Store())
+      store.apply(record[2].map(([key, text]) => [record[1], key, text]))
+    } else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
+    else if (!isFirst)
+      throw new RangeError('the snapshot has a format that this version of `machines` cannot read')
     while (slice.isOver()) await slice.next()
   }
 }

@@ -6,7 +6,8 @@ export interface ReadonlyTree {
   readonly size: number
   get(key: string): string | undefined
   getPairOrNextHigher(key: string): [key: string, text: string] | undefined
-  entries(): Iterable<[key: string, text: string]>
+  /** Starts at the first key that is at least `from`. */
+  entries(from?: string): Iterable<[key: string, text: string]>
   clone(): Tree
 }
 
@@ -20,8 +21,8 @@ type TreeClass = new (entries: undefined, compare: (a: string, b: string) => num
 /** The library is CommonJS. Its default import is the class in most bundlers, but the module object in Node.js. */
 const BTree: TreeClass = 'default' in library ? library.default : library
 
-/** The new encoding of a row, or `undefined` if it is deleted. */
-export type Write = readonly [table: string, key: string, text: string | undefined]
+/** The new encoding of a row, or `null` if it is deleted. */
+export type Write = readonly [table: string, key: string, text: string | null]
 
 function createTree(): Tree {
   return new BTree(undefined, (a, b) => (a < b ? -1 : a === b ? 0 : 1))
@@ -53,14 +54,14 @@ export class Store {
   apply(writes: readonly Write[]): void {
     for (const [table, key, text] of writes) {
       let tree = this.#tables.get(table)
-      if (tree === undefined && text === undefined) continue
+      if (tree === undefined && text === null) continue
       if (tree === undefined) this.#tables.set(table, (tree = createTree()))
-      const previous = tree.get(key)
+      const previous = tree.get(key) ?? null
       if (previous === text) continue
       const seed = hash(key, hash(table, 0))
-      if (previous !== undefined) this.#checksum = (this.#checksum - hash(previous, seed)) | 0
-      if (text !== undefined) this.#checksum = (this.#checksum + hash(text, seed)) | 0
-      if (text === undefined) tree.delete(key)
+      if (previous !== null) this.#checksum = (this.#checksum - hash(previous, seed)) | 0
+      if (text !== null) this.#checksum = (this.#checksum + hash(text, seed)) | 0
+      if (text === null) tree.delete(key)
       else tree.set(key, text)
       if (tree.size === 0) this.#tables.delete(table)
     }

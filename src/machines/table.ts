@@ -86,14 +86,19 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
   readonly #name: string
   readonly #stored: ReadonlyTree
   readonly #codec: RowCodec
+  readonly #onAccess: (() => void) | undefined
   /** The rows that were written, and the objects that were read, which the caller may change in place. */
   readonly #rows = new Map<string, Row<Value>>()
   /** A clone of the stored tree with the written keys. It is created only for a range or a count that follows a write. */
   #index: Tree | null = null
   #unindexed: string[] = []
 
-  /** @param name - describes the table in errors */
-  constructor(name: string, stored: ReadonlyTree, codec: RowCodec = defaultCodec) {
+  /**
+   * @param name - describes the table in errors
+   * @param onAccess - is called for each row that is read or written, and may throw
+   */
+  constructor(name: string, stored: ReadonlyTree, onAccess?: () => void, codec: RowCodec = defaultCodec) {
+    this.#onAccess = onAccess
     this.#name = name
     this.#stored = stored
     this.#codec = codec
@@ -104,6 +109,7 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
   }
 
   get(key: string): Value | undefined {
+    this.#onAccess?.()
     const row = this.#rows.get(checkKey('key', key))
     if (row !== undefined) return row.value
     const text = this.#stored.get(key)
@@ -114,11 +120,13 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
   }
 
   has(key: string): boolean {
+    this.#onAccess?.()
     const row = this.#rows.get(checkKey('key', key))
     return (row === undefined ? this.#stored.get(key) : row.text) !== undefined
   }
 
   set(key: string, value: Value): void {
+    this.#onAccess?.()
     this.#write(key, value, this.#encode(checkKey('key', key), value))
   }
 
@@ -136,6 +144,7 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
     // The least string that is greater than a key is that key followed by U+0000.
     let from = after !== undefined && checkKey('after', after) >= prefix ? `${after}\0` : prefix
     for (let count = 0; count < limit; count++) {
+      this.#onAccess?.()
       const key = this.#currentKeys().getPairOrNextHigher(from)?.[0]
       if (key?.startsWith(prefix) !== true) return
       yield key
@@ -152,14 +161,14 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
   }
 
   /**
-   * Returns the rows that were written or changed in place, each with its encoding, or `undefined` if it is deleted.
+   * Returns the rows that were written or changed in place, each with its encoding, or `null` if it is deleted.
    * @throws UsageError if a value can no longer be stored
    */
-  changes(): [key: string, text: string | undefined][] {
-    const changes: [string, string | undefined][] = []
+  changes(): [key: string, text: string | null][] {
+    const changes: [string, string | null][] = []
     for (const [key, row] of this.#rows) {
       const text = isObject(row.value) ? this.#encode(key, row.value) : row.text
-      if (row.isWritten || text !== row.text) changes.push([key, text])
+      if (row.isWritten || text !== row.text) changes.push([key, text ?? null])
     }
     return changes
   }

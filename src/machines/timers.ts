@@ -49,13 +49,16 @@ export function firstTimer(
   return row && { key: row[0].slice(float.byteLength), dueAt: Number(row[1]) }
 }
 
-/** Returns the key of the next timer that is due, if there is one. */
-export function dueTimer(store: Store, now: ClusterTime): string | undefined {
+/** Returns the timer that has been due for the longest time, if any is due. */
+export function dueTimer(store: Store, now: ClusterTime): { key: string; lateMs: number } | undefined {
+  let due: { key: string; lateMs: number } | undefined
   for (const clock of clocks) {
     const timer = firstTimer(store, clock)
-    if (timer !== undefined && timer.dueAt <= now[clock]) return timer.key
+    if (timer === undefined || timer.dueAt > now[clock]) continue
+    const lateMs = now[clock] - timer.dueAt
+    if (lateMs > (due?.lateMs ?? -1)) due = { key: timer.key, lateMs }
   }
-  return undefined
+  return due
 }
 
 const float = /* @__PURE__ */ new DataView(/* @__PURE__ */ new ArrayBuffer(8))

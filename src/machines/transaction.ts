@@ -16,20 +16,32 @@ const tableMarker = 'table'
 /** A plain field of this many characters adds up to a millisecond to each command that uses it. */
 const largeFieldLength = 32 * 1024
 
+export interface TransactionHooks {
+  /** Called for each row that is read or written. It may throw. */
+  readonly onAccess?: (() => void) | undefined
+  readonly onLargeField?: (field: string) => void
+}
+
+export function isTable(store: Store, field: string): boolean {
+  return store.rows('fields').get(field) === tableMarker
+}
+
 export class Transaction {
   /** An object whose properties are decoded at their first use. */
   readonly state: Record<string, unknown>
   readonly #store: Store
+  readonly #onAccess: TransactionHooks['onAccess']
   readonly #fields: BufferedTable
   readonly #tables = new Map<string, BufferedTable>()
 
-  constructor(store: Store, onLargeField: (field: string) => void) {
+  constructor(store: Store, { onAccess, onLargeField }: TransactionHooks = {}) {
     const measured = (text: string, field: string): string => {
-      if (text.length > largeFieldLength) onLargeField(field)
+      if (text.length > largeFieldLength) onLargeField?.(field)
       return text
     }
     this.#store = store
-    this.#fields = new BufferedTable('the state', store.rows('fields'), {
+    this.#onAccess = onAccess
+    this.#fields = new BufferedTable('the state', store.rows('fields'), onAccess, {
       encode: (value, field) =>
         value instanceof BufferedTable ? tableMarker : measured(stringifyValue(value), field),
       decode: (text, field) =>
@@ -40,7 +52,8 @@ export class Transaction {
 
   table<Value>(name: string): Table<Value> {
     let table = this.#tables.get(name)
-    if (table === undefined) this.#tables.set(name, (table = new BufferedTable(name, this.#store.rows(name))))
+    if (table === undefined)
+      this.#tables.set(name, (table = new BufferedTable(name, this.#store.rows(name), this.#onAccess)))
     return table as Table<Value>
   }
 
@@ -63,7 +76,7 @@ export class Transaction {
     let tables = this.#tables
     for (const [field, text] of this.#fields.changes()) {
       writes.push(['fields', field, text])
-      if (text !== tableMarker && this.#store.rows('fields').get(field) !== tableMarker) continue
+      if (text !== tableMarker && !isTable(this.#store, field)) continue
       const name = `state.${field}`
       const source = text === tableMarker ? (this.#fields.get(field) as BufferedTable) : []
       if (source !== tables.get(name)) tables = new Map(tables).set(name, this.#replacement(name, source))
@@ -76,7 +89,7 @@ export class Transaction {
   /** Handles a field that was deleted, or was assigned another table. */
   #replacement(name: string, source: Iterable<[string, unknown]>): BufferedTable {
     const stored = this.#store.rows(name)
-    const table = new BufferedTable(name, stored)
+    const table = new BufferedTable(name, stored, this.#onAccess)
     for (const [key] of stored.entries()) table.delete(key)
     for (const [key, value] of source) table.set(key, value)
     return table

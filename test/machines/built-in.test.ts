@@ -130,11 +130,13 @@ describe('locks', () => {
   })
 
   // If it failed, a service that takes a lock at its start would crash, and the rollout could not finish.
-  clusterTest('a request waits for the version that adds the machine', async (cluster) => {
-    const on = await start(cluster, { values: map(), locks: locks().since(2) }, { holdVersion: 1 })
+  clusterTest('a request waits for a leader whose release has the machine', async (cluster) => {
+    const on = await start(cluster, { values: map(), locks: locks() })
+    await cluster.restart(3, running({ values: map() }))
+    await cluster.elect(3)
     const lock = on(2).locks.acquire('x')
-    await cluster.until(() => cluster.host(2).warnings.join().includes('keeps failing (version-not-active)'))
-    await cluster.node(1).activateVersion()
+    await cluster.until(() => cluster.host(2).warnings.join().includes('keeps failing (unknown-command)'))
+    await cluster.elect(1)
     await (await lock).release()
   })
 

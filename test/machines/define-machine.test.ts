@@ -1,13 +1,12 @@
 import { CommandRejectedError } from 'quorate'
-import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
+import { defineMachine, map, table } from 'quorate/machines'
 import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'
 import { z } from 'zod'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { running, start } from './cluster.ts'
+import { start } from './cluster.ts'
 
 const bank = defineMachine({
   state: () => ({ accounts: table<{ balance: number }>() }),
@@ -59,13 +58,13 @@ test('the test cluster runs machines, whose types are inferred', async () => {
   })
 })
 
-test('each group of a host has its own state, at the version that the machines name', async () => {
+test('each group of a host has its own state', async () => {
   const started: string[] = []
   await using host = await openHost({
     name: 'a',
     directory: temporaryDirectory(),
     logger: false,
-    machines: { bank, flags: map<boolean>().since(2) },
+    machines: { bank, flags: map<boolean>() },
     onReplicaStarted: (group, node) => void started.push(`${group}: ${typeof node.machines.bank.deposit}`),
   })
   for (const group of ['x', 'y']) await host.createGroup(group)
@@ -117,7 +116,7 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'command-threw' })
   for (const id of cluster.ids) {
     expect(await on(id).bank.account('a')).toBeUndefined()
-    expect(cluster.host(id).warnings).toEqual(['The command bank.deposit threw: unlucky'])
+    expect(cluster.host(id).warnings).toEqual(id === 1 ? ['The command bank.deposit threw: unlucky'] : [])
   }
 })
 
@@ -128,137 +127,10 @@ test.each([
   ['since.b', { commands: { a() {} }, since: { b: 2 } }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
   ['migrations', { commands: {}, migrations: { 1() {} } }],
+  ['migrations.2', { commands: {}, migrations: { 2: { rows: {} } } }],
+  ['migrations.2', { commands: {}, migrations: { 2: { name: 'a', step: async () => {} } } }],
 ])('refuses an invalid %s', (option, definition, advice = '') => {
   expect(() => Reflect.apply(defineMachine, null, [{ state: () => ({}), ...definition }]) as unknown).toThrow(
     new RegExp(`option \`${option}\`.*${advice}`),
   )
 })
-
-test('the test cluster reports a command that is not deterministic', async () => {
-  let calls = 0
-  const bad = defineMachine({
-    state: () => ({ value: 0 }),
-    commands: { add: ({ state }) => (state.value = calls++) },
-  })
-  const cluster = await startTestCluster({ machines: { bad } })
-  await (await cluster.leader()).machines.bad.add()
-  await expect(cluster.stop()).rejects.toMatchObject({
-    code: 'ERR_CONFORMANCE',
-    message: expect.stringContaining('The states of node-1 and node-2 differ') as string,
-  })
-  expect(cluster.nodes).toEqual([])
-})
-
-clusterTest('initial members with different initial states do not bootstrap', async (cluster) => {
-  cluster.initialMembers = [1, 2]
-  for (const id of cluster.initialMembers)
-    await cluster.start(id, running({ a: defineMachine({ state: () => ({ id }), commands: {} }) }))
-  await cluster.until(() => cluster.host(1).warnings.some((message) => message.includes('initial state')))
-})
-
-type Tags = { set: Set<string> }
-const tags = {
-  state: (): Tags => ({ set: new Set() }),
-  commands: { add: ({ state }: { state: Tags }, tag: string) => void state.set.add(tag) },
-  queries: { all: ({ state }: { state: Tags }) => [...state.set] },
-}
-
-clusterTest('an upgrade adds a command and a machine, and migrates the state', async (cluster) => {
-  const next = {
-    tags: defineMachine({
-      ...tags,
-      commands: { ...tags.commands, remove: ({ state }, tag: string) => state.set.delete(tag) },
-      since: { remove: 2 },
-      migrations: { 2: ({ state }) => ({ set: new Set(Array.from(state.set, (tag) => tag.toLowerCase())) }) },
-    }),
-    flags: map<number>().since(2),
-  }
-  const old = await start(cluster, { tags: defineMachine(tags) })
-  const on = (id: number) => (cluster.node(id) as MachineNode<typeof next>).machines
-  await old(1).tags.add('A')
-  await cluster.restart(1, running(next))
-  for (const call of [
-    () => on(1).tags.remove('A'),
-    () => on(1).flags.set('a', 1),
-    () => on(1).flags.get('a'),
-  ])
-    await expect(call()).rejects.toMatchObject({ reason: 'version-not-active' })
-  // A rollback restores the snapshot of the new code.
-  await cluster.node(1).snapshot()
-  await cluster.restart(1, running({ tags: defineMachine(tags) }))
-  for (const id of cluster.ids) await cluster.restart(id, running(next))
-  await cluster.until(() => cluster.node(2).status().version === 2)
-  await on(2).flags.set('a', 1)
-  expect([await on(3).tags.all(), await on(3).tags.remove('a'), await on(1).flags.get('a')]).toEqual([
-    ['a'],
-    true,
-    1,
-  ])
-})
-
-const oldCode = { tags: defineMachine(tags) }
-const checksumIntervalMs = 100
-
-clusterTest(
-  'an upgrade can add a machine without `since` while it is unused, and be rolled back',
-  async (cluster) => {
-    const on = await start(cluster, oldCode, { checksumIntervalMs })
-    // The cluster keeps the state with which it was created.
-    const changed = defineMachine({ ...tags, state: () => ({ set: new Set(['changed']) }) })
-    for (const machines of [{ tags: changed, flags: map() }, oldCode]) {
-      await cluster.restart(2, running(machines))
-      await on(1).tags.add('a')
-      await cluster.sleep(500)
-      await cluster.node(2).snapshot()
-      expect(await on(2).tags.all()).toEqual(['a'])
-    }
-    expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
-  },
-)
-
-hostTest('an upgraded host creates a group with a machine that the others lack', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines(oldCode), checksumIntervalMs }
-  const stateMachine = () => combineMachines({ ...oldCode, flags: map() }) as never
-  const [a] = await Promise.all([
-    cluster.start('a', { stateMachine }),
-    cluster.start('b'),
-    cluster.start('c'),
-  ])
-  await a.createGroup('g', { hosts: ['a'] })
-  await a.setReplicas('g', ['a', 'b', 'c'])
-  await (await a.group('g')).propose(['tags', 'add', 'a'])
-  await cluster.sleep(3000)
-  expect(cluster.replicas('g').map((node) => node.metrics().stateMismatches)).toEqual([0, 0, 0])
-})
-
-clusterTest('a machine that is added later runs its earlier migrations', async (cluster) => {
-  const late = defineMachine({
-    ...tags,
-    migrations: { 2: ({ state }) => void state.set.add('migrated') },
-  }).since(3)
-  const on = await start(cluster, { late })
-  await cluster.node(1).snapshot()
-  await cluster.restart(1)
-  expect(await on(1).late.all()).toEqual(['migrated'])
-})
-
-for (const [addition, call] of [
-  ['machine', ['more', 'add', 'a']],
-  ['method', ['tags', 'insert', 'a']],
-] as const)
-  clusterTest(
-    `a member stops rather than diverge at a ${addition} that was added without \`since\``,
-    async (cluster) => {
-      const commands = { ...tags.commands, insert: tags.commands.add }
-      const next = running({ tags: defineMachine({ ...tags, commands }), more: oldCode.tags })
-      await start(cluster, oldCode)
-      for (const id of [1, 2]) await cluster.restart(id, next)
-      await cluster.node(1).propose(call)
-      expect((await cluster.failure(3)).message).toContain(`Unknown ${addition}`)
-      await cluster.restart(3, next)
-      expect(await cluster.node(3).read([call[0], 'all'])).toEqual(['a'])
-      await cluster.node(3).snapshot()
-      if (addition === 'machine')
-        await expect(cluster.restart(3)).rejects.toThrow('the snapshot has the machine more')
-    },
-  )

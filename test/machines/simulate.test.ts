@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { defineMachine, locks, map } from 'quorate/machines'
 import { simulate } from 'quorate/sim'
 import { expect, test } from 'vitest'
@@ -17,7 +18,7 @@ test('simulates machines, the code of their members and an upgrade', async () =>
   let grants = 0
   await simulate({
     ...options,
-    machines: { counter, locks: locks(), flags: map<boolean>().since(2) },
+    machines: { counter, locks: locks(), flags: map<boolean>() },
     upgradeFrom: { machines: { counter, locks: locks() } },
     workload: ({ machines }) => machines.counter.add(2).then(() => machines.flags.get('a')),
     check: (states) => states.counter.value % 2 === 0,
@@ -26,18 +27,34 @@ test('simulates machines, the code of their members and an upgrade', async () =>
   expect(grants).toBeGreaterThan(0)
 })
 
-test('the serial model reports an upgrade that changes rows without changing any result', async () => {
+test('an upgrade may edit a command, which may use any source of randomness', async () => {
   const edited = defineMachine({
     state: () => ({ value: 0 }),
-    commands: { add: ({ state }, amount: number) => void (state.value += amount + 1) },
+    commands: { add: ({ state }, amount: number) => [(state.value += amount + Math.random()), randomUUID()] },
   })
-  const run = simulate({
+  const { calls } = await simulate({
     ...options,
     machines: { counter: edited },
     upgradeFrom: { machines: { counter } },
     workload: ({ machines }) => machines.counter.add(2),
   })
-  await expect(run).rejects.toMatchObject({ invariant: 'SerialExecution' })
+  expect(calls.succeeded).toBeGreaterThan(0)
+})
+
+test('a seed determines the values of Math.random() and Date.now() in a command', async () => {
+  const run = async (): Promise<unknown[]> => {
+    const dice = defineMachine({ state: () => ({}), commands: { roll: () => [Math.random(), Date.now()] } })
+    const rolls: unknown[] = []
+    await simulate({
+      ...options,
+      machines: { dice },
+      workload: async ({ machines }) => rolls.push(await machines.dice.roll()),
+    })
+    return rolls
+  }
+  const rolls = await run()
+  expect(new Set(rolls.map(String)).size).toBeGreaterThan(1)
+  expect(await run()).toEqual(rolls)
 })
 
 test.each([

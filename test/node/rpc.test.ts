@@ -80,7 +80,12 @@ describe('errors', () => {
         forgeRequest(cluster.host(1), 2, { type: 'propose', term }, [commandEntry('1'), entry])
       expect(await forward(Uint8Array.of(9))).toHaveProperty('error')
       expect(await forward(commandEntry('not JSON'))).toEqual({
-        value: { undecodable: [[1, expect.stringContaining('JSON')]] },
+        value: {
+          index: 0,
+          entrySizes: [],
+          refusals: [['undecodable-command', expect.stringContaining('JSON'), [1]]],
+          evaluationMs: 0,
+        },
       })
       expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
     },

@@ -202,8 +202,8 @@ describe('idempotency keys', () => {
       const copy = new IdempotencyKeys(null, limits)
       await copy.load(stored(changes), () => undefined)
       const [expected, actual] = [original, copy].map((keys) => {
-        const cached = keys.lookUp(key, first, time)
-        if (cached === 'new') keys.store(key, first, Uint8Array.of(time), time + 1, time)
+        const cached = keys.lookUp(key, 1, time)
+        if (cached === 'new') keys.store(key, 1, Uint8Array.of(time), time + 1, time)
         return { cached, sizes: keys.sizes(), records: [...keys.records()] }
       })
       expect(actual).toEqual(expected)

@@ -22,7 +22,7 @@ test('streams every change across one rollout, which adds a machine', async () =
   const source = readFileSync(entryPoint, 'utf8')
   expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(60)
   const service = await Service.start(entryPoint, {
-    source: source.replaceAll(/^.*\/\/ Version 2\.\n/gm, ''),
+    source: source.replaceAll(/^.*\/\/ Second release\.\n/gm, ''),
   })
   const [a] = service.members
   await service.request('/flags/first', true)

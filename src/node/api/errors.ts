@@ -43,6 +43,10 @@ export type RefusalReason =
   | 'idempotency-key-reused'
   /** The leader's codec cannot decode the command, although this node's can. */
   | 'undecodable-command'
+  /** The leader runs a release that lacks the command or its machine. */
+  | 'unknown-command'
+  /** The machine was converting its data to a new version until the request timed out. */
+  | 'migrating'
   /** The command needs a later version of the application than the one in effect. */
   | 'version-not-active'
   /** A version cannot be activated, because a member is down or runs an earlier one. */
@@ -86,6 +90,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'idempotency-key-reused':
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
   'undecodable-command': 'Check the command, and that all nodes use the same codec',
+  'unknown-command': 'Retry once all members run a release that has the command',
   'version-not-active':
     'Retry once all members are upgraded and the version is activated; see `quorate status`',
   'version-blocked': 'Upgrade, start or remove those members',

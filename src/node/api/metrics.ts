@@ -43,6 +43,11 @@ export interface Metrics {
   readonly snapshotsInstalled: number
   /** Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs attention. */
   readonly stateMismatches: number
+  /**
+   * Counter: with `machines`, the effects of commands that this node has found in the log and not applied. Their commands were
+   * evaluated again. A few follow the eviction of a client session, and more indicate a bug in quorate.
+   */
+  readonly skippedEffects: number
   /** The snapshots and backups that have failed since the last success. While it is above 0, the log may grow without bound. */
   readonly snapshotFailures: number
   /** The time from the start of a log write until it is durable, including its wait for an earlier fsync. */

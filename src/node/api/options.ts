@@ -220,7 +220,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Maximum size of an encoded command, in bytes.
+   * Maximum size of an encoded command, in bytes. With `machines`, the changes of a command may have four times this size.
    * @defaultValue 1 MiB
    */
   readonly maxCommandBytes?: number | undefined
@@ -329,6 +329,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
+  readonly maxEffectBytes: number
   readonly limits: Limits
   readonly observe: Internals['observe']
 }
@@ -433,6 +434,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     maxMessageBytes,
+    // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once more.
+    maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
     tickMs,
     raft: {
       ...raft,

@@ -2,6 +2,7 @@
 
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
+import { withoutFix } from '../api/errors.ts'
 import { isMemberName } from '../api/members.ts'
 import { hasName, type MembershipChange, validateChange } from '../state/membership.ts'
 import { type Hello, isHello } from './hello.ts'
@@ -38,6 +39,37 @@ export interface ProposeRequest {
   readonly type: 'propose'
   readonly term: Term
   readonly priority?: 'high' | undefined
+}
+
+/**
+ * The leader has appended the first of the submitted operations that it has not refused, in order and at consecutive indexes.
+ * It has not appended the others, and never will.
+ */
+export interface ProposeResponse {
+  /** The index of the first entry, if there is one. */
+  readonly index: LogIndex
+  /** The number of operations in each entry. */
+  readonly entrySizes: readonly number[]
+  readonly refusals: readonly CommandRefusal[]
+  /** The average time for which the leader has run each command. */
+  readonly evaluationMs: number
+}
+
+/** The operations of a submission that were refused with the same error. */
+export type CommandRefusal = readonly [reason: string, message: string, positions: number[]]
+
+/** Keeps the response small if every command of a batch is refused. */
+const maxRefusalLength = 300
+
+export function addRefusal(
+  refusals: CommandRefusal[],
+  position: number,
+  error: { readonly reason: string },
+): void {
+  const message = withoutFix(error).slice(0, maxRefusalLength)
+  const known = refusals.find((refusal) => refusal[1] === message)
+  if (known === undefined) refusals.push([error.reason, message, [position]])
+  else known[2].push(position)
 }
 
 /** Responds once the recipient could take over from the sender, whose applied state and elapsed time these fields give. */
@@ -99,9 +131,7 @@ export interface RpcResponses {
   hello: Hello
   join: null
   /** The index of the first entry, or else the position and the error of each command that the leader cannot decode. */
-  propose:
-    | { readonly index: LogIndex }
-    | { readonly undecodable: readonly (readonly [position: number, problem: string])[] }
+  propose: ProposeResponse
   snapshot: null
   applied: null
   prepareToStop: null
@@ -116,8 +146,15 @@ export interface RpcResponses {
 }
 
 const isNull = (value: unknown): boolean => value === null
-const isUndecodable = (item: unknown): boolean =>
-  Array.isArray(item) && isUint(item[0]) && typeof item[1] === 'string'
+function isRefusal(item: unknown): boolean {
+  const [reason, message, positions] = Array.isArray(item) ? (item as unknown[]) : []
+  return (
+    typeof reason === 'string' &&
+    typeof message === 'string' &&
+    Array.isArray(positions) &&
+    positions.every(isUint)
+  )
+}
 
 export const nodeRequests: RequestTable<RpcRequest> = {
   poll: {
@@ -139,10 +176,11 @@ export const nodeRequests: RequestTable<RpcRequest> = {
   propose: {
     request: ({ term, priority }) => isUint(term) && (priority ?? 'high') === 'high',
     response(value) {
-      const { index, undecodable } = (value ?? {}) as Fields
-      return index === undefined
-        ? Array.isArray(undecodable) && undecodable.every(isUndecodable)
-        : isUint(index)
+      const { index, entrySizes, refusals, evaluationMs } = (value ?? {}) as Fields
+      const hasEntries = isUint(index) && Array.isArray(entrySizes) && entrySizes.every(isUint)
+      return (
+        hasEntries && Array.isArray(refusals) && refusals.every(isRefusal) && Number.isFinite(evaluationMs)
+      )
     },
   },
   snapshot: {

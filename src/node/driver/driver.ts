@@ -13,7 +13,7 @@ import { RawNode } from '../../core/raw-node.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
-import type { ProposeRequest, RpcResponses } from '../cluster/rpc.ts'
+import type { ProposeRequest, ProposeResponse } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { PendingWork } from '../runtime/ticker.ts'
 import type { AppliedBatch } from '../state/applier.ts'
@@ -69,14 +69,15 @@ export class Driver {
   }
 
   /** Appends a follower's proposals. See {@link Proposals.appendForwarded}. */
-  receiveProposals(
+  async receiveProposals(
     peer: NodeId,
     request: ProposeRequest,
     entries: readonly Uint8Array[],
-  ): RpcResponses['propose'] {
-    const result = this.#parts.proposals.appendForwarded(entries, request)
-    if ('index' in result) this.#outbox.expedite(peer, result.index + entries.length - 1)
-    return result
+  ): Promise<ProposeResponse> {
+    const response = await this.#parts.proposals.appendForwarded(entries, request)
+    const { index, entrySizes } = response
+    if (entrySizes.length > 0) this.#outbox.expedite(peer, index + entrySizes.length - 1)
+    return response
   }
 
   /** Sends the delayed messages, so that the followers learn the commit index before this node stops. */

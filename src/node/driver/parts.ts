@@ -17,8 +17,10 @@ import { Candidacy } from '../formation/candidacy.ts'
 import { Timekeeper } from '../cluster/timekeeper.ts'
 import { Formation } from '../formation/formation.ts'
 import { MessageFilter } from '../formation/message-filter.ts'
+import { Appender } from '../requests/appender.ts'
 import { Backlog } from '../requests/backlog.ts'
 import { Checksums } from '../requests/checksums.ts'
+import { Evaluator } from '../requests/evaluator.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
@@ -34,6 +36,7 @@ import { Ticker } from '../runtime/ticker.ts'
 import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
+import { effectsOf } from '../state/effects.ts'
 import { randomId } from '../util/clock.ts'
 import { idleWhenShutOut } from './shut-out.ts'
 
@@ -58,6 +61,7 @@ export interface Parts {
   readonly agreedTime: AgreedTime
   readonly timekeeper: Timekeeper
   readonly backlog: Backlog
+  readonly appender: Appender
   readonly proposals: Proposals
   readonly reads: Reads
   readonly leaderTasks: LeaderTasks
@@ -139,7 +143,15 @@ export function createParts(
   const timekeeper = new Timekeeper(config, { applier, agreedTime, reports })
 
   const backlog = new Backlog(config, { lifecycle, writes, applier })
+  const appender = new Appender(config, { core, writes, applier, peers, timekeeper })
+  const effects = effectsOf(config.stateMachine)
+  const evaluator =
+    effects === undefined
+      ? null
+      : new Evaluator(config, effects, { lifecycle, tasks, core, applier, timekeeper, appender })
   const proposals = new Proposals(config, incarnation, {
+    appender,
+    evaluator,
     backlog,
     lifecycle,
     tasks,
@@ -238,6 +250,7 @@ export function createParts(
     agreedTime,
     timekeeper,
     backlog,
+    appender,
     proposals,
     reads,
     leaderTasks,

@@ -51,7 +51,7 @@ type Parts = Pick<
   | 'applier'
   | 'peers'
   | 'rpc'
-  | 'proposals'
+  | 'appender'
   | 'reads'
   | 'succession'
   | 'formation'
@@ -433,7 +433,7 @@ export class Admin {
 
   /** Commits and applies one configuration change, and returns its index. */
   async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
-    const { core, tasks, applier, proposals } = this.#parts
+    const { core, tasks, applier, appender } = this.#parts
     const { assertCanRemove } = this.#options
     for (const learner of step.promoted) await this.#catchUp(learner, context)
     await this.#awaitQuorum(step, context)
@@ -441,7 +441,7 @@ export class Admin {
     if (assertCanRemove !== null && removed.length > 0 && step.isReplacement !== true) {
       // A command that makes the state depend on the member may be in the log already, but not applied. The check
       // must see it, so the leader first applies its whole log, and appends nothing else between the check and the removal.
-      proposals.isPaused = true
+      appender.isPaused = true
       try {
         const isApplied = (): boolean => {
           this.#assertLeader()
@@ -450,7 +450,7 @@ export class Admin {
         while (!isApplied()) await this.#until(isApplied, context, 'The leader has not applied its log')
         for (const { nodeId } of removed) assertCanRemove(this.#nameOf(nodeId), step.isRevocation === true)
       } finally {
-        proposals.isPaused = false
+        appender.isPaused = false
       }
     }
     this.#assertLeader()

@@ -56,6 +56,7 @@ export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Met
     leaderChanges: monitor.leaderChanges,
     snapshotsInstalled: snapshots.installed,
     stateMismatches: checksums.mismatches,
+    skippedEffects: applier.skippedEffects,
     snapshotFailures: snapshots.failures,
     fsync: latencies.fsync.summary(),
     commit: latencies.commit.summary(),

@@ -19,6 +19,8 @@ type Cost = Pick<Backlog, 'isMeasured' | 'msPerCommand'>
 const initialWindow = 16
 
 export class ProposalWindow {
+  /** The time for which the leader has recently run each of this node's commands before it appended their effects. */
+  evaluationMs = 0
   readonly #options: Options
   readonly #cost: Cost
   readonly #window: Window
@@ -53,7 +55,7 @@ export class ProposalWindow {
     // Two round trips of work keep the state machine busy. More would only delay reads, and cannot be withdrawn if `apply`
     // becomes slower. This limit also reacts to that long before the submissions that show it are complete.
     const busyMs = Math.min(2 * Math.max(localLatencyMs, this.#window.roundTripMs), limits.maxBacklogMs)
-    const maxCommands = Math.max(minimum, busyMs / this.#cost.msPerCommand)
+    const maxCommands = Math.max(minimum, busyMs / this.#msPerCommand)
     return {
       commands: maxCommands - this.#commands,
       // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
@@ -105,14 +107,17 @@ export class ProposalWindow {
     this.#window.reset()
   }
 
+  get #msPerCommand(): number {
+    return Math.max(this.#cost.msPerCommand, this.evaluationMs)
+  }
+
   /**
    * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
    * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
    */
   #minimum(): number {
     const { limits, scheduler } = this.#options
-    const { isMeasured, msPerCommand } = this.#cost
-    const alone = isMeasured ? limits.maxBacklogMs / 4 / msPerCommand : initialWindow
+    const alone = this.#cost.isMeasured ? limits.maxBacklogMs / 4 / this.#msPerCommand : initialWindow
     // Nodes that share a process take turns to apply their entries.
     return Math.max(1, Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
   }

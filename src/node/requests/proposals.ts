@@ -16,13 +16,13 @@ import {
   isRetryable,
   OutcomeUnknownError,
   overloadedError,
+  type RefusalReason,
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
-import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc-client.ts'
-import type { ProposeRequest, RpcResponses } from '../cluster/rpc.ts'
+import { addRefusal, type CommandRefusal, type ProposeRequest, type ProposeResponse } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config, WindowShare } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -42,25 +42,26 @@ import {
   decodeEnvelopes,
   encodeEnvelope,
   envelopeCount,
-  hasTime,
   type Operation,
   packEntries,
-  setTime,
 } from '../state/envelope.ts'
-import { timeSliceMs } from '../util/clock.ts'
+import { ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
 import { IdTable } from '../util/id-table.ts'
 import { type Link, LinkedList } from '../util/linked-list.ts'
 import { Admission } from './admission.ts'
+import type { Appender } from './appender.ts'
 import type { Backlog } from './backlog.ts'
+import type { Evaluator } from './evaluator.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
 import { type Amount, ProposalWindow } from './proposal-window.ts'
 import { Refusals } from './refusals.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
 interface Submission extends Amount {
-  readonly proposals: readonly Proposal[]
-  /** The number of proposals in each entry. */
-  readonly entrySizes: readonly number[]
+  /** Once the leader has responded, those that it has appended. */
+  proposals: readonly Proposal[]
+  /** The number of proposals in each entry, once the leader has reported it. */
+  entrySizes: readonly number[]
   readonly leader: NodeId
   readonly term: Term
   /** The work in the window once this submission had joined it. */
@@ -85,6 +86,9 @@ interface Proposal extends Waiter, Queued {
   submission: Submission | null
   /** Whether an earlier submission may have been applied. */
   isInDoubt: boolean
+  /** Why the latest leader has not run it, if it is to be submitted again. */
+  lastRefusal: RefusedError | CommandRejectedError | null
+  slowEvaluations: number
   readonly resolve: (applied: Applied<unknown>) => void
   readonly reject: (error: Error) => void
 }
@@ -93,7 +97,6 @@ type Options = Config<
   | 'id'
   | 'clock'
   | 'codecs'
-  | 'latencies'
   | 'tickMs'
   | 'electionTimeoutMs'
   | 'scheduler'
@@ -111,16 +114,19 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity' | 'recordRequest' | 'refusal'>
-  readonly writes: Pick<WriteQueue, 'age' | 'isFull'>
+  readonly writes: Pick<WriteQueue, 'age'>
   readonly backlog: Pick<Backlog, 'isMeasured' | 'msPerCommand' | 'assertCanAppend'>
   readonly applier: Pick<Applier, 'index' | 'term' | 'version' | 'isInitialized' | 'hasBacklog'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
-  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'stamp'>
+  readonly timekeeper: Pick<Timekeeper, 'isReady'>
+  readonly appender: Appender
+  /** `null` unless the state machine has effects. */
+  readonly evaluator: Evaluator | null
 }
 
-/** Keeps the response small if every command of a batch is undecodable. */
-const maxProblemLength = 200
+/** The first evaluation that is too slow may have coincided with a pause of the process, so the command gets another one. */
+const maxSlowEvaluations = 2
 /** The memory that a pending proposal needs besides its data. */
 export const proposalOverhead = 256
 /** Work is measured in small commands. A larger one counts once for each of these sizes, since it costs a disk or a link more. */
@@ -129,12 +135,9 @@ const bytesPerWork = 2048
 const priorityMargin = 4
 
 export class Proposals {
-  /** While set, this node appends no proposals as leader. Their proposers submit them again. */
-  isPaused = false
   readonly #options: Options
   readonly #incarnation: number
   readonly #parts: Parts
-  readonly #commitLatency: CommitLatency
   readonly #pending = new IdTable<Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new ProposalQueue<Proposal>()
@@ -162,7 +165,6 @@ export class Proposals {
     parts.lifecycle.onShutOut((cancellation) => {
       for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
     })
-    this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
     this.#window = new ProposalWindow(options, parts.backlog)
     this.#admission = new Admission(options)
     this.#refusals = new Refusals(options, parts.tasks)
@@ -246,6 +248,8 @@ export class Proposals {
         isIdempotent: operation.type !== 'command' || operation.requestId !== null,
         submission: null,
         isInDoubt: false,
+        lastRefusal: null,
+        slowEvaluations: 0,
         queueLink: null,
         waiterLink: null,
         context,
@@ -267,40 +271,48 @@ export class Proposals {
   }
 
   /**
-   * Appends a follower's proposals, or none of them if a command cannot be decoded. The follower has checked that with its
-   * own codec, but during an upgrade the leader's may differ.
+   * Appends a follower's proposals. If a command cannot be decoded, it appends none of them. The follower has checked that
+   * with its own codec, but during an upgrade the leader's may differ.
    * @throws RefusedError if the node cannot append entries now
    * @throws RangeError if the request is malformed
    */
   appendForwarded(
     entries: readonly Uint8Array[],
     { term, priority }: ProposeRequest,
-  ): RpcResponses['propose'] {
+  ): ProposeResponse | Promise<ProposeResponse> {
     if (entries.length === 0) throw new RangeError('malformed propose request')
-    this.#assertLeader(term)
-    const { applier, backlog } = this.#parts
+    const { core, applier, backlog, appender, evaluator } = this.#parts
+    appender.assertLeader(term)
     if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
-    const undecodable: [number, string][] = []
     const envelopes = entries.flatMap(decodeEnvelopes)
-    for (const [position, { operation }] of envelopes.entries()) {
-      if (position === 0 && !isInternal(operation))
-        backlog.assertCanAppend(envelopes.length, priority === 'high')
+    const isHighPriority = priority === 'high'
+    if (!envelopes.some(({ operation }) => isInternal(operation))) {
+      backlog.assertCanAppend(envelopes.length, isHighPriority)
+      if (evaluator !== null)
+        return new Promise((resolve, reject) => {
+          const respond = (response: ProposeResponse | RefusedError): void =>
+            response instanceof RefusedError ? reject(response) : resolve(response)
+          evaluator.add({ envelopes, term, isHighPriority, respond })
+        })
+    }
+    const refusals: CommandRefusal[] = []
+    for (const [position, { operation }] of envelopes.entries())
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
       } catch (error) {
         // A rejection is an ordinary result when the entry is applied.
-        if (!(error instanceof CommandRejectedError))
-          undecodable.push([position, describeCause(error).slice(0, maxProblemLength)])
+        if (error instanceof CommandRejectedError) continue
+        const problem = `The leader cannot decode the command: ${describeCause(error)}`
+        addRefusal(refusals, position, new RefusedError('undecodable-command', problem))
       }
-    }
-    if (undecodable.length > 0) return { undecodable }
-    return { index: this.#parts.core.request((raw) => this.#append(raw, entries, term)) }
+    if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
+    return core.request((raw) => this.#append(raw, entries, term))
   }
 
   /** Appends an operation ahead of the queued proposals, and never resubmits it. Returns its index, or `null` if it is refused. */
   appendAsLeader(operation: Operation): LogIndex | null {
-    const { core, ticker } = this.#parts
+    const { core, ticker, appender } = this.#parts
     const data = encodeEnvelope({
       incarnation: this.#incarnation,
       proposal: this.#pending.nextId(),
@@ -308,7 +320,7 @@ export class Proposals {
     })
     ticker.recordActivity()
     try {
-      return core.request((raw) => this.#append(raw, [data], core.leaderTerm))
+      return core.request((raw) => appender.append(raw, [data], core.leaderTerm))
     } catch (error) {
       if (error instanceof RefusedError) return null
       throw error
@@ -316,7 +328,7 @@ export class Proposals {
   }
 
   committed(index: LogIndex): void {
-    this.#commitLatency.committed(index)
+    this.#parts.appender.commitLatency.committed(index)
     const [oldest] = this.#submitted
     if (oldest === undefined || oldest.isCommitted || (oldest.index ?? Infinity) > index) return
     oldest.isCommitted = true
@@ -331,7 +343,7 @@ export class Proposals {
   leaderChanged(): void {
     const { leader, leaderTerm: term } = this.#parts.core
     this.#submitAt = -Infinity
-    this.#commitLatency.leaderChanged()
+    this.#parts.appender.commitLatency.leaderChanged()
     // The next leader appends nothing until it has applied the earlier entries, and it may have another capacity.
     for (const submission of this.#submitted) this.#leaveWindow(submission)
     this.#window.reset()
@@ -348,8 +360,10 @@ export class Proposals {
       if (proposal === undefined) continue
       // One copy of a resubmitted command may be refused before a version is activated, and another be applied afterwards.
       if (outcome instanceof RefusedError) this.#refuse(proposal, outcome)
-      else this.#settle(proposal, outcome)
+      else if (outcome !== 'stale') this.#settle(proposal, outcome)
+      else if (proposal.submission !== null) this.#requeue(proposal)
     }
+    this.#parts.evaluator?.applied()
     const work = this.#window.recordApplied(completions.length)
     if (work > 0) {
       this.#progressAt = this.#options.clock.now()
@@ -390,7 +404,7 @@ export class Proposals {
 
   #submitBatch(raw: CoreRequests): void {
     const { id, clock, tickMs } = this.#options
-    const { lifecycle, tasks, core, writes, applier, timekeeper } = this.#parts
+    const { lifecycle, tasks, core, writes, applier, timekeeper, evaluator } = this.#parts
     if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
     const { leader, term } = core.status()
     if (leader === null) return
@@ -402,11 +416,21 @@ export class Proposals {
     const proposals = this.#takeBatch(leader !== id)
     if (proposals.length === 0) return
     const entries = this.#toEntries(proposals)
-    const submission = this.#startSubmission(proposals, entries, leader, term)
+    const submission = this.#startSubmission(proposals, leader, term)
     if (leader !== id) void this.#forward(submission, entries)
+    else if (evaluator !== null && proposals[0]?.lane !== 'internal')
+      evaluator.add({
+        envelopes: entries.flatMap(decodeEnvelopes),
+        term,
+        isHighPriority: submission.priorityWork > 0,
+        respond: (response) =>
+          response instanceof RefusedError
+            ? this.#submissionFailed(submission, response)
+            : this.#answered(submission, response),
+      })
     else {
       try {
-        this.#appended(submission, this.#append(raw, entries, term))
+        this.#answered(submission, this.#append(raw, entries, term))
       } catch (error) {
         if (!(error instanceof RefusedError)) throw error
         this.#submissionFailed(submission, error)
@@ -464,6 +488,10 @@ export class Proposals {
     let bytes = 0
     let work = 0
     this.#queue.visit((proposal) => {
+      if (proposal.slowEvaluations >= maxSlowEvaluations) {
+        this.#refuse(proposal, proposal.lastRefusal as Error)
+        return true
+      }
       const first = proposals[0]?.lane
       const isSeparate = first === 'internal' || (first === 'high' && isForwarded)
       if ((isSeparate && proposal.lane !== first) || proposals.length >= limits.maxProposalsPerBatch)
@@ -520,17 +548,12 @@ export class Proposals {
     )
   }
 
-  #startSubmission(
-    proposals: Proposal[],
-    entries: readonly Uint8Array[],
-    leader: NodeId,
-    term: Term,
-  ): Submission {
+  #startSubmission(proposals: Proposal[], leader: NodeId, term: Term): Submission {
     const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
     const priorityWork = proposals.reduce((sum, one) => (one.lane === 'high' ? sum + one.work : sum), 0)
     const submission: Submission = {
       proposals,
-      entrySizes: entries.map(envelopeCount),
+      entrySizes: [],
       leader,
       term,
       commands: proposals.length,
@@ -569,50 +592,14 @@ export class Proposals {
     this.#window.remove(submission)
   }
 
-  /**
-   * Appends entries as the leader of `term`, and returns the index of the first.
-   * @throws RefusedError if nothing was appended
-   */
-  #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): LogIndex {
-    const { id } = this.#options
-    const { peers, timekeeper } = this.#parts
-    this.#assertLeader(term)
-    if (this.isPaused)
-      throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
-    if (this.#parts.writes.isFull)
-      throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
-    if (entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation))))
-      setTime(entries, timekeeper.stamp(term))
-    const { index, dropped } = raw.proposeBatch(entries)
-    if (index !== undefined) {
-      this.#commitLatency.appended(index + entries.length - 1)
-      return index
-    }
-    if (dropped === 'overloaded' || dropped === 'index-overflow')
-      throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
-    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
-  }
-
-  #assertLeader(term: Term): void {
-    const { id } = this.#options
-    const { core, applier, peers, timekeeper } = this.#parts
-    const { role, leader, term: currentTerm } = core.status()
-    // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it concludes that
-    // the submission is lost and submits the commands again. If a delayed copy of the first request were still appended,
-    // by this node after its re-election, the commands would be applied twice.
-    //
-    // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
-    // has been removed from the cluster, or the time of the last command.
-    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady())
-      throw new RefusedError(
-        'not-leader',
-        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
-        leader,
-      )
+  /** @throws RefusedError if nothing was appended */
+  #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): ProposeResponse {
+    const index = this.#parts.appender.append(raw, entries, term)
+    return { index, entrySizes: entries.map(envelopeCount), refusals: [], evaluationMs: 0 }
   }
 
   async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
-    const { tasks, peers, rpc } = this.#parts
+    const { rpc } = this.#parts
     const { leader, term, proposals } = submission
     const { clock, electionTimeoutMs } = this.#options
     // Only the leader can tell whether it has appended a command, so it is asked for as long as a caller waits.
@@ -621,19 +608,52 @@ export class Proposals {
     const priority = submission.priorityWork > 0 ? 'high' : undefined
     try {
       const response = await rpc.request(leader, { type: 'propose', term, priority }, timeoutMs, entries)
-      if ('index' in response) return this.#appended(submission, response.index)
-      for (const [position, problem] of response.undecodable) {
-        const proposal = proposals[position]
-        const what = `The leader, node ${peers.nameOf(leader)}, cannot decode the command: ${problem}`
-        if (proposal?.submission === submission)
-          this.#refuse(proposal, new RefusedError('undecodable-command', what, leader))
-      }
-      for (const proposal of currentProposals(submission)) this.#requeue(proposal)
-      this.#leaveWindow(submission)
-      tasks.wake()
+      this.#answered(submission, response)
     } catch (error) {
       this.#submissionFailed(submission, error)
     }
+  }
+
+  /** Handles the leader's response to a submission. This node may have applied some of its entries already. */
+  #answered(submission: Submission, { index, entrySizes, refusals, evaluationMs }: ProposeResponse): void {
+    const { proposals } = submission
+    const count = entrySizes.reduce((sum, size) => sum + size, 0)
+    this.#window.evaluationMs = evaluationMs
+    submission.entrySizes = entrySizes
+    if (count < proposals.length) {
+      const refused = new Set(refusals.flatMap(([, , positions]) => positions))
+      const accepted = proposals.filter((_, position) => !refused.has(position))
+      submission.proposals = accepted.slice(0, count)
+      for (const proposal of accepted.slice(count))
+        if (proposal.submission === submission) this.#requeue(proposal)
+      for (const [reason, message, positions] of refusals)
+        for (const proposal of positions.flatMap((position) => proposals[position] ?? []))
+          this.#refusedByLeader(proposal, submission, reason, message)
+      this.#parts.tasks.wake()
+    }
+    if (count > 0) this.#appended(submission, index)
+    else this.#leaveWindow(submission)
+  }
+
+  #refusedByLeader(proposal: Proposal, submission: Submission, reason: string, message: string): void {
+    const { tasks } = this.#parts
+    if (reason === 'command-too-slow') {
+      // The command may have cost the leader its term. The response then counts although the proposal has been queued again.
+      proposal.slowEvaluations++
+      proposal.lastRefusal = new CommandRejectedError(reason, { message })
+      if (proposal.submission === submission) this.#requeue(proposal)
+      return
+    }
+    if (proposal.submission !== submission) return
+    const refusal = new RefusedError(reason as RefusalReason, message, submission.leader)
+    if (reason !== 'migrating') return this.#refuse(proposal, refusal)
+    // The proposal waits outside the queue, where it would delay the commands of other machines.
+    proposal.lastRefusal = refusal
+    proposal.submission = null
+    void tasks.sleep(ticksPerHeartbeat * this.#options.tickMs).then(() => {
+      if (this.#pending.get(proposal.id) === proposal) this.#requeue(proposal)
+      tasks.wake()
+    })
   }
 
   /** Records that the leader appended the submission at `index`. */
@@ -696,7 +716,7 @@ export class Proposals {
     this.#queue.add(proposal)
   }
 
-  #refuse(proposal: Proposal, error: RefusedError): void {
+  #refuse(proposal: Proposal, error: Error): void {
     if (!proposal.isInDoubt) return this.#settle(proposal, error)
     const problem = `The command was submitted with an unknown outcome, and a retry was refused: ${withoutFix(error)}`
     this.#settle(proposal, new OutcomeUnknownError(problem, error))
@@ -704,7 +724,9 @@ export class Proposals {
 
   #cancel(proposal: Proposal, cancellation: Cancellation): void {
     const { submission, isInDoubt } = proposal
-    if (submission === null && !isInDoubt) return this.#settle(proposal, this.#expiredInQueue(cancellation))
+    const lastRefusal = cancellation.reason === 'timeout' ? proposal.lastRefusal : null
+    if (submission === null && !isInDoubt)
+      return this.#settle(proposal, lastRefusal ?? this.#expiredInQueue(cancellation))
     const recipient =
       submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
@@ -724,7 +746,7 @@ export class Proposals {
       : refusalError(what, cancellation)
   }
 
-  #settle(proposal: Proposal, outcome: Completion['outcome']): void {
+  #settle(proposal: Proposal, outcome: Applied<unknown> | Error): void {
     proposal.submission = null
     this.#pending.delete(proposal.id)
     if (isOrdinary(proposal.lane)) {

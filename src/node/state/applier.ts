@@ -25,6 +25,7 @@ import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Codecs } from '../api/options.ts'
 import {
   type AnyStateMachine,
+  type ApplyContext,
   type ClusterTime,
   isDurable,
   type Revision,
@@ -36,6 +37,7 @@ import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { ChunkReader, concatChunks } from '../util/chunks.ts'
 import { type Clock, timeSliceMs, timeSlices } from '../util/clock.ts'
 import { Database } from './database.ts'
+import { type EffectId, type Effects, effectsOf, isCurrent } from './effects.ts'
 import {
   type ChecksumReport,
   type CommandOperation,
@@ -79,7 +81,8 @@ export interface AppliedTime extends ClusterTime {
 /** The outcome of an operation that this node proposed. */
 export interface Completion {
   readonly proposal: number
-  readonly outcome: Applied<unknown> | Error
+  /** `'stale'` if the entry had no valid effect. The command was not applied, and must be submitted again. */
+  readonly outcome: Applied<unknown> | Error | 'stale'
 }
 
 /** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
@@ -114,6 +117,7 @@ export class Applier {
   /** `null` if the state machine is in memory. */
   readonly database: Database | null
   readonly #machine: AnyStateMachine
+  readonly #effects: Effects | undefined
   readonly #codecs: Codecs<unknown, unknown>
   readonly #clock: Clock
   readonly #incarnation: number
@@ -141,6 +145,7 @@ export class Applier {
   /** The time of the latest batch or pause within one, or of the start of the backlog if that is later. */
   #progressAt = 0
   #batchStartedAt = 0
+  #skippedEffects = 0
 
   constructor(
     config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'>,
@@ -150,6 +155,7 @@ export class Applier {
     const { stateMachine, codecs, clock, limits } = config
     this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, config) : null
     this.#machine = stateMachine
+    this.#effects = effectsOf(stateMachine)
     this.#codecs = codecs
     this.#clock = clock
     this.#incarnation = incarnation
@@ -183,6 +189,23 @@ export class Applier {
   /** The version of the application in effect. */
   get version(): number {
     return this.#published.version
+  }
+
+  /** The last applied effect. */
+  get head(): EffectId {
+    return this.#state.head
+  }
+
+  /** Counter: the effects in the log that were not applied, because they were stale or their client session had expired. */
+  get skippedEffects(): number {
+    return this.#skippedEffects
+  }
+
+  /** Returns whether the applied state has no record of the command, and would accept it. It changes nothing. */
+  appearsNew({ requestId, idempotencyKey }: CommandOperation): boolean {
+    const { sessions, keys } = this.#state
+    if (requestId !== null) return sessions.isNew(requestId)
+    return idempotencyKey === null || !keys.has(idempotencyKey)
   }
 
   get awaitsInitialState(): boolean {
@@ -644,7 +667,7 @@ export class Applier {
   ): Promise<void> | undefined {
     const { term, timestamp, elapsed, version, sessions, keys } = this.#state
     const revision = ++this.#state.revision
-    const { requestId, idempotencyKey, command, version: required = 1 } = operation
+    const { requestId, idempotencyKey, command, version: required = 1, evaluation } = operation
     // Every node skips the command, so the outcome does not depend on whether its code knows it.
     if (required > version) {
       const problem = `The command needs version ${required} of the application, but version ${version} is in effect`
@@ -654,8 +677,9 @@ export class Applier {
     }
     let cached: ReturnType<typeof sessions.lookUp | typeof keys.lookUp> = 'new'
     if (requestId !== null) cached = sessions.lookUp(requestId, revision)
-    else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, elapsed)
+    else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, checksumOf(operation), elapsed)
     if (cached !== 'new') {
+      if (evaluation !== undefined) this.#skippedEffects++
       if (proposal === null) return undefined
       const outcome =
         typeof cached === 'string'
@@ -664,20 +688,35 @@ export class Applier {
       batch.completions.push({ proposal, outcome })
       return undefined
     }
+    const context = { revision, term, timestamp, elapsed, version }
+    if (this.#effects !== undefined && !this.#advanceHead(operation, context)) {
+      // The outcome is not cached, or a retry with the same key would be stale forever.
+      if (proposal !== null) batch.completions.push({ proposal, outcome: 'stale' })
+      return undefined
+    }
     let value: unknown
     try {
-      value = this.#machine.apply(this.#codecs.command.decode(command), {
-        revision,
-        term,
-        timestamp,
-        elapsed,
-        version,
-      })
+      value =
+        this.#effects === undefined
+          ? this.#machine.apply(this.#codecs.command.decode(command), context)
+          : this.#effects.apply(command, context)
     } catch (error) {
       return this.#commandThrew(error, operation, proposal, batch)
     }
     if (!isThenable(value)) return this.#commandReturned(value, operation, proposal, batch)
     return this.#awaitCommand(value, operation, proposal, batch)
+  }
+
+  /** Makes the effect of a new command the head, and returns true, unless it has none or it is stale. */
+  #advanceHead({ evaluation }: CommandOperation, context: ApplyContext): boolean {
+    // The leader has taken the command for a retry, but the first attempt was skipped or has been evicted since.
+    if (evaluation === undefined) return false
+    if (!isCurrent(evaluation, this.#state.head, context)) {
+      this.#skippedEffects++
+      return false
+    }
+    this.#state.head = [context.term, evaluation.counter]
+    return true
   }
 
   /** This is a separate method because its closures would cost an allocation for each synchronous command too. */
@@ -715,14 +754,15 @@ export class Applier {
 
   #complete(
     result: EncodedResult,
-    { requestId, idempotencyKey, command }: CommandOperation,
+    operation: CommandOperation,
     proposal: number | null,
     batch: AppliedBatch,
   ): void {
+    const { requestId, idempotencyKey } = operation
     const { revision, elapsed, sessions, keys } = this.#state
     if (requestId !== null) sessions.store(requestId, packResult(result, revision))
     else if (idempotencyKey !== null)
-      keys.store(idempotencyKey, command, packResult(result, revision), revision, elapsed)
+      keys.store(idempotencyKey, checksumOf(operation), packResult(result, revision), revision, elapsed)
     if (proposal !== null) batch.completions.push({ proposal, outcome: this.#outcome(result, revision) })
   }
 
@@ -745,6 +785,10 @@ export class Applier {
       await pause()
     }
   }
+}
+
+function checksumOf({ command, evaluation }: CommandOperation): number {
+  return evaluation?.checksum ?? crc32(command)
 }
 
 function duplicateError(

@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterTime } from '../api/state-machine.ts'
 import { createAllocator } from '../util/slab.ts'
+import type { Evaluation } from './effects.ts'
 
 /** Identifies a client session. It is a random positive integer, unique across clusters, restores and recoveries. */
 export type SessionId = number
@@ -25,6 +26,8 @@ export interface CommandOperation {
   readonly command: Uint8Array
   /** The version of the application that the command needs. The default is 1. */
   readonly version?: number
+  /** Set if the leader has run the command. `command` is then its effect. */
+  readonly evaluation?: Evaluation | undefined
 }
 
 /** The checksum of a node's state at the `requestChecksums` entry at `index`. */
@@ -75,6 +78,8 @@ const kinds = {
   versioned: 16,
   activateVersion: 17,
   initialState: 18,
+  /** Precedes the kind of a command that the leader has evaluated. */
+  evaluated: 19,
   skipTo: 24,
 } as const
 
@@ -162,13 +167,35 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
       header.byte(kinds.initialState)
       return withPayload(operation.state)
     case 'command': {
-      const { requestId: id, idempotencyKey, command, version = 1 } = operation
+      const { requestId: id, idempotencyKey, command, version = 1, evaluation } = operation
+      if (evaluation !== undefined) writeEvaluation(evaluation)
       if (version > 1) header.byte(kinds.versioned).uvarint(version)
       if (idempotencyKey !== null) header.byte(kinds.keyedCommand).text(idempotencyKey)
       else if (id === null) header.byte(kinds.command)
       else header.byte(kinds.sessionCommand).uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
       return withPayload(command)
     }
+  }
+}
+
+function writeEvaluation({ counter, base, context, checksum }: Evaluation): void {
+  header.byte(kinds.evaluated).uvarint(counter).uvarint(base[0]).uvarint(base[1]).uvarint(checksum)
+  header.uvarint(context.revision).uvarint(context.term).uvarint(context.timestamp).uvarint(context.elapsed)
+  header.uvarint(context.version)
+}
+
+function readEvaluation(reader: ByteReader): Evaluation {
+  return {
+    counter: reader.uvarint(),
+    base: [reader.uvarint(), reader.uvarint()],
+    checksum: reader.uvarint(),
+    context: {
+      revision: reader.uvarint(),
+      term: reader.uvarint(),
+      timestamp: reader.uvarint(),
+      elapsed: reader.uvarint(),
+      version: reader.uvarint(),
+    },
   }
 }
 
@@ -246,13 +273,25 @@ function readEnvelope(reader: ByteReader): Envelope {
 function readOperation(reader: ByteReader): Operation {
   let kind = reader.byte()
   let version = 1
+  let evaluation: Evaluation | undefined
+  if (kind === kinds.evaluated) {
+    evaluation = readEvaluation(reader)
+    kind = reader.byte()
+  }
   if (kind === kinds.versioned) {
     version = reader.uvarint()
     kind = reader.byte()
   }
   switch (kind) {
     case kinds.command:
-      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.bytes(), version }
+      return {
+        type: 'command',
+        requestId: null,
+        idempotencyKey: null,
+        command: reader.bytes(),
+        version,
+        evaluation,
+      }
     case kinds.keyedCommand:
       return {
         type: 'command',
@@ -260,6 +299,7 @@ function readOperation(reader: ByteReader): Operation {
         idempotencyKey: reader.text(),
         command: reader.bytes(),
         version,
+        evaluation,
       }
     case kinds.sessionCommand: {
       const requestId = {
@@ -267,7 +307,14 @@ function readOperation(reader: ByteReader): Operation {
         sequence: reader.uvarint(),
         acknowledged: reader.uvarint(),
       }
-      return { type: 'command', requestId, idempotencyKey: null, command: reader.bytes(), version }
+      return {
+        type: 'command',
+        requestId,
+        idempotencyKey: null,
+        command: reader.bytes(),
+        version,
+        evaluation,
+      }
     }
     case kinds.openSession:
       return { type: 'openSession' }

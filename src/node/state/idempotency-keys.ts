@@ -9,7 +9,6 @@
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { crc32 } from '../../codec/crc32.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { Revision } from '../api/state-machine.ts'
 import type { Pause } from '../util/clock.ts'
@@ -75,22 +74,30 @@ export class IdempotencyKeys {
     return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
   }
 
-  /** Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command. */
-  lookUp(key: string, command: Uint8Array, elapsed: number): Uint8Array | 'new' | 'key-reused' {
+  /** Returns whether the key is stored. Unlike a lookup, it evicts nothing, so one replica may call it by itself. */
+  has(key: string): boolean {
+    return this.#blockOfKey.has(key)
+  }
+
+  /**
+   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command.
+   * @param command - the CRC-32 of the command
+   */
+  lookUp(key: string, command: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {
     this.#evict(elapsed)
     const block = this.#blockOfKey.get(key)
     if (block === undefined) return 'new'
     const offset = block.offsets[block.keys.lastIndexOf(key)]
     const { checksum, result } = readKey(new ByteReader(block.data.view(offset), RangeError))
-    return checksum === crc32(command) ? result : 'key-reused'
+    return checksum === command ? result : 'key-reused'
   }
 
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
-  store(key: string, command: Uint8Array, result: Uint8Array, revision: Revision, elapsed: number): void {
+  store(key: string, command: number, result: Uint8Array, revision: Revision, elapsed: number): void {
     let block = this.#blocks.at(-1)
     if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
       block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
-    block.data.uvarint(elapsed).text(key).uvarint(crc32(command)).bytes(result)
+    block.data.uvarint(elapsed).text(key).uvarint(command).bytes(result)
     this.#addKey(block, key, elapsed, block.data.length)
     this.#changes?.set(block.name, block.data.view())
     this.#evict(elapsed)

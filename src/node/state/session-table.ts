@@ -76,6 +76,13 @@ export class SessionTable {
     this.#changes?.set(`session/${id}`, null)
   }
 
+  /** Returns whether a lookup would return `'new'`. It changes nothing, so one replica may call it by itself. */
+  isNew({ session: id, sequence, acknowledged }: RequestId): boolean {
+    const session = this.#sessions.get(id)
+    if (session === undefined) return false
+    return sequence > Math.max(acknowledged, session.acknowledged) && !session.results.has(sequence)
+  }
+
   /**
    * Processes the request id of the command at `revision`. Returns the cached result, `'new'` if the command must be executed,
    * or `'session-expired'` if the session is not open or has discarded the result.

@@ -5,6 +5,7 @@ import type { LogIndex, Term } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { Revision } from '../api/state-machine.ts'
 import type { Pause } from '../util/clock.ts'
+import { type EffectId, noEffect } from './effects.ts'
 import { IdempotencyKeys } from './idempotency-keys.ts'
 import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
@@ -27,6 +28,8 @@ export class SystemState {
   version = 1
   /** Whether the state machine still has this node's own initial state, which an `initialState` entry will replace. */
   awaitsInitialState = false
+  /** The last applied effect. A state machine with effects is never on disk, so `takeChanges` omits it. */
+  head: EffectId = noEffect
   readonly sessions: SessionTable
   readonly keys: IdempotencyKeys
   readonly #changes: RecordChanges | null
@@ -61,6 +64,7 @@ export class SystemState {
       if (key === 'membership') this.membership = decodeMembership(decodeText(value))
       if (key === 'version') this.version = Number(decodeText(value))
       if (key === 'awaitsInitialState') this.awaitsInitialState = true
+      if (key === 'head') this.head = JSON.parse(decodeText(value)) as EffectId
       if (key !== 'applied') continue
       const reader = new ByteReader(value, RangeError)
       this.index = reader.uvarint()
@@ -79,6 +83,7 @@ export class SystemState {
     yield ['membership', encodeText(encodeMembership(this.membership))]
     if (this.version > 1) yield ['version', encodeText(String(this.version))]
     if (this.awaitsInitialState) yield ['awaitsInitialState', encodeText('1')]
+    if (this.head !== noEffect) yield ['head', encodeText(JSON.stringify(this.head))]
     yield* this.sessions.records()
     yield* this.keys.records()
   }

@@ -2,8 +2,10 @@
 
 import type { Codecs } from '../../node/api/options.ts'
 import type { AnyStateMachine, ApplyContext, StateMachine } from '../../node/api/state-machine.ts'
+import { effectsOf } from '../../node/state/effects.ts'
 import { isThenable } from '../../node/util/async.ts'
 import type { SimulatedDisk } from './database.ts'
+import type { Evaluated } from './machines/evaluations.ts'
 
 /** Seeded random choices for a workload. */
 export interface WorkloadRandom {
@@ -48,6 +50,11 @@ export interface Application {
     | null
   /** In the previous release, throws RefusedError for a command that only the next one would propose. */
   readonly assertKnown?: (command: Uint8Array) => void
+  /**
+   * Whether the serial model may run the commands and queries of machines again. Those of an application may use any source of
+   * randomness, and then give other results.
+   */
+  readonly isRepeatable?: boolean
   /** Checks the liveness of the application after the faults, on one member of a healed cluster or group. */
   readonly checkRecovery?: (machine: Machine) => Promise<void>
 }
@@ -56,9 +63,14 @@ export interface Application {
 export function execute(
   machine: Pick<Machine, 'apply' | 'migrate'>,
   { codecs }: Application,
-  { id, bytes }: { readonly id: number; readonly bytes: Uint8Array },
+  {
+    id,
+    bytes,
+    evaluated,
+  }: { readonly id: number; readonly bytes: Uint8Array; readonly evaluated?: Evaluated | undefined },
   context: ApplyContext,
 ): unknown {
+  if (evaluated !== undefined) return effectsOf(machine)?.apply(evaluated.effect, context)
   if (id >= 0) return machine.apply(codecs.command.decode(bytes), context)
   const pending: unknown = machine.migrate?.(context)
   return isThenable(pending) ? pending.then(() => undefined) : undefined

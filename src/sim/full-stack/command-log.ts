@@ -9,12 +9,14 @@ import { describeCause } from '../../core/errors.ts'
 import type { EntryId, LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import type { MachineCall } from '../../machines/call.ts'
+import { decodeEffect } from '../../machines/effect.ts'
 import type { Machines } from '../../machines/definition.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import { type AnyDurableStateMachine, type ApplyContext, isDurable } from '../../node/api/state-machine.ts'
 import { type Application, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
+import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
 
@@ -23,6 +25,12 @@ export interface TaggedCommand {
   readonly id: number
   /** The output of the application's codec. */
   readonly bytes: Uint8Array
+}
+
+/** A command that a replica applies. */
+export interface ExecutedCommand extends TaggedCommand {
+  /** Set with machines, whose replicas apply the effect that a leader has computed. */
+  readonly evaluated?: Evaluated | undefined
 }
 
 /** A state machine instance on a node. */
@@ -42,7 +50,7 @@ interface Observation extends Source {
 /** The context of a command, with the index of its entry. */
 export type EntryContext = ApplyContext & EntryId
 
-interface AppliedCommand extends TaggedCommand, EntryContext {
+interface AppliedCommand extends ExecutedCommand, EntryContext {
   readonly result: Observation
   /** The events of machines, on the replica that applied the command first. */
   readonly events: EmittedEvents | undefined
@@ -285,30 +293,36 @@ export class CommandLog {
 
   /** Runs all commands and queries on the model, or else on a new state machine, and compares the results. */
   async checkModel(): Promise<void> {
-    const { model } = this.#app
+    const { model, isRepeatable } = this.#app
+    if (isRepeatable !== true && this.#commands.some(({ evaluated }) => evaluated !== undefined)) return
     await (model === null
       ? this.#withNewMachine((machine) => this.#compareWith(machine))
       : this.#compareWith(model()))
     this.#checkSerialModel()
   }
 
-  /** Runs each command of machines with the release that applied it first, and compares its result, events, rows and timers. */
+  /** Runs each command of machines with the release that evaluated it, and compares its result, events, rows and timers. */
   #checkSerialModel(): void {
     const model = new SerialModel()
     for (const [i, command] of this.#commands.entries()) {
-      const { id, bytes, result, events, revision, term, timestamp, elapsed, version } = command
+      const { bytes, evaluated, result, events, revision, term, timestamp, elapsed, version } = command
       if (result.machines === undefined || events === undefined) return
       const compare = (what: string, expected: unknown, { node, text }: Observation): void => {
         if (describe(expected) === text) return
         this.#world.violated(
           'SerialExecution',
           `a serial execution gives ${what} ${this.#describeCommand(i + 1)}` +
-            showDifference(['model', describe(expected)], [`node ${node}`, text]) +
-            `\n${serialAdvice}`,
+            showDifference(['model', describe(expected)], [`node ${node}`, text]),
         )
       }
-      const call = id < 0 ? null : (result.release.codecs.command.decode(bytes) as MachineCall)
-      const expected = model.apply(result.machines, call, { revision, term, timestamp, elapsed, version })
+      const entry = { revision, term, timestamp, elapsed, version }
+      let expected: ReturnType<SerialModel['apply']> = { result: undefined, events: new Map() }
+      if (evaluated !== undefined) {
+        const call = result.release.codecs.command.decode(bytes) as MachineCall
+        const [outcome, ...changes] = decodeEffect(evaluated.effect)
+        const choices = { outcome, machines: changes.map(([name]) => name) }
+        expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
+      }
       compare('another result for', expected.result, result)
       // A history may retain only the last event of a command. The state has the number of all events.
       const retained = Array.from(
@@ -317,7 +331,8 @@ export class CommandLog {
       )
       compare('other events for', new Map(retained), { ...result, text: describe(events) })
       for (const state of [this.#states.get(i + 1), this.#previousStates.get(i + 1)])
-        if (state?.machines !== undefined) compare('another state after', model.data(state.machines), state)
+        if (state?.machines !== undefined)
+          compare('another state after', model.data(state.machines, version), state)
     }
   }
 
@@ -357,6 +372,8 @@ export class CommandLog {
       if (model.query === undefined) continue
       const context = { version: this.#versionAt(position) }
       for (const { query, result } of this.#queries.get(position) ?? []) {
+        // A release of machines may change what a query returns.
+        if (result.machines !== undefined && result.release !== this.#app) continue
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
         const replay = (): Promise<string> =>
           this.#replay(position, async (machine) => describe(await machine.query?.(query, context)))
@@ -389,6 +406,8 @@ export class CommandLog {
     const label = ({ node, isRestored }: Source): string =>
       node === 0 ? 'new state machine' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
     const message = problem + showDifference([label(a), a.text], [label(b), b.text])
+    if (a.machines !== undefined || b.machines !== undefined)
+      this.#world.violated('DeterministicApply', `${message}\n${machinesAdvice}`)
     this.#world.violated('DeterministicApply', `${message}\n${determinismAdvice}`, undefined, async () => {
       if (!a.isRestored && !b.isRestored) return null
       const texts = new Set<string>()
@@ -427,7 +446,7 @@ export class CommandLog {
   /** Returns the result of a command, or its rejection. */
   async #apply(
     machine: Model,
-    { id, bytes, index, revision, term, timestamp, elapsed, version }: AppliedCommand,
+    { id, bytes, evaluated, index, revision, term, timestamp, elapsed, version }: AppliedCommand,
   ): Promise<unknown> {
     const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
     await durable?.begin()
@@ -436,7 +455,7 @@ export class CommandLog {
       result = await execute(
         machine,
         this.#app,
-        { id, bytes },
+        { id, bytes, evaluated },
         { revision, term, timestamp, elapsed, version },
       )
     } catch (error) {
@@ -501,8 +520,8 @@ function usesPrivateFields(machine: object): boolean {
 const determinismAdvice =
   'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers ' +
   'and other external input into the command, take the time from context.elapsed or context.timestamp, and do not modify the state in query().'
-const serialAdvice =
-  'Check that the command is deterministic, and that both releases of an upgrade run it alike. Otherwise this is a bug in quorate.'
+const machinesAdvice =
+  'Check that state() returns the same value each time: until a command has stored it, each member shows its own. Otherwise this is a bug in quorate.'
 const snapshotAdvice =
   'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
   'field, preserving the order of collections. If the difference is in data that is not replicated, exclude it with the `state` option.'

@@ -12,6 +12,8 @@ export interface Step extends Envelope {
   /** The id of the client's command, if the entry has one. */
   readonly commandId: number
   readonly wasExecuted: boolean
+  /** Whether the replicas may skip a new command, because its entry has no valid effect. */
+  readonly mayBeStale: boolean
   /** The replicated time by which keys expire. */
   readonly time: number
   /** The size of the record of the key that the entry has stored. */
@@ -32,6 +34,9 @@ interface Key {
   readonly time: number
   readonly bytes: number
 }
+
+const closed = 'its session is not open'
+const acknowledgedBefore = 'its sequence number has been acknowledged'
 
 export class Deduplication {
   /** The commands that were refused because of an eviction, and what was evicted. */
@@ -54,28 +59,30 @@ export class Deduplication {
     return [...this.#sessions.values()].reduce((sum, { results }) => sum + results.length, 0)
   }
 
-  step(step: Step): void {
+  /** Returns whether the client session of a command had ended, or no longer waited for it. */
+  step(step: Step): boolean {
     const { operation, index, commandId, wasExecuted } = step
     if (operation.type === 'openSession') this.#open(step.session)
     if (operation.type === 'closeSession') this.#sessions.delete(String(operation.session))
-    if (operation.type !== 'command') return
+    if (operation.type !== 'command') return false
     const { requestId, idempotencyKey, command } = operation
-    if (requestId === null && idempotencyKey === null) return
+    if (requestId === null && idempotencyKey === null) return false
     const skipReason =
       requestId === null
         ? this.#useKey(idempotencyKey as string, command, step)
-        : this.#useSession(requestId, commandId)
+        : this.#useSession(requestId, step)
     const problem = `command #${commandId} at index ${index}`
     if (wasExecuted && skipReason !== null)
       this.#world.violated('AtMostOnce', `${problem} was applied, although ${skipReason}`)
-    if (!wasExecuted && skipReason === null)
+    if (!wasExecuted && skipReason === null && !step.mayBeStale)
       this.#world.violated('AtMostOnce', `${problem} was skipped, although it is not a known duplicate`)
-    if (!wasExecuted) return
+    if (!wasExecuted) return skipReason === closed || skipReason === acknowledgedBefore
     // The eviction of a key excuses a retry of the client, but not one that the node makes by itself.
     const proposal = `${step.incarnation}/${step.proposal}`
     if (this.#executedProposals.has(proposal))
       this.#world.violated('AtMostOnce', `${problem} was applied twice for one call of propose()`)
     this.#executedProposals.add(proposal)
+    return false
   }
 
   #open(id: string): void {
@@ -86,19 +93,23 @@ export class Deduplication {
   }
 
   /** Returns why the command must be skipped, or `null`. */
-  #useSession({ session: id, sequence, acknowledged }: RequestId, commandId: number): string | null {
+  #useSession(
+    { session: id, sequence, acknowledged }: RequestId,
+    { commandId, wasExecuted }: Step,
+  ): string | null {
     const session = this.#sessions.get(String(id))
     if (session === undefined) {
       this.expired.set(commandId, 'session')
-      return 'its session is not open'
+      return closed
     }
     this.#sessions.delete(String(id))
     this.#sessions.set(String(id), session)
     session.acknowledged = Math.max(session.acknowledged, acknowledged)
     session.results = session.results.filter((one) => one > session.acknowledged)
     if (sequence <= session.discarded) this.expired.set(commandId, 'result')
-    if (sequence <= session.acknowledged) return 'its sequence number has been acknowledged'
+    if (sequence <= session.acknowledged) return acknowledgedBefore
     if (session.results.includes(sequence)) return 'its session has its result'
+    if (!wasExecuted) return null
     session.results = [...session.results, sequence].sort((a, b) => a - b)
     if (session.results.length > this.#world.config.limits.maxResultsPerSession) {
       session.discarded = session.results.shift() as number
@@ -109,11 +120,12 @@ export class Deduplication {
   }
 
   /** Returns why the command must be skipped, or `null`. */
-  #useKey(key: string, command: Uint8Array, { time, keyBytes: bytes }: Step): string | null {
+  #useKey(key: string, command: Uint8Array, { time, keyBytes: bytes, wasExecuted }: Step): string | null {
     this.#evictKeys(time)
     const known = this.#keys.get(key)
     if (known !== undefined)
       return `its key belongs to ${Buffer.compare(known.command, command) === 0 ? 'an earlier attempt' : 'another command'}`
+    if (!wasExecuted) return null
     this.#keys.set(key, { command, time, bytes })
     this.#keyBytes += bytes
     this.#evictKeys(time)

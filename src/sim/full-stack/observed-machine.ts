@@ -6,6 +6,7 @@ import type { LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import type { MachineCall } from '../../machines/call.ts'
 import type { NodeEnvironment } from '../../node/raft-node.ts'
+import type { Effects } from '../../node/state/effects.ts'
 import { isThenable } from '../../node/util/async.ts'
 import { timeSliceMs } from '../../node/util/clock.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
@@ -23,10 +24,11 @@ import {
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import { type Application, execute, type Machine } from './application.ts'
-import type { CommandLog, Source, TaggedCommand } from './command-log.ts'
+import type { CommandLog, ExecutedCommand, Source, TaggedCommand } from './command-log.ts'
 import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
 import { afterGracePeriod } from './grace-period.ts'
+import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
 import type { World } from './world.ts'
 
@@ -137,6 +139,7 @@ export class ObservedMachine {
             rng: this.#rng,
             cluster: owner.commands,
           }),
+        'quorate:effects': this.#effects(machine),
       }),
     }
   }
@@ -167,7 +170,36 @@ export class ObservedMachine {
     this.#lifetime.abort()
   }
 
-  #apply(command: TaggedCommand, context: ApplyContext): unknown {
+  /** An effect in the log has the id of its command, and the number of its evaluation. It keeps its size. */
+  #effects(machine: SimulatedMachines): Effects {
+    const { evaluations } = this.#world
+    return {
+      draft: (limits) => {
+        this.#assertReadable('draft')
+        const maxEffectBytes = limits.maxEffectBytes - 2 * prefixLength
+        const draft = machine['quorate:effects'].draft({ ...limits, maxEffectBytes })
+        return {
+          evaluate: (command, context) => {
+            const { id, bytes } = command as TaggedCommand
+            const inputs = { seed: this.#rng.next(), now: Math.floor(this.#owner.clock.wallTime()) }
+            const call = this.#app.codecs.command.decode(bytes)
+            const effect = withInputs(inputs, () => draft.evaluate(call, context)).slice()
+            const number = evaluations.push({ ...inputs, bytes, effect, machines: machine.definitions }) - 1
+            this.#work(this.#world.config.applyMs + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
+            return prefixed(id, prefixed(number, effect))
+          },
+        }
+      },
+      apply: (tagged, context) => {
+        const { position: id, index: number, data: effect } = parseHeader(tagged)
+        const evaluated = { ...(evaluations[number] as Evaluated), effect }
+        if (evaluated.machines !== machine.definitions) this.#world.cover('effect of another release applied')
+        return this.#apply({ id, bytes: evaluated.bytes, evaluated }, context)
+      },
+    }
+  }
+
+  #apply(command: ExecutedCommand, context: ApplyContext): unknown {
     const { node } = this.#source
     const commands = this.#owner.commands()
     if (isDurable(this.#machine) && this.#begunAt === null) this.#overlapped('apply', 'outside a transaction')
@@ -231,7 +263,7 @@ export class ObservedMachine {
     const position = this.#position
     this.#checkVersion('query', context)
     if (query !== probe && this.#machine instanceof SimulatedMachines)
-      this.#machine.assertCanQuery(query as MachineCall, context.version)
+      this.#machine.assertHas('queries', query as MachineCall)
     if (query !== probe && this.#machine.query === undefined)
       this.#world.violated(
         'UnexpectedError',

@@ -13,6 +13,7 @@ import type { SystemState } from '../../node/state/system-state.ts'
 import type { CommandLog } from './command-log.ts'
 import { Deduplication, type Step } from './deduplication.ts'
 import { describe, showDifference } from './describe.ts'
+import { EffectChain } from './machines/effect-chain.ts'
 import { type ObservedMachine, taggedCodec } from './observed-machine.ts'
 import type { World } from './world.ts'
 
@@ -38,6 +39,7 @@ export class SystemLog {
   readonly #world: World
   readonly #commands: CommandLog
   readonly #states = new Map<LogIndex, Observation>()
+  readonly #chain: EffectChain
   readonly #steps: (Step & EntryId)[] = []
   /** The number of idempotency keys after each command that has one, by revision. */
   readonly #keyCounts = new Map<number, number>()
@@ -47,6 +49,7 @@ export class SystemLog {
     this.deduplication = new Deduplication(world)
     this.#world = world
     this.#commands = commands
+    this.#chain = new EffectChain(world)
   }
 
   /** Starts this log with the entries of `parent` that it contains. */
@@ -96,7 +99,7 @@ export class SystemLog {
   }
 
   /** Checks the deduplication of an operation on the first replica that has applied it. */
-  executed(envelope: Envelope, state: SystemState): void {
+  executed(envelope: Envelope, state: SystemState, hasEffects: boolean): void {
     const { index, term, revision } = state
     // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the same keys.
     // It evicts them again with its next lookup, so only the state after a command is comparable.
@@ -112,7 +115,10 @@ export class SystemLog {
     if (isCommand && (operation.version ?? 1) > state.version)
       return this.#world.cover('command refused before its version')
     const hasKey = isCommand && operation.idempotencyKey !== null
-    if (isCommand ? !hasKey && operation.requestId === null : !operation.type.endsWith('Session')) return
+    if (
+      isCommand ? !hasKey && operation.requestId === null && !hasEffects : !operation.type.endsWith('Session')
+    )
+      return
     if (hasKey) this.#keyCounts.set(revision, keyCount)
     const records = new Map(hasKey ? [] : state.sessions.records())
     const keySizes = hasKey ? state.keys.sizes() : []
@@ -125,6 +131,7 @@ export class SystemLog {
       revision,
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
       wasExecuted: this.#commands.lastRevision === revision,
+      mayBeStale: hasEffects,
       time: state.elapsed,
       keyBytes: keySizes.at(-1) ?? 0,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
@@ -141,7 +148,10 @@ export class SystemLog {
 
   #step(step: Step & EntryId): void {
     this.#steps.push(step)
-    this.deduplication.step(step)
+    const { operation, index, commandId, wasExecuted } = step
+    const isExpired = this.deduplication.step(step)
+    if (operation.type === 'command' && operation.evaluation !== undefined)
+      this.#chain.step(index, commandId, wasExecuted ? 'applied' : isExpired ? 'expired' : 'skipped')
   }
 }
 
@@ -155,7 +165,7 @@ export function observeState(
   return {
     executed(envelope, state) {
       executed++
-      log()?.executed(envelope, state)
+      log()?.executed(envelope, state, 'quorate:effects' in machine.stateMachine)
     },
     applied(entry, state) {
       log()?.checkComplete(label, entry, executed)

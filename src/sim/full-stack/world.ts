@@ -8,6 +8,7 @@ import { VirtualTime } from '../env/virtual-clock.ts'
 import { Clocks } from './clocks.ts'
 import { type Config, type FaultKind, faultSpecs } from './config.ts'
 import { Identifiers } from './identifiers.ts'
+import type { Evaluated } from './machines/evaluations.ts'
 
 /** A property that `simulate` checks. docs/internals/simulator.md defines each one. */
 export type Invariant =
@@ -92,6 +93,8 @@ export class World {
   readonly observers: Set<() => void> = new Set()
   /** The ids are unique across groups, because a restored group inherits the commands of another. */
   nextCommandId = 1
+  /** Every evaluation of a command of machines, whether or not its effect has reached a log. */
+  readonly evaluations: Evaluated[] = []
   readonly #log: ((line: string) => void) | null
   #failure: Failure | null = null
   #diagnose: Diagnosis | undefined

@@ -154,7 +154,7 @@ export class ObservedCatalog implements StateObserver<SystemState> {
   }
 
   executed(envelope: Envelope, state: SystemState): void {
-    this.#storedHistory?.system.executed(envelope, state)
+    this.#storedHistory?.system.executed(envelope, state, false)
   }
 
   applied(entry: Entry, state: SystemState): void {

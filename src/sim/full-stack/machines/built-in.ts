@@ -12,13 +12,14 @@ import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
-import { callLedger, ledger } from './ledger.ts'
+import { callLedger, ledger, ledgerMigrations } from './ledger.ts'
 import { toStateMachineOptions } from './options.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
+  'effect of another release applied',
   'job followed wrong clocks and their correction',
   'lock granted after a holder was lost',
   'slot repeated',
@@ -45,7 +46,7 @@ function createMachines(maxEvents: number) {
       queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
     }),
     values: map<number>({ history: { maxEvents: 1 } }),
-    ledger: ledger(1),
+    ledger: ledger('previous'),
     locks: locks(),
     marks: marks(),
     ...jobMachines(),
@@ -56,15 +57,17 @@ type Member = SimulatedMember<ReturnType<typeof createMachines>>
 
 export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
+  // A fifth of the runs upgrade without a version.
+  const migration = ledgerMigrations[mix(seed, 0) % (ledgerMigrations.length + 1)]
   const { upgradeFrom: _, ...application } = toStateMachineOptions({
-    machines: { ...previous, ledger: ledger(2), values: values.since(2) },
+    machines: { ...previous, ledger: ledger('next', migration), values },
     async workload({ machines, random }) {
       const key = `key-${random.between(0, 2)}`
       const choice = random.between(0, 7)
       if (choice === 0) await machines.values.get(key)
       else if (choice === 1)
         await machines.values.set(key, random.between(0, 99), { ttlMs: random.between(1, 2000) })
-      else if (choice > 5) await callLedger(machines.ledger, random)
+      else if (choice > 4) await callLedger(machines.ledger, random)
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
     onNodeStarted: (member, process) =>
@@ -76,6 +79,7 @@ export function machinesApplication(seed: number): Application {
     ...application,
     check: null,
     model: null,
+    isRepeatable: true,
     checkRecovery: checkJobResumes,
     codecs,
     previous: { stateMachine, state, codecs, isOptional: true },

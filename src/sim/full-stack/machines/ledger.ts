@@ -1,7 +1,11 @@
-/** The machine of the built-in application whose commands fail halfway, so that the serial model can check their rollback. */
+/**
+ * The machine of the built-in application that changes between releases. Its commands fail halfway and use random numbers, so
+ * that the serial model can check their rollback and their effects.
+ */
 
 import type { MachineClient } from '../../../machines/client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../../../machines/definition.ts'
+import type { Migration } from '../../../machines/migrations.ts'
 import { type Table, table, type TableRange } from '../../../machines/table.ts'
 import { CommandRejectedError } from '../../../node/api/errors.ts'
 import type { WorkloadRandom } from '../application.ts'
@@ -11,27 +15,29 @@ interface State {
   readonly accounts: Table<{ balance: number }>
   readonly totals: { sent: number }
   transfers: number
+  fees?: number
 }
 
 type Context = CommandContext<State, { account: string; balance: number }>
 
 interface Commands {
-  transfer(context: Context, from: string, to: string, amount: number): number
+  transfer(context: Context, from: string, to: string, amount: number): unknown
   close(context: Context, opened: string, range: TableRange): unknown
 }
 
 type Client = MachineClient<Commands, { account: string; balance: number }>
 
-const commands: Commands = {
+const commandsWith = (fee: number): Commands => ({
   transfer(context, from, to, amount) {
     const { state, setTimer, timestamp } = context
-    const balance = credit(context, from, -amount)
+    const balance = credit(context, from, -amount - fee)
     state.totals.sent += amount
+    if (fee > 0) state.fees = (state.fees as number) + fee
     setTimer(from, amount % 2 === 0 ? { afterMs: 20 * amount } : { at: timestamp + 20 * amount })
     if (balance < -30) throw new CommandRejectedError('insufficient', { details: balance })
     credit(context, to, amount)
     if (amount % 7 === 0) throw expectedFailure
-    return ++state.transfers
+    return [++state.transfers, context.revision, context.version, Math.random(), Date.now()]
   },
 
   close(context, opened, range) {
@@ -46,7 +52,7 @@ const commands: Commands = {
     if (accounts.size % 2 === 0) throw new CommandRejectedError('even', { details: closed })
     return [closed, accounts.size]
   },
-}
+})
 
 function credit({ state, emit }: Context, account: string, amount: number): number {
   if (!state.accounts.has(account)) state.accounts.set(account, { balance: 0 })
@@ -56,21 +62,47 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
   return row.balance
 }
 
-/** Version 2 replaces the table with one that has only the accounts in credit. */
-export function ledger(version: 1 | 2): Machine<Client> {
-  const migrate = ({ state }: Context): State => ({
+/** One migration of each form, and one that fails after it has converted some rows. */
+export const ledgerMigrations: readonly Migration<State>[] = [
+  ({ state }) => ({
     ...state,
     accounts: table([...state.accounts].filter(([, { balance }]) => balance > 0)),
-  })
+  }),
+  { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
+  { name: 'bonus', step: ({ state }, after) => addBonus(state, after) },
+  {
+    name: 'faulty bonus',
+    step({ state }, after) {
+      const cursor = addBonus(state, after)
+      if (cursor === undefined) throw expectedFailure
+      return cursor
+    },
+  },
+]
+
+function addBonus({ accounts, totals }: State, after: string | undefined): string | undefined {
+  const [entry] = accounts.entries({ after, limit: 1 })
+  if (entry !== undefined) totals.sent += entry[1].balance += 7
+  return entry?.[0]
+}
+
+/** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migration. */
+export function ledger(release: 'previous' | 'next', migration?: Migration<State>): Machine<Client> {
+  const isNext = release === 'next'
   return defineMachine({
-    state: (): State => ({ accounts: table([['a', { balance: 50 }]]), totals: { sent: 0 }, transfers: 0 }),
+    state: (): State => ({
+      accounts: table([['a', { balance: isNext ? 60 : 50 }]]),
+      totals: { sent: 0 },
+      transfers: 0,
+      ...(isNext && { fees: 100 }),
+    }),
     eventKey: (event: { account: string; balance: number }) => event.account,
     history: { maxEvents: 8 },
-    commands: { ...commands },
+    commands: { ...commandsWith(Number(isNext)) },
     onTimer(context, account) {
-      if (credit(context, account, 1) % 3 === 0) throw expectedFailure
+      if (credit(context, account, isNext ? 2 : 1) % 3 === 0) throw expectedFailure
     },
-    migrations: version === 2 ? { 2: migrate } : {},
+    migrations: migration === undefined ? {} : { 2: migration },
   })
 }
 

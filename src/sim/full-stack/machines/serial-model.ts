@@ -7,6 +7,7 @@
 import { describeCause } from '../../../core/errors.ts'
 import type { MachineCall } from '../../../machines/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../machines/definition.ts'
+import type { AnyMigration } from '../../../machines/migrations.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../machines/table.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { CommandRejectedError } from '../../../node/api/errors.ts'
@@ -27,11 +28,21 @@ export type Timer = readonly [clock: 'elapsed' | 'timestamp', dueAt: number]
 interface Stored {
   /** The output of `encodeState`. */
   readonly state: Uint8Array
+  /** The latest version whose migration the state has had, or 0 before the first write. */
+  readonly version: number
+  /** The fields whose initial values have been stored. */
+  readonly initialized: readonly string[]
   readonly timers: ReadonlyMap<string, Timer>
   readonly lastEvent: number
 }
 
-const maxTimersPerCommand = 1000
+/** What a leader has decided by its own clock and limits. The model checks that each decision was allowed. */
+interface Choices {
+  readonly outcome: unknown
+  /** The machine of each change in the effect. */
+  readonly machines: readonly string[]
+}
+
 const codec = /* @__PURE__ */ jsonCodec()
 
 export class SerialModel {
@@ -41,28 +52,30 @@ export class SerialModel {
   /**
    * Returns the result or the rejection of a command, and its events.
    * @param machines - the release that runs the command
-   * @param call - `null` for the activation of a version
    */
   apply(
     machines: Machines,
-    call: MachineCall | null,
+    call: MachineCall,
     entry: ApplyContext,
+    choices: Choices,
   ): { result: unknown; events: EmittedEvents } {
     this.#events = new Map()
+    const [name, method, ...args] = call
+    const machineOf = (one: string): ResolvedMachine => machines[one]?.resolved as ResolvedMachine
     let result: unknown
-    for (const [name, { resolved }] of Object.entries(machines))
-      if (call === null) this.#migrate(name, resolved, entry)
-      else if (call.length === 0) this.#fireTimers(name, resolved, entry)
-      else if (call[0] === name) result = this.#call(name, resolved, call[1] as string, call.slice(2), entry)
+    if (name === undefined)
+      result = choices.machines.filter((one) => this.#fireTimer(one, machineOf(one), entry)).length
+    else if (method === undefined) result = this.#migrate(name, machineOf(name), entry.version, choices)
+    else result = this.#call(name, machineOf(name), method, args, entry)
     return { result, events: this.#events }
   }
 
   /** Returns the data that a replica of the given release must have. */
-  data(machines: Machines): Map<string, MachineData> {
+  data(machines: Machines, version: number): Map<string, MachineData> {
     const data = new Map<string, MachineData>()
     for (const [name, { resolved }] of Object.entries(machines)) {
-      const stored = this.#load(name, resolved)
-      data.set(name, { ...stored, state: decodeState(stored.state, (rows) => rows) })
+      const { state, timers, lastEvent } = this.#load(name, resolved, version)
+      data.set(name, { state: decodeState(state, (rows) => rows), timers, lastEvent })
     }
     return data
   }
@@ -74,15 +87,8 @@ export class SerialModel {
     args: unknown[],
     entry: ApplyContext,
   ): unknown {
-    let result: unknown
     try {
-      this.#run(
-        name,
-        machine,
-        entry,
-        (context) => void (result = machine.commands.get(method)?.(context, ...args)),
-      )
-      return result
+      return this.#run(name, machine, entry, (context) => machine.commands.get(method)?.(context, ...args))
     } catch (error) {
       const message = `The command ${name}.${method} threw: ${describeCause(error)}`
       return error instanceof CommandRejectedError
@@ -91,43 +97,51 @@ export class SerialModel {
     }
   }
 
-  #fireTimers(name: string, machine: ResolvedMachine, entry: ApplyContext): void {
-    for (let count = 0; count < maxTimersPerCommand; count++) {
-      const [key] =
-        [...this.#load(name, machine).timers]
-          .filter(([, [clock, dueAt]]) => dueAt <= entry[clock])
-          .sort(([a, x], [b, y]) => compare(x[0], y[0]) || x[1] - y[1] || compare(a, b))[0] ?? []
-      if (key === undefined) return
-      this.#run(name, machine, entry, (context) => context.clearTimer(key))
-      try {
-        this.#run(name, machine, entry, (context) => {
-          machine.onTimer?.(context, key)
-        })
-      } catch {
-        // A handler that throws changes nothing.
-      }
+  /** Fires the timer that has been due for the longest time. Returns false if none is due. */
+  #fireTimer(name: string, machine: ResolvedMachine, entry: ApplyContext): boolean {
+    const stored = this.#stored.get(name) as Stored
+    const lateMs = ([clock, dueAt]: Timer): number => entry[clock] - dueAt
+    const [key] =
+      [...stored.timers]
+        .filter(([, timer]) => lateMs(timer) >= 0)
+        .sort(([a, x], [b, y]) => lateMs(y) - lateMs(x) || compare(x[0], y[0]) || compare(a, b))[0] ?? []
+    if (key === undefined) return false
+    this.#stored.set(name, { ...stored, timers: new Map([...stored.timers].filter(([one]) => one !== key)) })
+    try {
+      this.#run(name, machine, entry, (context) => machine.onTimer?.(context, key))
+    } catch {
+      // A handler that throws changes nothing.
     }
+    return true
   }
 
-  #migrate(name: string, machine: ResolvedMachine, entry: ApplyContext): void {
-    for (const [version, migrate] of machine.migrations)
-      if (Math.max(version, machine.firstVersion) === entry.version) this.#run(name, machine, entry, migrate)
+  /** A migration takes effect at its last step, as if it had run then. Returns the outcome that the step must have had. */
+  #migrate(name: string, machine: ResolvedMachine, version: number, { outcome, machines }: Choices): unknown {
+    const claimed: unknown = JSON.parse(outcome as string)
+    const before = this.#load(name, machine, version)
+    if (claimed === 'staged' || machines.length === 0) return claimed
+    if (pendingVersion(machine, before, version) === undefined) {
+      this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
+      return 'idle'
+    }
+    const after = migrated(machine, before, version)
+    if (after !== null) this.#stored.set(name, after)
+    return after === null ? 'failed' : 'published'
   }
 
-  /** @param change - may return a new state */
   #run(
     name: string,
     machine: ResolvedMachine,
     entry: ApplyContext,
-    change: (context: CommandContext<unknown>) => unknown,
-  ): void {
-    const before = this.#load(name, machine)
-    const fields = decodeState(before.state, (rows) => new ModelTable(rows))
-    const state = new Proxy(fields, { ownKeys: () => Object.keys(fields).sort() })
+    handler: (context: CommandContext<unknown>) => unknown,
+  ): unknown {
+    const before = this.#load(name, machine, entry.version)
+    const state = open(before)
     const timers = new Map(before.timers)
     const events: [string, unknown][] = []
-    const replacement = change({
+    const result = handler({
       ...entry,
+      version: (pendingVersion(machine, before, entry.version) ?? entry.version + 1) - 1,
       state,
       emit: (event) => void events.push([machine.eventKey?.(event) ?? '', codec.decode(codec.encode(event))]),
       setTimer: (key, { afterMs, at }) =>
@@ -138,19 +152,72 @@ export class SerialModel {
       clearTimer: (key) => void timers.delete(key),
     })
     const lastEvent = before.lastEvent + events.length
-    this.#stored.set(name, { state: encodeState(replacement ?? state), timers, lastEvent })
+    this.#stored.set(name, { ...before, state: encodeState(state), timers, lastEvent })
     if (events.length > 0) this.#events.set(name, [...(this.#events.get(name) ?? []), ...events])
+    return result
   }
 
-  #load(name: string, machine: ResolvedMachine): Stored {
-    const stored = this.#stored.get(name) ?? {
-      state: encodeState(machine.state()),
+  /** Returns the data with the initial fields that it lacks. A new machine also has its migrations. */
+  #load(name: string, machine: ResolvedMachine, version: number): Stored {
+    const stored = this.#stored.get(name)
+    const initial = Object.entries(machine.state() as object).filter(
+      ([field]) => stored?.initialized.includes(field) !== true,
+    )
+    if (stored !== undefined) {
+      if (initial.length === 0) return stored
+      const state = encodeState({ ...Object.fromEntries(initial), ...open(stored) })
+      return { ...stored, state, initialized: [...stored.initialized, ...initial.map(([field]) => field)] }
+    }
+    const initialized = initial.map(([field]) => field)
+    let created: Stored = {
+      state: encodeState(Object.fromEntries(initial)),
+      version: 1,
+      initialized,
       timers: new Map(),
       lastEvent: 0,
     }
-    this.#stored.set(name, stored)
-    return stored
+    while (pendingVersion(machine, created, version) !== undefined) {
+      const next = migrated(machine, created, version)
+      if (next === null) return created
+      created = next
+    }
+    return { ...created, version }
   }
+}
+
+function pendingVersion(
+  { migrations }: ResolvedMachine,
+  stored: Stored,
+  version: number,
+): number | undefined {
+  return [...migrations.keys()].find((one) => one > stored.version && one <= version)
+}
+
+/** Returns the data after its next migration, or `null` if that throws. */
+function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: number): Stored | null {
+  const version = pendingVersion(machine, stored, activeVersion) as number
+  const migration = machine.migrations.get(version) as AnyMigration
+  let state = open(stored)
+  try {
+    if (typeof migration === 'function') state = (migration({ state }) ?? state) as typeof state
+    else if ('step' in migration)
+      for (let cursor = migration.step({ state }); cursor !== undefined;)
+        cursor = migration.step({ state }, cursor as string)
+    else
+      for (const [field, convert] of Object.entries(migration.rows)) {
+        const rows = state[field] as ModelTable
+        for (const [key, row] of rows) rows.set(key, convert(row, key) ?? row)
+      }
+  } catch {
+    return null
+  }
+  return { ...stored, state: encodeState(state), version }
+}
+
+/** Returns a copy of the state, as a command sees it. */
+function open(stored: Stored): Record<string, unknown> {
+  const fields = decodeState(stored.state, (rows) => new ModelTable(rows))
+  return new Proxy(fields, { ownKeys: () => Object.keys(fields).sort() })
 }
 
 function encodeState(state: unknown): Uint8Array {

@@ -8,6 +8,7 @@ import type { MachineClients, Machines } from '../../../machines/definition.ts'
 import { LockLostError, PositionError } from '../../../machines/errors.ts'
 import { eventOf } from '../../../machines/history.ts'
 import { MachineSet } from '../../../machines/machine-set.ts'
+import type { Store } from '../../../machines/store.ts'
 import { BufferedTable } from '../../../machines/table.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../../node/api/errors.ts'
@@ -87,6 +88,7 @@ const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 export class SimulatedMachines extends MachineSet {
   readonly definitions: Machines
   readonly #onNodeStarted: OnNodeStarted | undefined
+  #isAtRest = false
   /** Set once the node has started. After the faults, timers fire only through `fireTimers`. */
   attached: (MachineProcess & { readonly fireTimers: () => Promise<unknown> }) | null = null
 
@@ -99,7 +101,10 @@ export class SimulatedMachines extends MachineSet {
   /** Returns the state of each machine, as a query would see it. */
   states(): object {
     return Object.fromEntries(
-      Array.from(this.instances, ([name, instance]) => [name, instance.begin().state]),
+      Array.from(this.instances, ([name, instance]) => [
+        name,
+        instance.begin(instance.view(this.activeVersion)).state,
+      ]),
     )
   }
 
@@ -107,7 +112,7 @@ export class SimulatedMachines extends MachineSet {
   replicatedData(): ReadonlyMap<string, MachineData> {
     const data = new Map<string, MachineData>()
     for (const [name, instance] of this.instances) {
-      const transaction = instance.begin()
+      const transaction = instance.begin(instance.view(this.activeVersion))
       const fields = Object.entries(transaction.state).map(
         ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
       )
@@ -120,7 +125,7 @@ export class SimulatedMachines extends MachineSet {
   /** Returns those events of the latest command that are retained, and that a watcher can therefore receive. */
   eventsOf(revision: number): EmittedEvents {
     const events = new Map<string, [string, unknown][]>()
-    for (const [name, { history }] of this.instances)
+    for (const [name, { history }] of this.allInstances)
       for (let sequence = history.last; ; sequence--) {
         const stored = history.at(sequence)
         if (stored?.revision !== revision) break
@@ -129,11 +134,19 @@ export class SimulatedMachines extends MachineSet {
     return events
   }
 
-  /** Refuses a query of the workload that only a later release or version has. */
-  assertCanQuery([name = '', method = '']: MachineCall, version: number): void {
-    const machine = this.definitions[name]?.resolved
-    if (machine?.queries.has(method) !== true || machine.firstVersion > version)
-      throw new RefusedError('version-not-active', `This node does not have the query ${name}.${method} yet`)
+  /** Refuses a call of the workload that only the other release has. */
+  assertHas(type: 'commands' | 'queries', [name = '', method]: MachineCall): void {
+    if (method !== undefined && this.definitions[name]?.resolved[type].has(method) !== true)
+      throw new RefusedError('unknown-command', `The release of this node does not have ${name}.${method}`)
+  }
+
+  override commandVersion(call: MachineCall): number {
+    this.assertHas('commands', call)
+    return super.commandVersion(call)
+  }
+
+  protected override timerStores(): Store[] {
+    return this.#isAtRest ? [] : super.timerStores()
   }
 
   started(
@@ -146,6 +159,10 @@ export class SimulatedMachines extends MachineSet {
     const { signal } = controller
     lifecycle.onStopped(() => controller.abort())
     // The checks after the faults need a cluster that comes to rest.
+    signal.addEventListener('abort', () => {
+      this.#isAtRest = true
+      this.migrate({ version: this.activeVersion })
+    })
     const poll = (): void => {
       if (!world.faults.isActive) controller.abort()
       else if (!signal.aborted) clock.setTimer(100, poll)
@@ -167,15 +184,7 @@ export class SimulatedMachines extends MachineSet {
       read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
       barrier: (options) => node.barrier(options),
       time: () => node.time(),
-      whileLeader(task) {
-        if (signal.aborted) return () => {}
-        const remove = node.whileLeader(task)
-        signal.addEventListener('abort', remove)
-        return () => {
-          signal.removeEventListener('abort', remove)
-          remove()
-        }
-      },
+      whileLeader: (task) => node.whileLeader(task),
     }
     this['quorate:attach'](handle, {
       config: { id: config.id, name: config.name, clock: config.clock, random: config.random, log },

@@ -1,12 +1,12 @@
 /**
- * Proposes the command that fires timers, on the leader, when one is due. The command decides by the time of its own entry,
- * so it is harmless if it is early, repeated, or from a former leader.
+ * Proposes the commands that continue migrations and fire timers, on the leader, when they are due. Each decides by the state
+ * and the time of its own entry, so it is harmless if it is early, repeated, or from a former leader.
  */
 
 import { OutcomeUnknownError, RefusedError } from '../node/api/errors.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { NodeEnvironment } from '../node/raft-node.ts'
-import { fireTimers, type MachineHandle } from './call.ts'
+import { fireTimers, type MachineCall, type MachineHandle } from './call.ts'
 import type { Store } from './store.ts'
 import { clocks, firstTimer } from './timers.ts'
 
@@ -14,23 +14,31 @@ import { clocks, firstTimer } from './timers.ts'
 const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }
 const retryMs = 100
 
-export class TimerTask {
+/** The applied state, as far as it concerns the task. */
+export interface DueWork {
+  /** Returns the stores whose timers this release can fire now. */
+  timers(): readonly Store[]
+  /** Returns the name of a machine whose data is behind the version in effect. */
+  migration(): string | undefined
+}
+
+export class LeaderWork {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
-  readonly #stores: () => readonly Store[]
-  /** Removes the leader task and the stop hook. There are none without timers, so that a host can leave the group idle. */
+  readonly #work: DueWork
+  /** Removes the leader task and the stop hook. There are none without work, so that a host can leave the group idle. */
   #remove: (() => void) | null = null
   #wake: (() => void) | null = null
   #isUpdateScheduled = false
 
-  constructor(node: MachineHandle, environment: NodeEnvironment, stores: () => readonly Store[]) {
+  constructor(node: MachineHandle, environment: NodeEnvironment, work: DueWork) {
     this.#node = node
     this.#environment = environment
-    this.#stores = stores
+    this.#work = work
     this.#update()
   }
 
-  /** Reports that the timers have changed. The update is deferred, because the node is in the middle of a batch. */
+  /** Reports that the work has changed. The update is deferred, because the node is in the middle of a batch. */
   changed(): void {
     if (this.#isUpdateScheduled) return
     this.#isUpdateScheduled = true
@@ -39,7 +47,7 @@ export class TimerTask {
 
   #update(): void {
     this.#isUpdateScheduled = false
-    if (clocks.some((clock) => this.#firstDueAt(clock) < Infinity)) {
+    if (this.#work.migration() !== undefined || clocks.some((clock) => this.#firstDueAt(clock) < Infinity)) {
       this.#remove ??= this.#start()
       this.#wake?.()
     } else {
@@ -53,7 +61,7 @@ export class TimerTask {
     // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
     // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.
     const removeHook = this.#environment.stopHooks.add((signal) =>
-      this.#firstDueAt('elapsed') < Infinity ? this.#fire(signal) : undefined,
+      this.#firstDueAt('elapsed') < Infinity ? this.#propose(fireTimers, signal) : undefined,
     )
     return () => {
       removeTask()
@@ -62,11 +70,11 @@ export class TimerTask {
   }
 
   #firstDueAt(clock: keyof ClusterTime): number {
-    return Math.min(...this.#stores().map((store) => firstTimer(store, clock)?.dueAt ?? Infinity))
+    return Math.min(...this.#work.timers().map((store) => firstTimer(store, clock)?.dueAt ?? Infinity))
   }
 
-  #fire(signal: AbortSignal): Promise<unknown> {
-    return this.#node.propose(fireTimers, { signal, priority: 'high' })
+  #propose(call: MachineCall, signal: AbortSignal): Promise<unknown> {
+    return this.#node.propose(call, { signal, priority: 'high' })
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -77,8 +85,11 @@ export class TimerTask {
         const dueAt = this.#firstDueAt(clock)
         if (dueAt < Infinity) sleepMs = Math.min(sleepMs, maxSleepMs[clock], dueAt - now[clock])
       }
+      const migration = this.#work.migration()
       try {
-        await (sleepMs > 0 ? this.#sleep(sleepMs, signal) : this.#fire(signal))
+        if (sleepMs <= 0) await this.#propose(fireTimers, signal)
+        if (migration !== undefined) await this.#propose([migration], signal)
+        else if (sleepMs > 0) await this.#sleep(sleepMs, signal)
       } catch (error) {
         if (!(error instanceof RefusedError || error instanceof OutcomeUnknownError)) throw error
         await this.#sleep(retryMs, signal)

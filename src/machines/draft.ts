@@ -1,0 +1,300 @@
+/** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
+
+import { describeCause, describeValue } from '../core/errors.ts'
+import { CommandRejectedError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { ApplyContext } from '../node/api/state-machine.ts'
+import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
+import { timeSliceMs } from '../node/util/clock.ts'
+import type { MachineCall } from './call.ts'
+import type { CommandContext } from './definition.ts'
+import {
+  applyChange,
+  type Change,
+  encodeEffect,
+  type MachineRows,
+  type Outcome,
+  toOutcome,
+  toRejection,
+} from './effect.ts'
+import { runHandler } from './handler.ts'
+import type { Instance } from './instance.ts'
+import {
+  failureWrites,
+  nextMigration,
+  runStep,
+  stagedBy,
+  versionWrites,
+  visibleVersion,
+} from './migrations.ts'
+import { clearTimer, dueTimer } from './timers.ts'
+
+/** The outcome of the command that runs the next step of a migration. */
+export type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
+
+/** An effect that has not changed the draft yet. */
+interface Candidate {
+  readonly change: Change
+  readonly effect: Uint8Array
+}
+
+/** Bounds the time for which a replica applies one effect. The leader proposes another command for the rest. */
+const maxTimersPerEffect = 1000
+/** Applying converted rows takes about as long as converting them, and every replica does it. */
+const maxCharactersPerStep = 256 * 1024
+
+export class MachineDraft implements Draft {
+  readonly #instances: ReadonlyMap<string, Instance>
+  readonly #limits: EvaluationLimits
+  /** A machine is copied at its first use. Until then no effect in flight has changed it, so its applied rows are current. */
+  readonly #rows = new Map<Instance, MachineRows>()
+  #deadline = 0
+
+  constructor(instances: ReadonlyMap<string, Instance>, limits: EvaluationLimits) {
+    this.#instances = instances
+    this.#limits = limits
+  }
+
+  evaluate(call: MachineCall, entry: ApplyContext): Uint8Array {
+    if (call.length === 0) return this.#fireTimers(entry)
+    const instance = this.#instances.get(call[0] as string)
+    if (instance !== undefined && call.length === 1) return this.#migrate(instance, entry)
+    if (instance?.machine.commands.has(call[1] as string) === true)
+      return this.#runCommand(instance, call[1] as string, call.slice(2), entry)
+    throw new RefusedError('unknown-command', `The leader's release has no command ${call[0]}.${call[1]}`)
+  }
+
+  #runCommand(instance: Instance, method: string, args: readonly unknown[], entry: ApplyContext): Uint8Array {
+    const { name, machine } = instance
+    const label = `The command ${name}.${method}`
+    // A write to the store would be lost when the converted copy replaces it.
+    if (this.#isMigrating(instance, entry))
+      throw new RefusedError(
+        'migrating',
+        `The machine ${name} is converting its data to version ${entry.version}`,
+      )
+    const command = machine.commands.get(method) as (...args: unknown[]) => unknown
+    const required = machine.commandVersions.get(method) ?? 1
+    const version =
+      required > 1
+        ? visibleVersion(
+            machine,
+            instance.complete(this.#current(instance).store, entry.version)[0],
+            entry.version,
+          )
+        : 1
+    if (version < required)
+      throw new RefusedError(
+        'version-not-active',
+        `${label} needs version ${required}, but ${name} has version ${version}`,
+      )
+    let candidate: Candidate
+    try {
+      candidate = this.#run(instance, label, entry, (context) => command(context, ...args))
+    } catch (error) {
+      // This is not logged as a rejection, which an idempotency key would keep although the cause may be a passing one.
+      if (this.#isLate()) throw this.#tooSlow(label)
+      return this.#reject(instance, label, error)
+    }
+    return this.#commit(instance, candidate)
+  }
+
+  /** Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like any other. */
+  #reject(instance: Instance, label: string, error: unknown): Uint8Array {
+    const isRejection = error instanceof CommandRejectedError
+    const message = `${label} threw: ${describeCause(error)}`
+    if (!isRejection) instance.logError(message, error)
+    const rejection = isRejection ? error : new CommandRejectedError('command-threw', { message })
+    const effect = encodeEffect(toRejection(rejection as CommandRejectedError), [])
+    if (effect.length <= this.#limits.maxEffectBytes) return effect
+    return encodeEffect(toRejection(this.#tooLarge(label, effect)), [])
+  }
+
+  /** Runs the handlers of due timers, each as a transaction. The result is their number. */
+  #fireTimers(entry: ApplyContext): Uint8Array {
+    const { clock, maxEffectBytes } = this.#limits
+    const endsAt = clock.now() + timeSliceMs
+    const changes: Change[] = []
+    let bytes = 0
+    for (let due; changes.length < maxTimersPerEffect && (due = this.#dueTimer(entry)) !== null;) {
+      const candidate = this.#runTimer(...due, entry)
+      bytes += candidate.effect.length
+      if (changes.length > 0 && bytes > maxEffectBytes) break
+      this.#commit(due[0], candidate)
+      changes.push(candidate.change)
+      if (clock.now() >= endsAt) break
+    }
+    return encodeEffect(toOutcome(changes.length), changes)
+  }
+
+  /** Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers of the others. */
+  #dueTimer(entry: ApplyContext): [Instance, key: string] | null {
+    let first: [Instance, string] | null = null
+    let longestMs = -1
+    for (const instance of this.#instances.values()) {
+      if (instance.machine.onTimer === undefined || this.#isMigrating(instance, entry)) continue
+      const timer = dueTimer(this.#current(instance).store, entry)
+      if (timer === undefined || timer.lateMs <= longestMs) continue
+      first = [instance, timer.key]
+      longestMs = timer.lateMs
+    }
+    return first
+  }
+
+  #runTimer(instance: Instance, key: string, entry: ApplyContext): Candidate {
+    const label = `The timer handler of ${instance.name}`
+    const handler = (context: CommandContext<unknown>): number => {
+      context.clearTimer(key)
+      instance.machine.onTimer?.(context, key)
+      // The size of this effect is then that of one which fires only this timer.
+      return maxTimersPerEffect
+    }
+    try {
+      return this.#withSecondAttempt(() => this.#run(instance, label, entry, handler))
+    } catch (error) {
+      instance.logError(`${label} threw for the key ${describeValue(key)}: ${describeCause(error)}`, error)
+      // If the timer were rolled back too, it would fire forever.
+      const transaction = instance.begin(this.#current(instance).store)
+      clearTimer(transaction, key)
+      return toCandidate('', [instance.name, 'write', transaction.writes(), []])
+    }
+  }
+
+  /** Runs the next step of the machine's migration, or records that it has none for the version in effect. */
+  #migrate(instance: Instance, { version }: ApplyContext): Uint8Array {
+    const { name, machine } = instance
+    const { clock, maxEffectBytes } = this.#limits
+    const rows = this.#current(instance)
+    const finish = (outcome: MigrationOutcome, type: Change[1], writes: Change[2]): Uint8Array =>
+      this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
+    if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])
+    const next = nextMigration(machine, rows.store, version)
+    if (next === null) return finish('idle', 'discard', versionWrites(version))
+    // An earlier leader has run another release.
+    if (rows.staged !== null && stagedBy(rows.staged) !== next[1].name) return finish('idle', 'discard', [])
+    const label = `The migration of ${name} to version ${next[0]}`
+    const step = (): Candidate => {
+      const endsAt = this.#start() + timeSliceMs
+      // An effect escapes its rows, and a converted row may be larger than the old one.
+      const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
+      const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
+      const [store, initial] = instance.complete(rows.staged ?? rows.store, version)
+      const { writes, isDone } = runStep(name, store, next, { onAccess: this.#assertInTime, isFull })
+      const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
+      return this.#check(label, toOutcome(outcome), [
+        name,
+        isDone ? 'publish' : 'stage',
+        [...initial, ...writes],
+        [],
+      ])
+    }
+    try {
+      return this.#commit(instance, this.#withSecondAttempt(step))
+    } catch (error) {
+      const problem = `${label} has failed: ${withoutFix(error).slice(0, 500)}`
+      instance.hasFailedMigration = true
+      instance.logError(
+        `${problem}. The data is unchanged, and stays in service. Deploy a corrected migration`,
+        error,
+      )
+      return finish('failed', 'discard', failureWrites(problem))
+    }
+  }
+
+  /**
+   * Runs a command or a timer handler without changing the draft.
+   * @throws whatever it throws, or CommandRejectedError if it exceeds a limit
+   */
+  #run(
+    instance: Instance,
+    label: string,
+    entry: ApplyContext,
+    handler: (context: CommandContext<unknown>) => unknown,
+  ): Candidate {
+    const { name, machine } = instance
+    this.#start()
+    const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
+    const version = visibleVersion(machine, store, entry.version)
+    const context = version === entry.version ? entry : { ...entry, version }
+    const { result, writes, events } = runHandler(
+      name,
+      machine,
+      instance.begin(store, this.#assertInTime),
+      context,
+      handler,
+    )
+    return this.#check(label, toOutcome(result), [
+      name,
+      'write',
+      initial.length > 0 ? [...initial, ...writes] : writes,
+      events,
+    ])
+  }
+
+  /** An effect that no message can carry would block the log. */
+  #check(label: string, outcome: Outcome, change: Change): Candidate {
+    const candidate = toCandidate(outcome, change)
+    // The application may have caught the exception of a table.
+    if (this.#isLate()) throw this.#tooSlow(label)
+    if (candidate.effect.length > this.#limits.maxEffectBytes) throw this.#tooLarge(label, candidate.effect)
+    return candidate
+  }
+
+  #commit(instance: Instance, { change, effect }: Candidate): Uint8Array {
+    let rows = this.#rows.get(instance)
+    if (rows === undefined) {
+      const { store, staged } = instance.rows
+      this.#rows.set(instance, (rows = { store: store.clone(), staged: staged?.clone() ?? null }))
+    }
+    applyChange(rows, change)
+    return effect
+  }
+
+  #current(instance: Instance): Readonly<MachineRows> {
+    return this.#rows.get(instance) ?? instance.rows
+  }
+
+  #isMigrating(instance: Instance, { version }: ApplyContext): boolean {
+    return instance.isMigrating(this.#current(instance), version)
+  }
+
+  /** A pause of the process must not cost a timer or a migration. No proposer would repeat them, as it does a command. */
+  #withSecondAttempt(run: () => Candidate): Candidate {
+    try {
+      return run()
+    } catch (error) {
+      if (!this.#isLate()) throw error
+      return run()
+    }
+  }
+
+  /** Starts to measure the time of the application's code, and returns the current time. */
+  #start(): number {
+    const now = this.#limits.clock.now()
+    this.#deadline = now + this.#limits.maxCommandMs
+    return now
+  }
+
+  #isLate(): boolean {
+    return this.#limits.clock.now() > this.#deadline
+  }
+
+  readonly #assertInTime = (): void => {
+    if (this.#isLate()) throw this.#tooSlow('The code')
+  }
+
+  #tooSlow(label: string): CommandRejectedError {
+    const message = `${label} ran for more than ${this.#limits.maxCommandMs} ms, and has changed nothing. Split its work`
+    return new CommandRejectedError('command-too-slow', { message })
+  }
+
+  #tooLarge(label: string, effect: Uint8Array): CommandRejectedError {
+    const message =
+      `${label} produced ${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}. ` +
+      'It has changed nothing. Split its work, or raise `maxCommandBytes`'
+    return new CommandRejectedError('effect-too-large', { message })
+  }
+}
+
+function toCandidate(outcome: Outcome, change: Change): Candidate {
+  return { change, effect: encodeEffect(outcome, [change]) }
+}

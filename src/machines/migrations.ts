@@ -1,0 +1,289 @@
+/**
+ * The shape of a machine's data: its initial fields, and the migrations that convert it.
+ *
+ * The table `meta` records both. It has these rows:
+ * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
+ * - `field/NAME`: the initial value of the field has been written. It is never written again, even if the field is deleted.
+ * - `migration/VERSION`: the name of the migration that has run.
+ * - `progress`: in a staged copy, the name of the migration and its cursor.
+ * - `failure`: why the latest attempt of the next migration has failed.
+ */
+
+import { describeValue, OptionsError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { Store, type Write } from './store.ts'
+import type { Table } from './table.ts'
+import { isTable, Transaction } from './transaction.ts'
+
+/** The names of the tables of a state, or of any member of a union of states. */
+type TableNames<State> = State extends unknown
+  ? { [Name in keyof State]: State[Name] extends Table<infer _> ? Name : never }[keyof State]
+  : never
+
+type RowOf<State, Name> = State extends unknown
+  ? Name extends keyof State
+    ? State[Name] extends Table<infer Row>
+      ? Row
+      : never
+    : never
+  : never
+
+/**
+ * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command, it is synchronous,
+ * has no side effects, and may run more than once.
+ *
+ * The `name` is stored with the data. A member whose code has another migration for the same version stops.
+ */
+export type Migration<State> =
+  /** Converts a small state in one step, in place or by returning a new one. Its name is that of the function. */
+  | ((context: { readonly state: State }) => State | void)
+  /** Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. */
+  | {
+      readonly name: string
+      readonly rows: {
+        readonly [Name in TableNames<State>]?: (
+          row: RowOf<State, Name>,
+          key: string,
+        ) => RowOf<State, Name> | void
+      }
+    }
+  /** Converts a part of the state at each call. It returns the cursor for the next call, or nothing when it is done. */
+  | {
+      readonly name: string
+      readonly step: (
+        context: { readonly state: State },
+        cursor: string | undefined,
+      ) => string | undefined | void
+    }
+
+type RowConverters = Readonly<Record<string, (row: unknown, key: string) => unknown>>
+
+export type AnyMigration =
+  | ((context: { readonly state: unknown }) => unknown)
+  | { readonly name: string; readonly rows: RowConverters }
+  | {
+      readonly name: string
+      readonly step: (context: { readonly state: unknown }, cursor?: string) => unknown
+    }
+
+/** The parts of a definition that determine the shape of its data. */
+export interface Shape {
+  readonly state: () => unknown
+  /** In the order of their versions. */
+  readonly migrations: ReadonlyMap<number, AnyMigration>
+}
+
+export interface StepLimits {
+  /** Throws once the step has taken too long. */
+  readonly onAccess: () => void
+  /** Returns whether a step whose rows have this many characters should end. */
+  readonly isFull: (characters: number) => boolean
+}
+
+const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
+
+/** Returns the functions of a migration. @throws OptionsError if it has none of the three forms */
+export function functionsOf(option: string, migration: unknown): unknown[] {
+  if (typeof migration === 'function') return [migration]
+  const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  if (typeof name === 'string' && Object.keys(rest).length === 0) {
+    if (isObject(rows) && step === undefined) return Object.values(rows)
+    if (rows === undefined && step !== undefined) return [step]
+  }
+  throw new OptionsError(option, 'a function, { name, rows } or { name, step }', migration)
+}
+
+/** Returns the latest version whose migration the data has had, or 0 if the machine has never been written to. */
+export function storedVersion(store: Store): number {
+  return Number(store.rows('meta').get('version') ?? 0)
+}
+
+export function failureOf(store: Store): string | null {
+  return readMeta<string>(store, 'failure') ?? null
+}
+
+export function failureWrites(message: string): Write[] {
+  return [meta('failure', message)]
+}
+
+/** Returns the first migration up to `version` that the data has yet to have. */
+export function nextMigration(
+  { migrations }: Shape,
+  store: Store,
+  version: number,
+): [number, AnyMigration] | null {
+  if (migrations.size === 0) return null
+  const stored = storedVersion(store)
+  for (const entry of migrations) if (entry[0] > stored && entry[0] <= version) return entry
+  return null
+}
+
+/** Returns the version that commands and queries see. It stays before a migration that is in progress or has failed. */
+export function visibleVersion(shape: Shape, store: Store, version: number): number {
+  return (nextMigration(shape, store, version)?.[0] ?? version + 1) - 1
+}
+
+/** Records that the data needs no migration up to `version`. */
+export function versionWrites(version: number): Write[] {
+  return [meta('version', version), meta('failure', undefined)]
+}
+
+/** Returns the stored initial state, which is as of version 1. @throws UsageError if `state()` returns anything else */
+export function initialStore(name: string, shape: Shape): Store {
+  const store = new Store()
+  const transaction = new Transaction(store)
+  transaction.replaceState(`${name}.state()`, shape.state())
+  store.apply(transaction.writes())
+  return store
+}
+
+/**
+ * Returns a copy of the store with the initial values of the fields that have never existed, and the writes that produce it.
+ * A stored field always takes precedence, or else an edit of `state()` would change data. A machine that has never been
+ * written to also has its migrations up to `version`, so that code for the latest shape works in a new cluster.
+ */
+export function withInitialFields(
+  name: string,
+  shape: Shape,
+  stored: Store,
+  version: number,
+): [Store, Write[]] {
+  const store = stored.clone()
+  const writes: Write[] = []
+  const write = (more: readonly Write[]): void => {
+    store.apply(more)
+    for (const one of more) writes.push(one)
+  }
+  const initial = initialStore(name, shape)
+  for (const [field, text] of initial.rows('fields').entries()) {
+    if (hasInitialized(store, field)) continue
+    write([meta(`field/${field}`, true)])
+    if (store.rows('fields').get(field) !== undefined) continue
+    const table = `state.${field}`
+    write([
+      ['fields', field, text],
+      ...Array.from(initial.rows(table).entries(), ([key, row]): Write => [table, key, row]),
+    ])
+  }
+  if (storedVersion(store) > 0) return [store, writes]
+  write(versionWrites(1))
+  for (let next; (next = nextMigration(shape, store, version)) !== null;) {
+    const staged = store.clone()
+    const steps: Write[][] = []
+    try {
+      for (let isDone = false; !isDone;) {
+        const step = runStep(name, staged, next, unlimited)
+        staged.apply(step.writes)
+        steps.push(step.writes)
+        isDone = step.isDone
+      }
+    } catch {
+      // The leader runs the migration again like any other, and reports its failure.
+      return [store, writes]
+    }
+    write(steps.flat())
+  }
+  write(versionWrites(version))
+  return [store, writes]
+}
+
+export function hasInitialized(store: Store, field: string): boolean {
+  return store.rows('meta').get(`field/${field}`) !== undefined
+}
+
+/** Returns the name of the migration that has staged a copy. */
+export function stagedBy(staged: Store): string | undefined {
+  return readMeta<[string, unknown]>(staged, 'progress')?.[0]
+}
+
+/**
+ * Runs the next step of a migration, and returns its writes. They include the cursor, so that a new leader can continue.
+ * @throws whatever the migration throws
+ */
+export function runStep(
+  name: string,
+  store: Store,
+  [version, migration]: [number, AnyMigration],
+  limits: StepLimits,
+): { writes: Write[]; isDone: boolean } {
+  const cursor = readMeta<[string, never]>(store, 'progress')?.[1]
+  const label = `${name}.migrations[${version}]`
+  let writes: Write[] = []
+  let next: unknown
+  if ('rows' in migration) next = convertRows(store, migration.rows, cursor, limits, writes)
+  else {
+    const transaction = new Transaction(store, { onAccess: limits.onAccess })
+    const context = { state: transaction.state }
+    if (typeof migration === 'function') {
+      const state = migration(context) ?? null
+      if (state !== null) transaction.replaceState(`${label}()`, state)
+    } else {
+      next = migration.step(context, cursor)
+      // The machine would otherwise be unavailable forever.
+      if (next !== undefined && (typeof next !== 'string' || next === cursor))
+        throw new TypeError(
+          `${label}.step() must return a new string or undefined, got ${describeValue(next)}`,
+        )
+    }
+    writes = transaction.writes()
+  }
+  const isDone = next === undefined
+  writes.push(meta('progress', isDone ? undefined : [migration.name, next]))
+  if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
+  return { writes, isDone }
+}
+
+type RowCursor = readonly [field: string, key: string]
+
+/** Adds converted rows to `writes`, and returns the position of the next row if there is one. */
+function convertRows(
+  store: Store,
+  converters: RowConverters,
+  [firstField, firstKey]: RowCursor | undefined = ['', ''],
+  { isFull }: StepLimits,
+  writes: Write[],
+): RowCursor | undefined {
+  let characters = 0
+  for (const [field, convert] of Object.entries(converters).sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (!isTable(store, field)) throw new TypeError(`the state has no table ${field}`)
+    if (field < firstField) continue
+    const table = `state.${field}`
+    for (const [key, text] of store.rows(table).entries(field === firstField ? firstKey : '')) {
+      if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
+      const row = parseValue(text)
+      const result = convert(row, key)
+      const converted = stringifyValue(result === undefined ? row : result)
+      writes.push([table, key, converted])
+      characters += table.length + key.length + converted.length
+    }
+  }
+  return undefined
+}
+
+/**
+ * Two branches of an application may each add a migration with the same version. The one that is deployed second would never
+ * run, and its commands would then misread the data.
+ * @throws if the code has a migration that the data should have had, and has not
+ */
+export function assertSameMigrations(name: string, { migrations }: Shape, store: Store): void {
+  for (const [version, migration] of migrations) {
+    const applied = readMeta<string>(store, `migration/${version}`)
+    if (version > storedVersion(store) || applied === migration.name) continue
+    const had =
+      applied === undefined ? 'without a migration' : `with the migration ${JSON.stringify(applied)}`
+    throw new Error(
+      `the data of ${name} has reached version ${version} ${had}, but this release has the migration ` +
+        `${JSON.stringify(migration.name)} for that version. The data is unchanged. Give the new migration the next unused version`,
+    )
+  }
+}
+
+function meta(key: string, value: unknown): Write {
+  return ['meta', key, value === undefined ? null : JSON.stringify(value)]
+}
+
+function readMeta<T>(store: Store, key: string): T | undefined {
+  const text = store.rows('meta').get(key)
+  return text === undefined ? undefined : (JSON.parse(text) as T)
+}

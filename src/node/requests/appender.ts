@@ -1,0 +1,88 @@
+/** Appends entries to the log of a leader, or refuses all of them. */
+
+import type { LogIndex, Term } from '../../core/types.ts'
+import { overloadedError, RefusedError } from '../api/errors.ts'
+import { CommitLatency } from '../api/metrics.ts'
+import type { ClusterTime } from '../api/state-machine.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { Timekeeper } from '../cluster/timekeeper.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+import { decodeEnvelopes, hasTime, setTime } from '../state/envelope.ts'
+
+type Options = Config<'id' | 'clock' | 'latencies'>
+
+interface Parts {
+  readonly core: Pick<CoreHandle, 'status'>
+  readonly writes: Pick<WriteQueue, 'isFull'>
+  readonly applier: Pick<Applier, 'term'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'stamp'>
+}
+
+export class Appender {
+  /** While set, this node appends no proposals. Their proposers submit them again. */
+  isPaused = false
+  readonly commitLatency: CommitLatency
+  readonly #options: Options
+  readonly #parts: Parts
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    this.commitLatency = new CommitLatency(options.clock, options.latencies.commit)
+  }
+
+  /**
+   * Appends entries as the leader of `term`, and returns the index of the first.
+   * @param time - the time that their commands have seen. The default is the present
+   * @throws RefusedError if nothing was appended
+   */
+  append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, time?: ClusterTime): LogIndex {
+    const { id } = this.#options
+    const { peers, timekeeper } = this.#parts
+    this.assertCanAppend(term)
+    if (time !== undefined) setTime(entries, time)
+    else if (entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation))))
+      setTime(entries, timekeeper.stamp(term))
+    const { index, dropped } = raw.proposeBatch(entries)
+    if (index !== undefined) {
+      this.commitLatency.appended(index + entries.length - 1)
+      return index
+    }
+    if (dropped === 'overloaded' || dropped === 'index-overflow')
+      throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
+    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
+  }
+
+  /** @throws RefusedError if `append` is certain to refuse */
+  assertCanAppend(term: Term): void {
+    const { id } = this.#options
+    const { peers, writes } = this.#parts
+    this.assertLeader(term)
+    if (this.isPaused)
+      throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
+    if (writes.isFull) throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
+  }
+
+  /** @throws RefusedError unless this node is the established leader of `term` */
+  assertLeader(term: Term): void {
+    const { id } = this.#options
+    const { core, applier, peers, timekeeper } = this.#parts
+    const { role, leader, term: currentTerm } = core.status()
+    // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it concludes that
+    // the submission is lost and submits the commands again. If a delayed copy of the first request were still appended,
+    // by this node after its re-election, the commands would be applied twice.
+    //
+    // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
+    // has been removed from the cluster, or the time of the last command.
+    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady())
+      throw new RefusedError(
+        'not-leader',
+        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
+        leader,
+      )
+  }
+}

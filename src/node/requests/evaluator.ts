@@ -1,0 +1,305 @@
+/**
+ * Runs submitted commands on the leader, and appends their effects (docs/internals/adr/0033-leader-evaluation.md).
+ *
+ * A command must see the effects of all earlier ones, including those in flight, so the commands run in one order on a draft
+ * of the state. Each time slice is evaluated and appended in one synchronous step. Between slices, the draft therefore
+ * describes the end of the log, or it is known to be invalid.
+ */
+
+import { crc32 } from '../../codec/crc32.ts'
+import { describeCause } from '../../core/errors.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
+import { CommandRejectedError, overloadedError, RefusedError } from '../api/errors.ts'
+import type { ClusterTime, Revision } from '../api/state-machine.ts'
+import { addRefusal, type CommandRefusal, type ProposeResponse } from '../cluster/rpc.ts'
+import type { Timekeeper } from '../cluster/timekeeper.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Draft, EffectId, Effects } from '../state/effects.ts'
+import {
+  type CommandOperation,
+  encodeEnvelope,
+  type Envelope,
+  envelopeCount,
+  type Operation,
+  packEntries,
+} from '../state/envelope.ts'
+import { timeSliceMs } from '../util/clock.ts'
+import type { Appender } from './appender.ts'
+
+type Options = Config<'clock' | 'codecs' | 'scheduler' | 'limits' | 'electionTimeoutMs' | 'maxEffectBytes'>
+
+interface Parts {
+  readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'onShutOut' | 'fail'>
+  readonly tasks: Pick<Tasks, 'wake' | 'when'>
+  readonly core: Pick<CoreHandle, 'status' | 'request'>
+  readonly applier: Pick<
+    Applier,
+    'index' | 'revision' | 'version' | 'head' | 'skippedEffects' | 'isReadable' | 'appearsNew'
+  >
+  readonly timekeeper: Pick<Timekeeper, 'stamp'>
+  readonly appender: Appender
+}
+
+/** Commands, and operations on client sessions, that a member has submitted together. */
+export interface Batch {
+  readonly envelopes: readonly Envelope[]
+  readonly term: Term
+  readonly isHighPriority: boolean
+  /** Called once. A refusal means that nothing was appended. */
+  readonly respond: (response: ProposeResponse | RefusedError) => void
+}
+
+interface QueuedBatch extends Batch {
+  readonly arrivedAt: number
+  /** The number of envelopes that have been evaluated. */
+  position: number
+  evaluationMs: number
+  /** The index of the first entry, once there is one. */
+  index: LogIndex
+  readonly entrySizes: number[]
+  readonly refusals: CommandRefusal[]
+}
+
+/** The draft, and the rest of the state that the applier will have once it has applied `lastIndex`. */
+interface Prediction {
+  readonly draft: Draft
+  readonly term: Term
+  readonly version: number
+  /** The value of `Applier.skippedEffects`. */
+  readonly skippedEffects: number
+  lastIndex: LogIndex
+  revision: Revision
+  head: EffectId
+  /** The idempotency keys and request ids of the commands in flight, with their revisions. */
+  readonly requests: Map<string, Revision>
+  /** The size of the entries that have been appended. */
+  bytes: number
+}
+
+/**
+ * A draft shares its memory with the applied state only until both have been changed. It is replaced after this many bytes of
+ * effects, or else the state of a busy leader would eventually be in memory twice.
+ */
+const maxDraftBytes = 8 * 2 ** 20
+
+export class Evaluator {
+  readonly #options: Options
+  readonly #effects: Effects
+  readonly #parts: Parts
+  /** Every member submits only a window of proposals, and a batch that has waited for `maxBacklogMs` is refused. */
+  readonly #queue: QueuedBatch[] = []
+  #prediction: Prediction | null = null
+  #counter = 0
+  #isScheduled = false
+
+  constructor(options: Options, effects: Effects, parts: Parts) {
+    this.#options = options
+    this.#effects = effects
+    this.#parts = parts
+    const refuseAll = (): void => {
+      while (this.#queue.length > 0) this.#finish(new RefusedError('stopped', 'The leader has stopped'))
+    }
+    parts.lifecycle.onStopped(refuseAll)
+    parts.lifecycle.onShutOut(refuseAll)
+  }
+
+  /** Appends the effects of a batch, or of as many of its commands as there is time for. It may respond at once. */
+  add(batch: Batch): void {
+    const queue = this.#queue
+    const { envelopes, term, isHighPriority, respond } = batch
+    const arrivedAt = this.#options.clock.now()
+    const next = isHighPriority ? queue.findIndex((one) => one.position === 0 && !one.isHighPriority) : -1
+    queue.splice(next < 0 ? queue.length : next, 0, {
+      envelopes,
+      term,
+      isHighPriority,
+      respond,
+      arrivedAt,
+      position: 0,
+      evaluationMs: 0,
+      index: 0,
+      entrySizes: [],
+      refusals: [],
+    })
+    if (this.#isScheduled || this.#run()) return
+    this.#isScheduled = true
+    void this.#parts.tasks.when(() => !(this.#isScheduled = !this.#run()))
+  }
+
+  /** Releases the memory of a draft whose entries are all applied. */
+  applied(): void {
+    if (this.#parts.applier.index >= (this.#prediction?.lastIndex ?? Infinity)) this.#prediction = null
+  }
+
+  /** Evaluates for as long as this turn of the event loop has time. Returns whether the queue is empty. */
+  #run(): boolean {
+    const { lifecycle, tasks } = this.#parts
+    for (let batch; (batch = this.#queue[0]) !== undefined;)
+      try {
+        const prediction = this.#admit(batch)
+        if (prediction === null) return false
+        if (!this.#options.scheduler.hasBudget) {
+          tasks.wake()
+          return false
+        }
+        this.#appendSlice(batch, prediction)
+      } catch (error) {
+        if (error instanceof RefusedError) this.#finish(error)
+        else {
+          lifecycle.fail(error)
+          break
+        }
+      }
+    return true
+  }
+
+  /**
+   * Returns the prediction from which the batch can continue, or `null` if it must wait for the applier.
+   * @throws RefusedError if no more of the batch will be appended
+   */
+  #admit(batch: QueuedBatch): Prediction | null {
+    const { clock, limits } = this.#options
+    const { core, appender } = this.#parts
+    const { term, index, entrySizes, arrivedAt } = batch
+    appender.assertCanAppend(term)
+    if (clock.now() - arrivedAt > limits.maxBacklogMs)
+      throw overloadedError('The leader is behind with the evaluation of commands', 0)
+    // The response can describe only consecutive entries.
+    const { lastIndex } = core.status()
+    if (entrySizes.length > 0 && lastIndex !== index + entrySizes.length - 1)
+      throw overloadedError('The leader has appended another entry', 0)
+    return (this.#prediction = this.#predict(term, lastIndex))
+  }
+
+  #predict(term: Term, lastIndex: LogIndex): Prediction | null {
+    const { clock, maxEffectBytes, electionTimeoutMs } = this.#options
+    const { applier } = this.#parts
+    const { revision, version, head, skippedEffects } = applier
+    const current = this.#prediction
+    // An entry from elsewhere may change the version and the revision, and the entries of an earlier term may have been
+    // replaced. After a skipped effect, the draft has changes that the replicas lack.
+    const isAtEnd = current?.term === term && current.lastIndex === lastIndex
+    if (isAtEnd && current.skippedEffects === skippedEffects && current.bytes < maxDraftBytes) return current
+    // A draft that lacked a debit in the log would let the next command spend the same money.
+    if (applier.index < lastIndex || !applier.isReadable) return null
+    // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
+    const maxCommandMs = Math.max(100, electionTimeoutMs / 2)
+    const draft = this.#effects.draft({ clock, maxEffectBytes, maxCommandMs })
+    return { draft, term, version, skippedEffects, lastIndex, revision, head, requests: new Map(), bytes: 0 }
+  }
+
+  /** @throws RefusedError if the slice was not appended */
+  #appendSlice(batch: QueuedBatch, prediction: Prediction): void {
+    const { clock, scheduler, limits } = this.#options
+    const { core, applier, timekeeper, appender } = this.#parts
+    const { envelopes, term } = batch
+    for (const [request, revision] of prediction.requests) {
+      if (revision > applier.revision) break
+      prediction.requests.delete(request)
+    }
+    const { timestamp, elapsed } = timekeeper.stamp(term)
+    const time = { timestamp: Math.max(0, Math.floor(timestamp)), elapsed: Math.floor(elapsed) }
+    const startedAt = clock.now()
+    const singles: Uint8Array[] = []
+    let bytes = 0
+    let durationMs: number
+    do {
+      const { incarnation, proposal, operation: submitted } = envelopes[batch.position] as Envelope
+      try {
+        const operation = this.#evaluate(submitted, prediction, time)
+        const data = encodeEnvelope({ incarnation, proposal, operation })
+        singles.push(data)
+        bytes += data.length
+      } catch (error) {
+        if (!(error instanceof RefusedError || error instanceof CommandRejectedError)) throw error
+        addRefusal(batch.refusals, batch.position, error)
+      }
+      batch.position++
+      durationMs = clock.now() - startedAt
+    } while (
+      batch.position < envelopes.length &&
+      durationMs < timeSliceMs &&
+      bytes < limits.maxProposalBatchBytes
+    )
+    scheduler.spend(durationMs)
+    batch.evaluationMs += durationMs
+
+    if (singles.length > 0) {
+      const entries = packEntries(singles, limits.maxCommandsPerEntry, limits.maxSharedEntryBytes)
+      // If the core refuses the entries, as during a leadership transfer, the draft has effects that will never be applied.
+      this.#prediction = null
+      const index = core.request((raw) => appender.append(raw, entries, term, time))
+      this.#prediction = prediction
+      prediction.lastIndex = index + entries.length - 1
+      prediction.bytes += bytes
+      batch.index ||= index
+      batch.entrySizes.push(...entries.map(envelopeCount))
+    }
+    // A batch of slow commands must not delay the other members' batches for long. Its proposer submits the rest again.
+    if (batch.position === envelopes.length || batch.evaluationMs >= limits.maxBacklogMs / 4) this.#finish()
+  }
+
+  /**
+   * Returns the operation to append, and advances the prediction.
+   * @throws the errors of {@link Draft.evaluate}, after which the prediction is unchanged
+   */
+  #evaluate(operation: Operation, prediction: Prediction, { timestamp, elapsed }: ClusterTime): Operation {
+    const { draft, term, version, requests, head: base } = prediction
+    const revision = prediction.revision + 1
+    if (operation.type !== 'command' || !this.#willExecute(operation, prediction)) {
+      prediction.revision = revision
+      return operation
+    }
+    const context = { revision, term, timestamp, elapsed, version }
+    const effect = draft.evaluate(this.#decode(operation.command), context)
+    const counter = ++this.#counter
+    prediction.revision = revision
+    prediction.head = [term, counter]
+    const request = requestOf(operation)
+    if (request !== null) requests.set(request, revision)
+    const { requestId, idempotencyKey } = operation
+    const checksum = idempotencyKey === null ? 0 : crc32(operation.command)
+    const evaluation = { counter, base, context, checksum }
+    return { type: 'command', requestId, idempotencyKey, command: effect, evaluation }
+  }
+
+  /**
+   * Returns whether the applier is expected to execute a command. It answers a retry from its cache. If the retry of a deposit
+   * entered the draft, the next effect would include that deposit twice.
+   */
+  #willExecute(operation: CommandOperation, { version, requests }: Prediction): boolean {
+    if ((operation.version ?? 1) > version) return false
+    const request = requestOf(operation)
+    return request === null || (!requests.has(request) && this.#parts.applier.appearsNew(operation))
+  }
+
+  #decode(command: Uint8Array): unknown {
+    try {
+      return this.#options.codecs.command.decode(command)
+    } catch (error) {
+      throw new RefusedError(
+        'undecodable-command',
+        `The leader cannot decode the command: ${describeCause(error)}`,
+      )
+    }
+  }
+
+  /** Responds to the first batch in the queue. */
+  #finish(refusal?: RefusedError): void {
+    const { respond, index, entrySizes, refusals, position, evaluationMs } =
+      this.#queue.shift() as QueuedBatch
+    // After a refusal, the proposer would submit the commands of the earlier slices again, and they would be applied twice.
+    if (refusal !== undefined && entrySizes.length === 0) respond(refusal)
+    else respond({ index, entrySizes, refusals, evaluationMs: evaluationMs / position })
+  }
+}
+
+/** Returns the name under which the applier recognizes a retry of the command, if it has one. */
+function requestOf({ requestId, idempotencyKey }: CommandOperation): string | null {
+  if (requestId !== null) return `session ${requestId.session} ${requestId.sequence}`
+  return idempotencyKey === null ? null : `key ${idempotencyKey}`
+}

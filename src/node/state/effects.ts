@@ -1,0 +1,79 @@
+/**
+ * The contract of a state machine whose commands only the leader runs. The log stores the effect of each command, so a
+ * replica never runs the application's code again (docs/internals/adr/0033-leader-evaluation.md).
+ */
+
+import type { Term } from '../../core/types.ts'
+import type { ApplyContext } from '../api/state-machine.ts'
+import type { Clock } from '../util/clock.ts'
+
+/** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */
+export interface HasEffects {
+  readonly 'quorate:effects': Effects
+}
+
+export interface Effects {
+  /** Returns a copy of the applied state. It is used only while every effect that is applied has come from it. */
+  draft(limits: EvaluationLimits): Draft
+  /**
+   * Applies an effect, and returns the result of its command.
+   * @throws CommandRejectedError if that is the result
+   */
+  apply(effect: Uint8Array, context: ApplyContext): unknown
+}
+
+/** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */
+export interface Draft {
+  /**
+   * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is unchanged.
+   * @throws RefusedError if this leader cannot run the command now
+   * @throws CommandRejectedError if the command has exceeded `maxCommandMs`
+   */
+  evaluate(command: unknown, context: ApplyContext): Uint8Array
+}
+
+export interface EvaluationLimits {
+  readonly clock: Clock
+  readonly maxEffectBytes: number
+  readonly maxCommandMs: number
+}
+
+/** Identifies an effect. A process never repeats a counter, and no two processes lead the same term (§5.2). */
+export type EffectId = readonly [term: Term, counter: number]
+
+/** The head before the first effect. */
+export const noEffect: EffectId = [0, 0]
+
+/** Describes the state and the context from which a leader has computed an effect. */
+export interface Evaluation {
+  /** The id of the effect is the term of the context and this counter. */
+  readonly counter: number
+  /** The effect that preceded it in the draft. */
+  readonly base: EffectId
+  readonly context: ApplyContext
+  /** The CRC-32 of the command, which an idempotency key stores. The effect of a retry may have other bytes. */
+  readonly checksum: number
+}
+
+export function effectsOf(machine: object): Effects | undefined {
+  return (machine as Partial<HasEffects>)['quorate:effects']
+}
+
+/**
+ * Returns whether an effect was computed for its place in the log. If it follows the last applied effect, then by induction
+ * its command has seen the applied state. Otherwise it is stale.
+ *
+ * A correct leader can append a stale effect. Suppose that it evaluates a deposit in a client session, and then a withdrawal
+ * that spends the deposit. An entry in flight evicts the session, so every replica skips the deposit. Without this check,
+ * they would still apply the withdrawal.
+ */
+export function isCurrent({ base, context }: Evaluation, head: EffectId, actual: ApplyContext): boolean {
+  const followsHead = base[0] === head[0] && base[1] === head[1]
+  const hasContext =
+    context.revision === actual.revision &&
+    context.term === actual.term &&
+    context.timestamp === actual.timestamp &&
+    context.elapsed === actual.elapsed &&
+    context.version === actual.version
+  return followsHead && hasContext
+}

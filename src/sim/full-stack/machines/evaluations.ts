@@ -1,0 +1,33 @@
+/** Records each evaluation of a command, so that the checkers know the call and the release from which an effect has come. */
+
+import type { Machines } from '../../../machines/definition.ts'
+import { mix } from '../../env/rng.ts'
+
+/** The external input of an evaluation. */
+export interface Inputs {
+  /** Determines the values of `Math.random()`. */
+  readonly seed: number
+  /** The value of `Date.now()`. */
+  readonly now: number
+}
+
+export interface Evaluated extends Inputs {
+  /** The encoded call. */
+  readonly bytes: Uint8Array
+  readonly effect: Uint8Array
+  /** The release of the leader. */
+  readonly machines: Machines
+}
+
+/** Calls a synchronous function with `Math.random` and `Date.now` replaced, so that a seed replays exactly. */
+export function withInputs<T>({ seed, now }: Inputs, run: () => T): T {
+  const original = [Math.random, Date.now] as const
+  let calls = 0
+  Math.random = () => (mix(seed, calls++) >>> 0) / 2 ** 32
+  Date.now = () => now
+  try {
+    return run()
+  } finally {
+    ;[Math.random, Date.now] = original
+  }
+}

@@ -1,0 +1,186 @@
+import { defineMachine, type MachineNode, map, type Migration, type Table, table } from 'quorate/machines'
+import { expect } from 'vitest'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { running, start } from './cluster.ts'
+
+type Account = { euros: number } | { cents: number }
+type State = { accounts: Table<Account> }
+
+function release(migration?: Migration<State>) {
+  const bank = defineMachine({
+    state: (): State => ({ accounts: table([['initial', { euros: 1 }]]) }),
+    commands: {
+      open({ state, version }, first: number, count: number) {
+        for (let i = first; i < first + count; i++)
+          state.accounts.set(String(i), version < 2 ? { euros: 1 } : { cents: 100 })
+        return version
+      },
+      audit() {},
+    },
+    queries: {
+      shapes: ({ state, version }) => [
+        version,
+        ...new Set(Array.from(state.accounts, ([, row]) => JSON.stringify(row))),
+      ],
+    },
+    ...(migration && { since: { audit: 2 }, migrations: { 2: migration } }),
+  })
+  return { bank, other: map<number>() }
+}
+
+const toCents = (row: Account): Account => ({ cents: 'euros' in row ? 100 * row.euros : NaN })
+const cents: Migration<State> = { name: 'cents', rows: { accounts: toCents } }
+const [before, after] = [
+  [1, '{"euros":1}'],
+  [2, '{"cents":100}'],
+]
+
+/** Starts a cluster with 1,000 accounts, whose migration takes many steps. */
+async function startBank(cluster: TestCluster) {
+  const on = await start(cluster, release(), { maxCommandBytes: 2000, checksumIntervalMs: 100 })
+  for (let first = 0; first < 1000; first += 100) await on(1).bank.open(first, 100)
+  return on
+}
+
+async function rollOut(cluster: TestCluster, migration: Migration<State>): Promise<void> {
+  for (const id of cluster.ids) await cluster.restart(id, running(release(migration)))
+}
+
+const forms: [string, Migration<State>][] = [
+  ['rows', cents],
+  [
+    'steps',
+    {
+      name: 'cents',
+      step({ state }, cursor) {
+        const page = [...state.accounts.entries({ after: cursor, limit: 20 })]
+        for (const [key, row] of page) state.accounts.set(key, toCents(row))
+        return page.at(-1)?.[0]
+      },
+    },
+  ],
+]
+
+for (const [form, migration] of forms)
+  clusterTest(
+    `a migration of ${form} converts each row once, through snapshots and a leader change`,
+    async (cluster) => {
+      const on = await startBank(cluster)
+      await rollOut(cluster, migration)
+      const leader = await cluster.leader()
+      const [survivor, third] = cluster.ids.filter((id) => id !== leader.id) as [number, number]
+      await cluster.until(() => cluster.node(survivor).status().version === 2)
+      await cluster.sleep(20)
+      // Only the commands of the machine wait, and its queries see the old data.
+      const opened = on(survivor).bank.open(1000, 1)
+      await on(survivor).other.set('a', 1)
+      await cluster.node(third).snapshot()
+      expect(await on(survivor).bank.shapes()).toEqual(before)
+      cluster.crash(leader.id)
+      await cluster.restart(third)
+      await cluster.elect(third)
+      expect(await opened).toBe(2)
+      await cluster.start(leader.id, running(release(migration)))
+      for (const id of cluster.ids) expect(await on(id).bank.shapes()).toEqual(after)
+      expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
+    },
+  )
+
+clusterTest('a command that times out during a migration is refused', async (cluster) => {
+  const on = await startBank(cluster)
+  await rollOut(cluster, { name: 'endless', step: (_context, cursor = '0') => String(Number(cursor) + 1) })
+  await cluster.until(() => cluster.node(1).status().version === 2)
+  await expect(on(1).bank.with({ timeoutMs: 250 }).open(0, 1)).rejects.toMatchObject({
+    reason: 'migrating',
+    applied: 'no',
+  })
+  // A release with another migration starts again from the old data.
+  await rollOut(cluster, cents)
+  expect(await on(1).bank.open(0, 1)).toBe(2)
+})
+
+clusterTest(
+  'a migration that throws leaves the old data in service, until a corrected one is deployed',
+  async (cluster) => {
+    const on = await startBank(cluster)
+    const faulty = (row: Account, key: string): Account => {
+      if (key === '500') throw new TypeError('bad row')
+      return toCents(row)
+    }
+    await rollOut(cluster, { name: 'cents', rows: { accounts: faulty } })
+    const problem = 'The migration of bank to version 2 has failed: bad row'
+    await cluster.until(() => cluster.ids.some((id) => cluster.host(id).warnings.join().includes(problem)))
+    expect(await on(2).bank.open(1000, 1)).toBe(1)
+    expect(await on(2).bank.shapes()).toEqual(before)
+    await expect(on(2).bank.audit()).rejects.toMatchObject({ reason: 'version-not-active' })
+    const { lastIndex } = cluster.node(2).status()
+    await cluster.sleep(50)
+    expect(cluster.node(2).status().lastIndex).toBeLessThan(lastIndex + 5)
+    await rollOut(cluster, cents)
+    await on(2).bank.audit()
+    expect(await on(2).bank.shapes()).toEqual(after)
+  },
+)
+
+clusterTest(
+  'a member with another migration for an active version stops, and names both',
+  async (cluster) => {
+    const on = await startBank(cluster)
+    await rollOut(cluster, cents)
+    await cluster.until(() => cluster.node(3).status().version === 2)
+    await on(3).bank.audit()
+    await cluster.node(3).snapshot()
+    await expect(cluster.restart(3, running(release({ name: 'owners', rows: {} })))).rejects.toThrow(
+      /version 2 with the migration "cents", but this release has the migration "owners"/,
+    )
+    await cluster.restart(3, running(release(cents)))
+    expect(await on(3).bank.shapes()).toEqual(after)
+  },
+)
+
+clusterTest(
+  'a member stops if its migration has a version that another machine has used',
+  async (cluster) => {
+    await startBank(cluster)
+    const other = defineMachine({ state: () => ({}), commands: {}, migrations: { 2() {} } })
+    for (const id of cluster.ids) await cluster.restart(id, running({ ...release(), other }))
+    await cluster.until(() => cluster.node(3).status().version === 2)
+    await cluster.sleep(100)
+    await cluster.restart(3, running({ ...release(cents), other }))
+    expect((await cluster.failure(3)).message).toContain('has reached version 2 without a migration')
+  },
+)
+
+clusterTest('a new cluster never shows the data from before its migrations', async (cluster) => {
+  const on = await start(cluster, release(cents))
+  expect([await on(2).bank.shapes(), await on(2).bank.open(0, 1), await on(3).bank.shapes()]).toEqual([
+    after,
+    2,
+    after,
+  ])
+})
+
+clusterTest('a migration replaces a field, which `state()` does not bring back', async (cluster) => {
+  type Tags = { names: string[] } | { counts: Table<number> }
+  const tags = (migrations = {}) => ({
+    tags: defineMachine({
+      state: (): Tags => ({ names: [] }),
+      commands: {
+        add: ({ state }, tag: string) =>
+          void ('names' in state ? state.names.push(tag) : state.counts.set(tag, 1)),
+      },
+      queries: {
+        all: ({ state }) => [Object.keys(state), 'counts' in state ? [...state.counts.keys()] : []],
+      },
+      migrations,
+    }),
+  })
+  const count: Migration<Tags> = ({ state }) =>
+    'names' in state ? { counts: table(state.names.map((tag) => [tag, 1])) } : state
+  await (await start(cluster, tags()))(1).tags.add('a')
+  for (const id of cluster.ids) await cluster.restart(id, running(tags({ 2: count })))
+  await cluster.until(() => cluster.node(1).status().version === 2)
+  const { machines } = cluster.node(1) as MachineNode<ReturnType<typeof tags>>
+  await machines.tags.add('b')
+  expect(await machines.tags.all()).toEqual([['counts'], ['a', 'b']])
+})
