@@ -1,6 +1,6 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
-import { describeCause, describeValue } from '../core/errors.ts'
+import { describeCause } from '../core/errors.ts'
 import { CommandRejectedError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
@@ -151,7 +151,7 @@ export class MachineDraft implements Draft {
     try {
       return this.#withSecondAttempt(() => this.#run(instance, label, entry, handler))
     } catch (error) {
-      instance.logError(`${label} threw for the key ${describeValue(key)}: ${describeCause(error)}`, error)
+      instance.logError(`${label} threw for the key ${JSON.stringify(key)}: ${describeCause(error)}`, error)
       // If the timer were rolled back too, it would fire forever.
       const transaction = instance.begin(this.#current(instance).store)
       clearTimer(transaction, key)

@@ -137,7 +137,11 @@ clusterTest('an effect that follows a skipped one is evaluated again', async (cl
   // The second session evicts the first while the deposit is in flight.
   const outcomes = await Promise.allSettled([
     cluster.node(1).openSession(),
-    session.propose(['account', 'deposit', 100]),
+    cluster
+      .node(1)
+      .propose(['account', 'deposit', 100], {
+        requestId: { session: session.id, sequence: 1, acknowledged: 0 },
+      }),
     on(1).account.withdraw(60),
   ])
   expect(outcomes.slice(1)).toMatchObject([
@@ -173,10 +177,10 @@ clusterTest('a command whose effect is too large is rejected, and changes nothin
 
 /** Returns a machine whose commands block the leader. */
 function slow(cluster: TestCluster) {
-  const block = (ms: number): void =>
-    cluster
-      .host(cluster.ids.find((id) => cluster.node(id).status().role === 'leader') as number)
-      .clock.advance(ms)
+  const block = (ms: number): void => {
+    const leaders = cluster.ids.map((id) => cluster.node(id).status()).filter(({ role }) => role === 'leader')
+    cluster.host(leaders.sort((a, b) => b.term - a.term)[0]?.id as number).clock.advance(ms)
+  }
   let pauses = 1
   return defineMachine({
     state: () => ({ count: 0 }),

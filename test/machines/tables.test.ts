@@ -18,6 +18,15 @@ import { start, take } from './cluster.ts'
 
 const entry = { term: 1, revision: 1, version: 1, elapsed: 0, timestamp: 0 }
 
+/** A machine has data only once a command has stored its initial state. */
+function checksumOf({
+  set,
+  run,
+}: Pick<ReturnType<typeof open>, 'set'> & { run: (body: () => void) => unknown }): unknown {
+  run(() => {})
+  return set.checksum?.(entry)
+}
+
 /** Returns a machine without a node, whose commands and queries are the functions that the test passes. */
 function open<State extends object>(state: () => State) {
   type Body = (context: CommandContext<State>) => unknown
@@ -102,8 +111,7 @@ test('a table behaves like a sorted Map, through rollbacks and snapshots', async
     }
     expect(read(({ rows }) => [...rows])).toEqual(select(model, {}))
     // The checksum does not depend on the history of the rows.
-    run(() => {})
-    expect(set.checksum?.(entry)).toBe(create(model).set.checksum?.(entry))
+    expect(checksumOf({ set, run })).toBe(checksumOf(create(model)))
     for (const [view, expected] of snapshots) {
       await restore(set, await bytesOf(view))
       expect(read(({ rows }) => [...rows])).toEqual(select(expected, {}))
@@ -130,7 +138,7 @@ test('the checksum depends on the table, the key and the value of each row', () 
     { a: table(Object.entries({ x: 1, z: 2 })), b: table() },
     { a: table(), b: table(Object.entries({ x: 1, y: 2 })) },
   ]
-  expect(new Set(states.map((state) => open(() => state).set.checksum?.(entry))).size).toBe(states.length)
+  expect(new Set(states.map((state) => checksumOf(open(() => state)))).size).toBe(states.length)
 })
 
 test('the state is like an object, whose tables can be added, swapped, replaced and deleted', async () => {
@@ -149,7 +157,7 @@ test('the state is like an object, whose tables can be added, swapped, replaced 
     delete state['c']
   })
   expect(contents()).toEqual(['a,y,2', 'b,w,0,x,1', 'd,z,3', 'n,v,4'])
-  run(({ state }) => Object.assign(state, { a: table(), b: 5, c: table(), d: state['d'] }))
+  run(({ state }) => void Object.assign(state, { a: table(), b: 5, c: table(), d: state['d'] }))
   expect(contents()).toEqual(['a', 'b,5', 'c', 'd,z,3', 'n,v,4'])
   expect(read((state) => ['b' in state, 'e' in state, state['constructor']])).toEqual([
     true,
@@ -162,10 +170,9 @@ test('the state is like an object, whose tables can be added, swapped, replaced 
     a: table(),
     b: 5,
     c: table(),
-    d: table([['z', 3]]),
     n: table([['v', 4]]),
   }))
-  fresh.run(() => {})
+  fresh.run(({ state }) => void (state['d'] = table([['z', 3]])))
   expect(await bytesOf(capture(set))).toEqual(await bytesOf(capture(fresh.set)))
 })
 
@@ -217,7 +224,10 @@ test('an initial state that is not a plain object is refused', () => {
 })
 
 test('a range decodes only the rows that it returns, and a snapshot or a checksum none', () => {
-  const { set, read } = open(() => ({ rows: table(Array.from({ length: 5000 }, (_, i) => [`key-${i}`, i])) }))
+  const { set, run, read } = open(() => ({
+    rows: table(Array.from({ length: 5000 }, (_, i) => [`key-${i}`, i])),
+  }))
+  run(() => {})
   using parse = vi.spyOn(JSON, 'parse')
   using stringify = vi.spyOn(JSON, 'stringify')
   read(({ rows }) => [...rows.entries({ prefix: 'key-3', limit: 10 })].length)
@@ -229,7 +239,7 @@ test('a range decodes only the rows that it returns, and a snapshot or a checksu
 test('a truncated snapshot and one of another format are refused', async () => {
   const { set } = open(() => ({ count: 0 }))
   await expect(restore(set, (await bytesOf(capture(set))).slice(0, -11))).rejects.toThrow('truncated')
-  await expect(restore(set, Buffer.from('\0\0\0\x0b[["Map",0]]'))).rejects.toThrow('cannot read')
+  await expect(restore(set, Buffer.from('\0\0\0\x0b[["Map",0]]'))).rejects.toThrow('another format')
 })
 
 const bank = defineMachine({
@@ -265,11 +275,11 @@ clusterTest('a command or a timer handler that throws changes no row, timer or e
   for (const id of cluster.ids) {
     expect(await take(on(id).bank.watch({ after: '0' }), 1)).toMatchObject([{ event: 'last' }])
     expect(await on(id).bank.all()).toEqual([0, ['ann', { balance: 100 }]])
-    expect(cluster.host(id).warnings).toEqual([
-      expect.stringContaining('The command bank.transfer threw'),
-      'The timer handler of bank threw: failed',
-    ])
   }
+  expect(cluster.host(1).warnings).toEqual([
+    expect.stringContaining('The command bank.transfer threw'),
+    'The timer handler of bank threw for the key "fail": failed',
+  ])
 })
 
 clusterTest(

@@ -301,7 +301,7 @@ export class TestCluster {
   /** Makes a node the leader, and waits until all nodes are current. */
   async elect(id: NodeId): Promise<TestNode> {
     await (await this.leader()).transferLeadership(this.node(id).id)
-    await this.converged()
+    await Promise.all(this.ids.map((one) => this.node(one).barrier({ timeoutMs: 30_000 })))
     return this.node(id)
   }
 

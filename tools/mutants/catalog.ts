@@ -573,7 +573,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N06',
     description: 'a leader appends a proposal that was forwarded in an earlier term',
-    file: 'src/node/requests/proposals.ts',
+    file: 'src/node/requests/appender.ts',
     find: 'currentTerm !== term || ',
     replace: '',
   },
@@ -954,8 +954,9 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N91',
     description: 'idempotency keys expire by the local clock',
     file: 'src/node/state/applier.ts',
-    find: 'keys.lookUp(idempotencyKey, command, elapsed)',
-    replace: 'keys.lookUp(idempotencyKey, command, elapsed + this.#clock.wallTime() - timestamp)',
+    find: 'keys.lookUp(idempotencyKey, checksumOf(operation), elapsed)',
+    replace:
+      'keys.lookUp(idempotencyKey, checksumOf(operation), elapsed + this.#clock.wallTime() - timestamp)',
   },
   {
     id: 'N92',
@@ -1047,23 +1048,19 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N302',
-    description: 'a command that throws keeps its writes',
-    file: 'src/machines/instance.ts',
-    find: '    } finally {\n      this.#evaluation = null',
-    replace: '    } finally {\n      this.#store.apply(transaction.writes())\n      this.#evaluation = null',
+    description: 'a command that throws keeps its writes in the draft',
+    file: 'src/machines/draft.ts',
+    find: 'instance.begin(store, this.#assertInTime),\n      context,\n      handler,',
+    replace:
+      "(this.transaction = instance.begin(store, this.#assertInTime)),\n context,\n (one) => { try { return handler(one) } catch (error) { this.#commit(instance, { change: [name, 'write', this.transaction.writes(), []] }); throw error } },",
   },
   {
     id: 'N303',
-    description: 'a command that throws still emits its events',
-    file: 'src/machines/instance.ts',
-    find: '      run(context, transaction)\n',
-    replace: `      try {
-        run(context, transaction)
-      } catch (error) {
-        this.#commit({ writes: [], events }, entry)
-        throw error
-      }
-`,
+    description: 'a command that throws still has its writes and events in its effect',
+    file: 'src/machines/handler.ts',
+    find: '  } finally {\n',
+    replace:
+      '  } catch {\n return { result: undefined, writes: transaction.writes(), events }\n } finally {\n',
   },
   {
     id: 'N304',
@@ -1085,6 +1082,202 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/machines/transaction.ts',
     find: 'for (const [key] of stored.entries()) table.delete(key)',
     replace: '',
+  },
+  // The evaluation of commands on the leader, in the order of the rules in ADR 0033, and migrations.
+  {
+    id: 'N310',
+    description: 'an effect is applied although it does not follow the last applied one',
+    file: 'src/node/state/effects.ts',
+    find: 'followsHead && hasContext',
+    replace: 'hasContext',
+  },
+  {
+    id: 'N311',
+    description: 'a draft starts before the leader has applied its log',
+    file: 'src/node/requests/evaluator.ts',
+    find: 'applier.index < lastIndex || ',
+    replace: '',
+  },
+  {
+    id: 'N312',
+    description: 'a re-elected leader continues the draft of its earlier term',
+    file: 'src/node/requests/evaluator.ts',
+    find: '    if (this.#parts.applier.index >= (this.#prediction?.lastIndex ?? Infinity)) this.#prediction = null',
+    replace:
+      '    const { core } = this.#parts\n const stale = this.#prediction\n if (stale === null || core.status().term === stale.term) return\n Object.assign(stale, { term: core.status().term, lastIndex: core.status().lastIndex })',
+  },
+  {
+    id: 'N313',
+    description: 'a command reads the applied state instead of the draft',
+    file: 'src/machines/draft.ts',
+    find: '    this.#start()\n    const [store, initial] = instance.complete(this.#current(instance).store, entry.version)',
+    replace:
+      '    this.#start()\n    const [store, initial] = instance.complete(instance.store, entry.version)',
+  },
+  {
+    id: 'N314',
+    description: 'a timer fires although a command in flight has cleared it',
+    file: 'src/machines/draft.ts',
+    find: 'dueTimer(this.#current(instance).store, entry)',
+    replace:
+      'first === null && !this.fired?.has(entry) && (this.fired ??= new Set()) && dueTimer(instance.store, entry) && this.fired.add(entry) ? dueTimer(instance.store, entry) : undefined',
+  },
+  {
+    id: 'N315',
+    description: 'the draft keeps the effects that the core has refused',
+    file: 'src/node/requests/evaluator.ts',
+    find: '      this.#prediction = null\n      const index',
+    replace: '      const index',
+  },
+  {
+    id: 'N316',
+    description: 'the draft continues after an activation',
+    file: 'src/node/requests/evaluator.ts',
+    find: ' && current.lastIndex === lastIndex',
+    replace: '',
+  },
+  {
+    id: 'N317',
+    description: 'the draft continues after a skipped effect',
+    file: 'src/node/requests/evaluator.ts',
+    find: 'current.skippedEffects === skippedEffects && ',
+    replace: '',
+  },
+  {
+    id: 'N318',
+    description: 'a command that is submitted again keeps the effect of an earlier leader',
+    file: 'src/node/requests/evaluator.ts',
+    find: 'const operation = this.#evaluate(submitted, prediction, time)',
+    replace:
+      'const earlier = (globalThis.effects ??= new Map())\n const key = `${incarnation} ${proposal} ${submitted.command}`\n const operation = earlier.get(key)?.evaluation?.context.term < term ? earlier.get(key) : this.#evaluate(submitted, prediction, time)\n earlier.set(key, operation)',
+  },
+  {
+    id: 'N319',
+    description: 'the retry of a command in flight is evaluated again',
+    file: 'src/node/requests/evaluator.ts',
+    find: '!requests.has(request) && ',
+    replace: '',
+  },
+  {
+    id: 'N320',
+    description: 'the retry of an applied command is evaluated again',
+    file: 'src/node/requests/evaluator.ts',
+    find: ' && this.#parts.applier.appearsNew(operation)',
+    replace: '',
+  },
+  {
+    id: 'N321',
+    description: 'the predicted revision omits retries and operations on sessions',
+    file: 'src/node/requests/evaluator.ts',
+    find: '      prediction.revision = revision\n      return operation',
+    replace: '      return operation',
+  },
+  {
+    id: 'N322',
+    description: 'an entry has a later time than its commands have seen',
+    file: 'src/node/requests/evaluator.ts',
+    find: 'appender.append(raw, entries, term, time)',
+    replace: 'appender.append(raw, entries, term)',
+  },
+  {
+    id: 'N323',
+    description: 'the leader returns a rejection without the log',
+    file: 'src/machines/draft.ts',
+    find: '    if (!isRejection) instance.logError(message, error)',
+    replace: "    if (isRejection) throw new CommandRejectedError('command-too-slow', error)",
+  },
+  {
+    id: 'N324',
+    description: 'a stale rejection is returned to its caller',
+    file: 'src/node/state/applier.ts',
+    find: 'if (!isCurrent(evaluation, this.#state.head, context)) {',
+    replace:
+      "if (!isCurrent(evaluation, this.#state.head, context)) {\n if (String.fromCharCode(...arguments[0].command.subarray(16, 18)) === '[[') return true",
+  },
+  {
+    id: 'N325',
+    description: 'queries see the draft',
+    file: 'src/machines/draft.ts',
+    find: '{ store: store.clone(), staged',
+    replace: '{ store, staged',
+  },
+  {
+    id: 'N326',
+    description: 'a batch is refused although some of its slices have been appended',
+    file: 'src/node/requests/evaluator.ts',
+    find: ' && entrySizes.length === 0',
+    replace: '',
+  },
+  {
+    id: 'N327',
+    description: 'a proposer assumes that each of its commands has an entry of its own',
+    file: 'src/node/requests/proposals.ts',
+    find: 'submission.entrySizes = entrySizes',
+    replace: 'submission.entrySizes = Array.from({ length: count }, () => 1)',
+  },
+  {
+    id: 'N328',
+    description: 'the leader changes the table of sessions when it checks for a retry',
+    file: 'src/node/state/applier.ts',
+    find: 'sessions.isNew(requestId)',
+    replace: "sessions.lookUp(requestId, this.#state.revision) === 'new'",
+  },
+  {
+    id: 'N329',
+    description: 'an idempotency key stores the checksum of the effect',
+    file: 'src/node/state/applier.ts',
+    find: 'evaluation?.checksum ?? ',
+    replace: '',
+  },
+  {
+    id: 'N330',
+    description: 'a stale outcome is cached',
+    file: 'src/node/state/applier.ts',
+    find: "      if (proposal !== null) batch.completions.push({ proposal, outcome: 'stale' })",
+    replace:
+      "      this.#complete(encodeRejection(new CommandRejectedError('stale')), operation, null, batch)\n      if (proposal !== null) batch.completions.push({ proposal, outcome: 'stale' })",
+  },
+  {
+    id: 'N331',
+    description: 'a snapshot lacks the last applied effect',
+    file: 'src/node/state/system-state.ts',
+    find: 'if (this.head !== noEffect)',
+    replace: 'if (false)',
+  },
+  {
+    id: 'N332',
+    description: 'a command runs while its machine is being migrated',
+    file: 'src/machines/draft.ts',
+    find: '    if (this.#isMigrating(instance, entry))\n',
+    replace: '    if (false)\n',
+  },
+  {
+    id: 'N333',
+    description: 'a snapshot lacks the copy that a migration has staged',
+    file: 'src/machines/snapshot.ts',
+    find: 'if (staged !== null)',
+    replace: 'if (false)',
+  },
+  {
+    id: 'N334',
+    description: 'a migration that throws keeps the rows that it has converted',
+    file: 'src/machines/draft.ts',
+    find: "finish('failed', 'discard',",
+    replace: "finish('failed', 'publish',",
+  },
+  {
+    id: 'N335',
+    description: 'a member drops the data of a machine that its release lacks',
+    file: 'src/machines/machine-set.ts',
+    find: 'return [...this.allInstances].filter',
+    replace: 'return [...this.instances].filter',
+  },
+  {
+    id: 'N336',
+    description: 'an edited initial value replaces a stored field',
+    file: 'src/machines/migrations.ts',
+    find: "    if (hasInitialized(store, field)) continue\n    write([meta(`field/${field}`, true)])\n    if (store.rows('fields').get(field) !== undefined) continue\n",
+    replace: '    write([meta(`field/${field}`, true)])\n',
   },
   // The WAL and its snapshot store.
   {
@@ -1823,14 +2016,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'this.#retryDelay.after(round.retries++)',
     replace: 'electionTimeoutMs',
     suites: ['test/node/lost-messages.test.ts'],
-  },
-  {
-    id: 'N130',
-    description: 'snapshots omit the initial state of a machine until it is used',
-    file: 'src/machines/machine-set.ts',
-    find: 'if (instance.isUsed || instance.isInitial)',
-    replace: 'if (instance.isUsed)',
-    suites: ['test/machines/define-machine.test.ts'],
   },
   {
     id: 'N300',

@@ -57,6 +57,10 @@ export class Search {
     const plain = { seed, settings: seed }
     if (recorded === undefined) return [plain]
     const withNewSettings = recorded.faults === undefined ? [] : [{ ...recorded, ...plain }]
-    return [{ ...recorded, seed }, ...withNewSettings, plain]
+    return [
+      { ...recorded, seed },
+      ...withNewSettings,
+      recorded.machine === 'machines' ? { ...plain, machine: 'machines' } : plain,
+    ]
   }
 }

@@ -1,7 +1,13 @@
 /** Maps errors to HTTP responses. */
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
-import { OutcomeUnknownError, type RaftError, type RefusalReason, RefusedError } from 'quorate'
+import {
+  CommandRejectedError,
+  OutcomeUnknownError,
+  type RaftError,
+  type RefusalReason,
+  RefusedError,
+} from 'quorate'
 import type { KvNode } from './store.ts'
 
 export class HttpError extends Error {
@@ -59,6 +65,18 @@ function toHttpError(error: unknown): HttpError {
   if (error instanceof OutcomeUnknownError) {
     const fix = 'The request may still take effect. Check the current state before retrying'
     return fromRaftError(504, error, { fix, applied: 'unknown' })
+  }
+  // The range of a prefix may have more keys than one command can delete.
+  if (
+    error instanceof CommandRejectedError &&
+    ['effect-too-large', 'command-too-slow'].includes(error.reason as string)
+  ) {
+    const details = {
+      reason: error.reason as string,
+      applied: 'no',
+      fix: 'Delete the range in parts, with longer prefixes',
+    }
+    return new HttpError(422, error.code, 'The request changes too many keys', details)
   }
   const { statusCode = 500, code, message } = error as FastifyError
   return new HttpError(statusCode, statusCode < 500 ? code : 'ERR_INTERNAL', message)

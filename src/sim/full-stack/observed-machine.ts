@@ -184,15 +184,17 @@ export class ObservedMachine {
             const inputs = { seed: this.#rng.next(), now: Math.floor(this.#owner.clock.wallTime()) }
             const call = this.#app.codecs.command.decode(bytes)
             const effect = withInputs(inputs, () => draft.evaluate(call, context)).slice()
-            const number = evaluations.push({ ...inputs, bytes, effect, machines: machine.definitions }) - 1
+            const { index: appliedIndex } = this.systemState
+            const number =
+              evaluations.push({ ...inputs, bytes, effect, appliedIndex, machines: machine.definitions }) - 1
             this.#work(this.#world.config.applyMs + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
             return prefixed(id, prefixed(number, effect))
           },
         }
       },
       apply: (tagged, context) => {
-        const { position: id, index: number, data: effect } = parseHeader(tagged)
-        const evaluated = { ...(evaluations[number] as Evaluated), effect }
+        const { id } = taggedCodec.decode(tagged)
+        const evaluated = evaluationOf(this.#world, tagged)
         if (evaluated.machines !== machine.definitions) this.#world.cover('effect of another release applied')
         return this.#apply({ id, bytes: evaluated.bytes, evaluated }, context)
       },
@@ -621,6 +623,12 @@ export class ObservedMachine {
         `node ${this.#source.node} blocked its event loop for ${busy.ms} ms`,
       )
   }
+}
+
+/** Returns the evaluation from which an effect in the log has come, with the bytes that the log has. */
+export function evaluationOf({ evaluations }: World, tagged: Uint8Array): Evaluated {
+  const { id: number, bytes: effect } = taggedCodec.decode(tagged.subarray(prefixLength))
+  return { ...(evaluations[number] as Evaluated), effect }
 }
 
 const prefixLength = 8

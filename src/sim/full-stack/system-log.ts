@@ -14,7 +14,7 @@ import type { CommandLog } from './command-log.ts'
 import { Deduplication, type Step } from './deduplication.ts'
 import { describe, showDifference } from './describe.ts'
 import { EffectChain } from './machines/effect-chain.ts'
-import { type ObservedMachine, taggedCodec } from './observed-machine.ts'
+import { evaluationOf, type ObservedMachine, taggedCodec } from './observed-machine.ts'
 import type { World } from './world.ts'
 
 type Parts = ReadonlyMap<string, Uint8Array | string>
@@ -151,7 +151,12 @@ export class SystemLog {
     const { operation, index, commandId, wasExecuted } = step
     const isExpired = this.deduplication.step(step)
     if (operation.type === 'command' && operation.evaluation !== undefined)
-      this.#chain.step(index, commandId, wasExecuted ? 'applied' : isExpired ? 'expired' : 'skipped')
+      this.#chain.step(
+        index,
+        commandId,
+        evaluationOf(this.#world, operation.command),
+        wasExecuted ? 'applied' : isExpired ? 'expired' : 'skipped',
+      )
   }
 }
 

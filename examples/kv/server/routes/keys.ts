@@ -143,7 +143,8 @@ function callOptions(query: KeyRoute['Querystring'], headers: KeyRoute['Headers'
 function throwHttpError(error: unknown, key: string, reply: FastifyReply): never {
   if (!(error instanceof CommandRejectedError)) throw error
   const { reason, details: version } = error as Rejection
-  throw reason === 'not-found' ? notFound(key) : preconditionFailed(reply, version)
+  if (reason === 'not-found') throw notFound(key)
+  throw error.reason === 'precondition-failed' ? preconditionFailed(reply, version) : error
 }
 
 function validateKey(key: string): string {

@@ -23,6 +23,7 @@ export const machineCoverage: readonly string[] = [
   'job followed wrong clocks and their correction',
   'lock granted after a holder was lost',
   'slot repeated',
+  'stale effect after the expiry of a session',
   'watcher fell behind the history',
   'watcher resumed from another member',
 ]

@@ -5,24 +5,35 @@
 
 import type { LogIndex } from '../../../core/types.ts'
 import type { World } from '../world.ts'
+import type { Evaluated } from './evaluations.ts'
 
 export class EffectChain {
-  /** Whether the latest effects were computed from one that the replicas have skipped, which a leader cannot foresee. */
-  #isBroken = false
+  /** The index of the effect whose expiry has made the latest draft invalid, or 0. */
+  #brokenAt: LogIndex = 0
   readonly #world: World
 
   constructor(world: World) {
     this.#world = world
   }
 
-  /** @param fate - `expired` if the client session of the command was closed or had moved on while the effect was in flight */
-  step(index: LogIndex, commandId: number, fate: 'applied' | 'expired' | 'skipped'): void {
-    if (fate !== 'skipped') this.#isBroken = fate === 'expired'
-    else if (this.#isBroken) this.#world.cover('stale effect after the expiry of a session')
+  /**
+   * @param fate - `expired` if the client session of the command had ended while the effect was in flight. The leader cannot
+   * foresee that, so the effects that it computes until it applies that entry are stale
+   */
+  step(
+    index: LogIndex,
+    commandId: number,
+    { appliedIndex }: Evaluated,
+    fate: 'applied' | 'expired' | 'skipped',
+  ): void {
+    if (fate === 'applied') this.#brokenAt = 0
+    // The first effect of a new draft may expire too.
+    else if (fate === 'expired') this.#brokenAt = appliedIndex < this.#brokenAt ? this.#brokenAt : index
+    else if (appliedIndex <= this.#brokenAt) this.#world.cover('stale effect after the expiry of a session')
     else
       this.#world.violated(
         'SerialExecution',
-        `the effect of command #${commandId} at index ${index} was skipped, although no client session had expired`,
+        `the effect of command #${commandId} at index ${index} was skipped, although its leader could know the state`,
       )
   }
 }

@@ -1,5 +1,6 @@
 /** Records each evaluation of a command, so that the checkers know the call and the release from which an effect has come. */
 
+import type { LogIndex } from '../../../core/types.ts'
 import type { Machines } from '../../../machines/definition.ts'
 import { mix } from '../../env/rng.ts'
 
@@ -15,6 +16,8 @@ export interface Evaluated extends Inputs {
   /** The encoded call. */
   readonly bytes: Uint8Array
   readonly effect: Uint8Array
+  /** The last entry that the leader had started to apply. */
+  readonly appliedIndex: LogIndex
   /** The release of the leader. */
   readonly machines: Machines
 }
