@@ -12,7 +12,7 @@ const counter = defineMachine({
     },
   },
 })
-const options = { voters: 3, durationMs: 2000, faults: [], shrink: false } as const
+const options = { voters: 3, durationMs: 5000, faults: [], shrink: false } as const
 
 test('simulates machines, the code of their members and an upgrade', async () => {
   let grants = 0
