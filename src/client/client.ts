@@ -90,23 +90,20 @@ export async function startClient<M extends Machines>(options: ClientOptions<M>)
 
   const machines: Record<string, unknown> = {}
   for (const [name, { resolved }] of Object.entries(options.machines)) {
-    const { firstVersion, commandVersions } = resolved
     const caller = {
       async propose(call: MachineCall, { priority, idempotencyKey, ...rest }: MachineCallOptions) {
-        const version = Math.max(firstVersion, commandVersions.get(call[1] as string) ?? 1)
         return {
-          result: await calls.call({ type: 'command', version, priority, idempotencyKey }, call, rest),
+          result: await calls.call({ type: 'command', priority, idempotencyKey }, call, rest),
         }
       },
       read: (call: MachineCall, { consistency, ...rest }: MachineCallOptions) =>
-        calls.call({ type: 'query', version: firstVersion, consistency }, call, rest),
+        calls.call({ type: 'query', consistency }, call, rest),
     }
     const request = (
       type: 'position' | 'poll',
       selection: WatchOptions,
       signal: AbortSignal,
-    ): Promise<unknown> =>
-      calls.call({ type, version: firstVersion }, [name, selection], { signal, timeoutMs: Infinity })
+    ): Promise<unknown> => calls.call({ type }, [name, selection], { signal, timeoutMs: Infinity })
     // Only the member runs the schemas. One that transforms its input would otherwise do so twice.
     const signatures = { ...resolved, schemas: new Map() }
     const client = createClient(

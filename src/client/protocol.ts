@@ -44,8 +44,6 @@ export interface Request {
     | 'position'
     | 'poll'
   readonly timeoutMs?: number | undefined
-  /** The version of the application that has introduced the machine or the command. */
-  readonly version?: number | undefined
   readonly consistency?: Consistency | undefined
   readonly priority?: 'normal' | 'high' | undefined
   readonly idempotencyKey?: string | undefined

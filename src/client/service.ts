@@ -1,7 +1,7 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
 import { argumentError, describeCause } from '../core/errors.ts'
-import { callMachine, findInstance, watchMachine } from '../machines/admin.ts'
+import { assertDefined, callMachine, findInstance, watchMachine } from '../machines/admin.ts'
 import type { MachineCall, MachineHandle } from '../machines/call.ts'
 import type { Watched, WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
@@ -32,7 +32,7 @@ export interface ServingMember {
     RaftNode<never, unknown>,
     'name' | 'health' | 'members' | 'status' | 'openSession' | 'closeSession'
   >
-  readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'version' | 'maxCommandBytes' | 'limits'>
+  readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
 }
 
 export interface Caller {
@@ -142,21 +142,17 @@ export class ClientConnection implements ChannelListener {
   }
 
   async #run(request: Request, argument: unknown, signal: AbortSignal): Promise<unknown> {
-    const { machines, node, config } = this.#member
-    const { type, timeoutMs, version = 1, consistency, priority, idempotencyKey, requestId } = request
+    const { machines, node } = this.#member
+    const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
     const options = { signal, timeoutMs }
     if (type === 'status') return this.#status()
     if (type === 'open') return this.#open(options)
     if (type === 'openSession') return (await node.openSession(options)).id
     if (type === 'closeSession') return node.closeSession(argument as number, options)
-    if (version > config.version)
-      throw new RefusedError(
-        'version-not-active',
-        `The call needs version ${version} of the application, but ${node.name} runs version ${config.version}`,
-      )
     if (!Array.isArray(argument) || argument.length > maxArguments + 2)
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', argument)
     const call = argument as readonly unknown[]
+    assertDefined(machines, node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
     if (type === 'poll') return this.#poll(call[0], { ...(call[1] as WatchOptions), signal })
     if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency })
     if (type === 'command')

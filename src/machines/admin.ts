@@ -1,6 +1,7 @@
 /** Gives the `quorate` command and clients access to the machines of a member, by their names and without their types. */
 
 import { argumentError, describeValue } from '../core/errors.ts'
+import { RefusedError } from '../node/api/errors.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import type { Instance } from './instance.ts'
@@ -49,6 +50,21 @@ export async function callMachine(
   }
   const methods = createMethods(name as string, machine, caller, options)
   return methods[method as string]?.(...args)
+}
+
+/**
+ * A client may run a later release than its member, so a call that the member does not know can succeed after the rollout.
+ * @throws RefusedError unless the member has the machine, and the command or query if one is given
+ */
+export function assertDefined(node: object, member: string, name: unknown, method: unknown): void {
+  const machine = instancesOf(node).get(name as string)?.machine
+  const has = (type: 'commands' | 'queries'): boolean => machine?.[type].has(method as string) === true
+  if (method === undefined ? machine !== undefined : has('commands') || has('queries')) return
+  const what =
+    machine === undefined
+      ? `machine ${describeValue(name)}`
+      : `method ${describeValue(method)} in ${name as string}`
+  throw new RefusedError('unknown-command', `The release of node ${member} has no ${what}`)
 }
 
 /** @throws UsageError if there is no such machine */

@@ -214,7 +214,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     )
     const option = `migrations.${version}`
     for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
-    migrations.set(Number(version), migration as AnyMigration)
+    migrations.set(Number(version), migration)
   }
   assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
   const { maxEvents = 4000, maxBytes = 4 * 2 ** 20 } = history

@@ -99,10 +99,7 @@ export class MachineSet
   }
 
   commandVersion(call: MachineCall): number {
-    if (
-      Array.isArray(call) &&
-      (call.length === 0 || (call.length === 1 && this.instances.has(call[0] as string)))
-    )
+    if (Array.isArray(call) && (call.length === 0 || (call.length === 1 && this.instances.has(call[0]))))
       return 1
     return this.#find(call, 'commands').machine.commandVersions.get(call[1] as string) ?? 1
   }

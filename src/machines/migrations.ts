@@ -100,7 +100,7 @@ export function storedVersion(store: Store): number {
 }
 
 export function failureOf(store: Store): string | null {
-  return readMeta<string>(store, 'failure') ?? null
+  return (readMeta(store, 'failure') as string | undefined) ?? null
 }
 
 export function failureWrites(message: string): Write[] {
@@ -194,7 +194,7 @@ export function hasInitialized(store: Store, field: string): boolean {
 
 /** Returns the name of the migration that has staged a copy. */
 export function stagedBy(staged: Store): string | undefined {
-  return readMeta<[string, unknown]>(staged, 'progress')?.[0]
+  return progressOf(staged)[0]
 }
 
 /**
@@ -207,11 +207,12 @@ export function runStep(
   [version, migration]: [number, AnyMigration],
   limits: StepLimits,
 ): { writes: Write[]; isDone: boolean } {
-  const cursor = readMeta<[string, never]>(store, 'progress')?.[1]
+  const cursor = progressOf(store)[1]
   const label = `${name}.migrations[${version}]`
   let writes: Write[] = []
   let next: unknown
-  if ('rows' in migration) next = convertRows(store, migration.rows, cursor, limits, writes)
+  if ('rows' in migration)
+    next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
   else {
     const transaction = new Transaction(store, { onAccess: limits.onAccess })
     const context = { state: transaction.state }
@@ -219,7 +220,7 @@ export function runStep(
       const state = migration(context) ?? null
       if (state !== null) transaction.replaceState(`${label}()`, state)
     } else {
-      next = migration.step(context, cursor)
+      next = migration.step(context, cursor as string | undefined)
       // The machine would otherwise be unavailable forever.
       if (next !== undefined && (typeof next !== 'string' || next === cursor))
         throw new TypeError(
@@ -268,7 +269,7 @@ function convertRows(
  */
 export function assertSameMigrations(name: string, { migrations }: Shape, store: Store): void {
   for (const [version, migration] of migrations) {
-    const applied = readMeta<string>(store, `migration/${version}`)
+    const applied = readMeta(store, `migration/${version}`)
     if (version > storedVersion(store) || applied === migration.name) continue
     const had =
       applied === undefined ? 'without a migration' : `with the migration ${JSON.stringify(applied)}`
@@ -279,11 +280,15 @@ export function assertSameMigrations(name: string, { migrations }: Shape, store:
   }
 }
 
+function progressOf(store: Store): readonly [migration?: string, cursor?: unknown] {
+  return (readMeta(store, 'progress') as [string, unknown] | undefined) ?? []
+}
+
 function meta(key: string, value: unknown): Write {
   return ['meta', key, value === undefined ? null : JSON.stringify(value)]
 }
 
-function readMeta<T>(store: Store, key: string): T | undefined {
+function readMeta(store: Store, key: string): unknown {
   const text = store.rows('meta').get(key)
-  return text === undefined ? undefined : (JSON.parse(text) as T)
+  return text === undefined ? undefined : JSON.parse(text)
 }

@@ -75,13 +75,12 @@ describe('the calls of a client', () => {
     const lax = defineMachine({
       state: () => ({}),
       commands: { add: (_, amount: unknown) => amount, total() {}, added() {} },
-      since: { added: 2 },
     })
     const remote = (await connectTo(cluster, { counter: lax, other: lax })).machines
     await expect(remote.counter.add('1')).rejects.toThrow(/counter.add, because argument 1 is invalid/)
     await expect(remote.counter.total()).rejects.toBeInstanceOf(UsageError)
-    await expect(remote.other.total()).rejects.toThrow(/No machine is named "other"/)
-    await expect(remote.counter.added()).rejects.toMatchObject({ reason: 'version-not-active' })
+    for (const call of [remote.other.total, remote.counter.added])
+      await expect(call()).rejects.toMatchObject({ reason: 'unknown-command', applied: 'no' })
     expect(await (await connectTo(cluster, machines)).machines.counter.echo('a')).toBe('a!')
   })
 

@@ -43,7 +43,7 @@ export type RefusalReason =
   | 'idempotency-key-reused'
   /** The leader's codec cannot decode the command, although this node's can. */
   | 'undecodable-command'
-  /** The leader runs a release that lacks the command or its machine. */
+  /** The leader, or the member of a client, runs a release that lacks the command or its machine. */
   | 'unknown-command'
   /** The machine was converting its data to a new version until the request timed out. */
   | 'migrating'

@@ -636,7 +636,6 @@ export class Proposals {
   }
 
   #refusedByLeader(proposal: Proposal, submission: Submission, reason: string, message: string): void {
-    const { tasks } = this.#parts
     if (reason === 'command-too-slow') {
       // The command may have cost the leader its term. The response then counts although the proposal has been queued again.
       proposal.slowEvaluations++
@@ -650,10 +649,14 @@ export class Proposals {
     // The proposal waits outside the queue, where it would delay the commands of other machines.
     proposal.lastRefusal = refusal
     proposal.submission = null
-    void tasks.sleep(ticksPerHeartbeat * this.#options.tickMs).then(() => {
-      if (this.#pending.get(proposal.id) === proposal) this.#requeue(proposal)
-      tasks.wake()
-    })
+    void this.#requeueLater(proposal)
+  }
+
+  async #requeueLater(proposal: Proposal): Promise<void> {
+    const { tasks } = this.#parts
+    await tasks.sleep(ticksPerHeartbeat * this.#options.tickMs)
+    if (this.#pending.get(proposal.id) === proposal) this.#requeue(proposal)
+    tasks.wake()
   }
 
   /** Records that the leader appended the submission at `index`. */

@@ -1,5 +1,7 @@
 /** Records each evaluation of a command, so that the checkers know the call and the release from which an effect has come. */
 
+/* oxlint-disable no-restricted-globals, no-restricted-properties -- this file replaces them with seeded values */
+
 import type { LogIndex } from '../../../core/types.ts'
 import type { Machines } from '../../../machines/definition.ts'
 import { mix } from '../../env/rng.ts'

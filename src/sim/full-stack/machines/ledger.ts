@@ -37,6 +37,7 @@ const commandsWith = (fee: number): Commands => ({
     if (balance < -30) throw new CommandRejectedError('insufficient', { details: balance })
     credit(context, to, amount)
     if (amount % 7 === 0) throw expectedFailure
+    // oxlint-disable-next-line no-restricted-globals, no-restricted-properties -- the simulator replaces both in a command
     return [++state.transfers, context.revision, context.version, Math.random(), Date.now()]
   },
 
@@ -82,8 +83,10 @@ export const ledgerMigrations: readonly Migration<State>[] = [
 
 function addBonus({ accounts, totals }: State, after: string | undefined): string | undefined {
   const [entry] = accounts.entries({ after, limit: 1 })
-  if (entry !== undefined) totals.sent += entry[1].balance += 7
-  return entry?.[0]
+  if (entry === undefined) return undefined
+  entry[1].balance += 7
+  totals.sent += 7
+  return entry[0]
 }
 
 /** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migration. */
