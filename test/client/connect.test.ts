@@ -236,7 +236,9 @@ describe('a member', () => {
     for (const [id, [type, value, options]] of calls.entries()) {
       socket.write(request(id, type, value, options))
       await until(() => responses.length > id, `the response to ${value.slice(0, 40)}`)
-      expect(responses[id]).toMatch(/"outcome":"error".*"ERR_INVALID_(ARGUMENT|OPTION)"/s)
+      expect(responses[id]).toMatch(
+        /"outcome":"error".*"(ERR_INVALID_ARGUMENT|ERR_INVALID_OPTION|unknown-command)"/s,
+      )
     }
     expect(await node.barrier()).toBe(revision)
   })

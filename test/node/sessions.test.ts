@@ -197,13 +197,14 @@ describe('idempotency keys', () => {
     const changes: RecordChanges = new Map()
     const original = new IdempotencyKeys(changes, limits)
     const outcomes = []
+    const checksum = 2 ** 31
     // A key is used again both before and after its eviction, within a block and across blocks.
     for (const [time, key] of Array.from('abcdaabcdaéfébgfhbabcdcaf').entries()) {
       const copy = new IdempotencyKeys(null, limits)
       await copy.load(stored(changes), () => undefined)
       const [expected, actual] = [original, copy].map((keys) => {
-        const cached = keys.lookUp(key, 1, time)
-        if (cached === 'new') keys.store(key, 1, Uint8Array.of(time), time + 1, time)
+        const cached = keys.lookUp(key, checksum, time)
+        if (cached === 'new') keys.store(key, checksum, Uint8Array.of(time), time + 1, time)
         return { cached, sizes: keys.sizes(), records: [...keys.records()] }
       })
       expect(actual).toEqual(expected)
