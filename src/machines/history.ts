@@ -44,6 +44,8 @@ export class History {
   #start = 0
   #bytes = 0
   #last = 0
+  /** No event that has left the history has a later revision. */
+  #droppedRevision = 0
 
   constructor(limits: { readonly maxEvents: number; readonly maxBytes: number }) {
     this.#limits = limits
@@ -69,8 +71,12 @@ export class History {
     return sequence < this.first ? undefined : this.#events[this.#start + sequence - this.first]
   }
 
-  /** Returns the sequence number of the first retained event of a later command than `revision`, or that of the next event. */
+  /**
+   * Returns the sequence number of the first event of a later command than `revision`, or that of the next event. If such an
+   * event may have left the history, it returns a number that is not retained.
+   */
   firstAfter(revision: number): number {
+    if (this.#droppedRevision > revision) return this.first - 1
     let sequence = this.#last
     while ((this.at(sequence)?.revision ?? 0) > revision) sequence--
     return sequence + 1
@@ -84,7 +90,9 @@ export class History {
     this.#bytes += event.bytes
     for (let count = events.length - this.#start; count > 1; count--) {
       if (count <= maxEvents && this.#bytes <= maxBytes) break
-      this.#bytes -= (events[this.#start] as StoredEvent).bytes
+      const dropped = events[this.#start] as StoredEvent
+      this.#bytes -= dropped.bytes
+      this.#droppedRevision = dropped.revision
       events[this.#start++] = undefined
     }
     if (2 * this.#start < events.length) return
@@ -98,6 +106,7 @@ export class History {
     this.#start = 0
     this.#bytes = 0
     this.#last = last - events.length
+    this.#droppedRevision = this.#last === 0 ? 0 : (events[0]?.revision ?? 0)
     for (const event of events) this.append(event)
   }
 

@@ -10,8 +10,8 @@ const retryMs = 100
 export class Present {
   readonly #node: MachineHandle
   readonly #clock: Clock
-  /** For each search in progress, the commands that this member has proposed since it began. */
-  readonly #searches = new Set<Promise<Revision>[]>()
+  /** For each search in progress, the revision before the earliest command that this member has proposed since it began. */
+  readonly #searches = new Set<{ revision: Revision }>()
 
   constructor(node: MachineHandle, clock: Clock) {
     this.#node = node
@@ -21,12 +21,10 @@ export class Present {
   /** Like the node's `propose`. */
   readonly propose: MachineHandle['propose'] = (call, options) => {
     const applied = this.#node.propose(call, options)
-    if (this.#searches.size === 0) return applied
-    const before = applied.then(
-      ({ revision }) => revision - 1,
-      () => Infinity,
-    )
-    for (const commands of this.#searches) commands.push(before)
+    for (const search of this.#searches)
+      applied
+        .then(({ revision }) => (search.revision = Math.min(search.revision, revision - 1)))
+        .catch(() => {})
     return applied
   }
 
@@ -38,10 +36,12 @@ export class Present {
    * that waited for the event of that command would wait forever.
    */
   async find(signal: AbortSignal): Promise<Revision> {
-    const commands: Promise<Revision>[] = []
-    this.#searches.add(commands)
-    const revision = await this.#barrier(signal).finally(() => this.#searches.delete(commands))
-    return (await Promise.all(commands)).reduce((a, b) => Math.min(a, b), revision)
+    const search = { revision: Infinity }
+    this.#searches.add(search)
+    const revision = await this.#barrier(signal).finally(() => this.#searches.delete(search))
+    // The commands that were applied together with the barrier report their revisions within this turn of the event loop.
+    await new Promise<void>((resolve) => this.#clock.defer(resolve))
+    return Math.min(revision, search.revision)
   }
 
   async #barrier(signal: AbortSignal): Promise<Revision> {

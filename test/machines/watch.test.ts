@@ -228,6 +228,18 @@ describe('a watcher without a position', () => {
     expect((await take(watcher, 2)).map(({ event }) => event.key)).toEqual(['own', 'later'])
   })
 
+  clusterTest('fails if such a command has left the history before the barrier returns', async (cluster) => {
+    const on = await start(cluster, machines)
+    await cluster.restart(3)
+    cluster.filter = ({ type }) => type !== 'MsgReadIndex'
+    const watcher = on(3).values.watch()
+    await on(3).values.set('own', 1)
+    await write(on, 60)
+    await cluster.sleep(200)
+    cluster.filter = () => true
+    await expect(watcher.next()).rejects.toMatchObject({ reason: 'expired' })
+  })
+
   clusterTest('misses no command of another member, if its own member is ready', async (cluster) => {
     const on = await start(cluster, machines)
     cluster.filter = ({ type }) => type !== 'MsgReadIndex'

@@ -28,6 +28,7 @@ export type Invariant =
   | 'Versions'
   | 'LeaderTask'
   | 'MutualExclusion'
+  | 'LockOrder'
   | 'GapFreeWatch'
   | 'NoLostSlot'
   | 'ExclusiveAccess'

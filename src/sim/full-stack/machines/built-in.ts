@@ -1,18 +1,19 @@
 /** The built-in application of machines. Every member watches, takes a lock and runs a job, and checks what it observes. */
 
-import type { Lock } from '../../../machines/built-in/lease.ts'
 import { locks } from '../../../machines/built-in/locks.ts'
 import { map } from '../../../machines/built-in/map.ts'
 import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import { defineMachine } from '../../../machines/definition.ts'
-import { LockLostError, PositionError } from '../../../machines/errors.ts'
+import { PositionError } from '../../../machines/errors.ts'
+import { sequenceOf } from '../../../machines/history.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
 import { mix } from '../../env/rng.ts'
-import type { VirtualClock } from '../../env/virtual-clock.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
+import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerMigrations } from './ledger.ts'
+import { lockCoverage, takeLocks } from './locks.ts'
 import { toStateMachineOptions } from './options.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
@@ -21,20 +22,18 @@ import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 export const machineCoverage: readonly string[] = [
   'effect of another release applied',
   'job followed wrong clocks and their correction',
-  'lock granted after a holder was lost',
+  ...lockCoverage,
   'slot repeated',
   'stale effect after the expiry of a session',
   'watcher fell behind the history',
   'watcher resumed from another member',
 ]
 
-const ttlMs = 1000
-
 function createMachines(maxEvents: number) {
   return {
     /** Each event names the hash of all earlier ones, so that a watcher can tell that it has missed none. */
     chain: defineMachine({
-      state: () => ({ hash: 0 }),
+      state: () => ({ hash: 0, count: 0 }),
       eventKey: (_event: { previous: number; hash: number }) => '',
       history: { maxEvents },
       commands: {
@@ -42,6 +41,7 @@ function createMachines(maxEvents: number) {
           const previous = state.hash
           state.hash = mix(previous, value)
           emit({ previous, hash: state.hash })
+          return ++state.count
         },
       },
       queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
@@ -89,7 +89,9 @@ export function machinesApplication(seed: number): Application {
 
 /** The code of each member and each client. */
 function run(member: Member, process: MemberProcess): Promise<unknown> {
-  return Promise.all([watch(member, process), takeLocks(member, process), runJob(member, process)])
+  return Promise.all(
+    [watchFromStart, watch, followMap, takeLocks, runJob].map((task) => task(member, process)),
+  )
 }
 
 interface Cursor {
@@ -137,51 +139,32 @@ async function watch(
     }
 }
 
-interface Holder {
-  readonly token: number
-  /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused holder. */
-  isAborted: boolean
-  readonly clock: VirtualClock
-}
-
-/** The grants of each cluster, in the order in which their holders learned of them. */
-const holdersOf = new WeakMap<object, Holder[]>()
-
-async function takeLocks({ machines, signal, sleep, random }: Member, process: MemberProcess): Promise<void> {
-  const { world, clock, cluster, stall } = process
-  for (await sleep(random.between(0, 2000)); !signal.aborted; await sleep(random.between(500, 4000))) {
-    const earlier = [...(holdersOf.get(cluster()) ?? [])]
-    const hold = async (lock: Lock): Promise<void> => {
-      const { token } = lock
-      const holders = holdersOf.get(cluster()) ?? []
-      if (holders.some((other) => other.token === token) || earlier.some((other) => other.token > token))
-        world.violated(
-          'MutualExclusion',
-          `the token ${token} was granted after ${holders.map((one) => one.token).join()}`,
-        )
-      // A lease assumes that clocks run at about the same speed. A paused holder must notice as soon as it resumes.
-      for (const other of world.config.faults.skew > 5 ? [] : holders)
-        if (!other.isAborted) {
-          world.cover('lock granted after a holder was lost')
-          other.clock.defer(() => {
-            if (!other.isAborted)
-              world.violated(
-                'MutualExclusion',
-                `the token ${token} was granted while ${other.token} was held`,
-              )
-          })
-        }
-      const holder = { token, clock, isAborted: lock.signal.aborted }
-      lock.signal.addEventListener('abort', () => (holder.isAborted = true))
-      holdersOf.set(cluster(), [...holders, holder])
-      const holdMs = random.pick([10, 300, 3 * ttlMs])
-      const until = clock.now() + holdMs
-      // Few faults outlast a lease.
-      if (random.between(0, 1) === 0) stall(holdMs)
-      while (clock.now() < until && !signal.aborted && !lock.signal.aborted) await sleep(50)
-    }
-    await machines.locks.request('lock', { signal, ttlMs }, hold).catch((error: unknown) => {
-      if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
-    })
+/** A watcher without a position must skip the replay of a process that has just started, but not its first command. */
+async function watchFromStart(
+  { machines, signal, random }: Member,
+  { world, cluster }: MemberProcess,
+): Promise<void> {
+  const seen = latestCursors.get(world)
+  const events = machines.chain.watch({ signal })
+  try {
+    const own = random.between(0, 1) === 0 ? machines.chain.append(0) : Infinity
+    const [first, ownSequence] = await Promise.all([events.next(), own])
+    if (first.done === true) return
+    const { position } = first.value
+    const sequence = sequenceOf(position) as number
+    if (seen?.cluster === cluster() && sequence <= (sequenceOf(seen.position) as number))
+      world.violated(
+        'GapFreeWatch',
+        `a new watcher received ${position}, although ${seen.position} preceded its start`,
+      )
+    if (sequence > ownSequence)
+      world.violated(
+        'GapFreeWatch',
+        `a new watcher began at ${position}, and missed its member's event ${ownSequence}`,
+      )
+  } catch (error) {
+    if (!(error instanceof PositionError) && !isTemporary(error)) throw error
+  } finally {
+    await events.return?.()
   }
 }
