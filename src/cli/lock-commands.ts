@@ -74,7 +74,8 @@ export const lockCommands: Commands = {
       )
       const released: LockInfo[] = []
       for (const holder of holders)
-        if ((await machine.command<number>('forceRelease', name, holder.token)) > 0) released.push(holder)
+        if (await machine.command<boolean>('forceRelease', name, holder.id, holder.token))
+          released.push(holder)
       return {
         json: { released },
         lines: [

@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../support/temporary.ts'
 const machines = {
   bank: defineMachine({
     state: () => ({ accounts: table([['savings', 5]]), opened: new Date(0) }),
-    commands: {},
+    commands: { open() {} },
   }),
   flags: map<unknown>(),
   mutexes: locks(),
@@ -72,7 +72,8 @@ test('lists locks, and takes one from its holders after a confirmation', async (
 })
 
 test('prints the same tables and rows from a running cluster and from its backup', async () => {
-  const { flags, run, json } = await openOne()
+  const { bank, flags, run, json } = await openOne()
+  await bank.open()
   await flags.update(['a', 'b1', 'b2', 'b3'].map((key, i) => ({ key, value: { i } })))
   const file = join(temporaryDirectory(), 'app.backup')
   await run(`backup ${file}`)
@@ -94,8 +95,8 @@ test('prints the same tables and rows from a running cluster and from its backup
       ],
     })
     for (const [args, problem] of [
-      ['none fields', 'the machines are bank, flags, mutexes'],
-      ['bank accounts', 'those with rows are fields, state.accounts'],
+      ['none fields', 'the machines are bank, flags'],
+      ['bank accounts', 'those with rows are fields, meta, state.accounts'],
       ['bank fields --limit 10001', '--limit'],
     ])
       expect(await json(`machine rows ${args}${source}`)).toEqual({

@@ -55,6 +55,19 @@ describe('shared locks', () => {
     expect(await holders()).toEqual([0, 2, 3])
   })
 
+  clusterTest('are all granted before a renewal, although a release notifies only some', async (cluster) => {
+    const on = await startLocks(cluster)
+    const blocker = await on(1).acquire('a')
+    let count = 0
+    for (const i of range(130))
+      void on(1 + (i % 3))
+        .acquire('a', { mode: 'shared', ttlMs: 400_000 })
+        .then(() => count++)
+    await cluster.sleep(1000)
+    await blocker.release()
+    await cluster.until(() => count === 130, 10_000)
+  })
+
   clusterTest('have separate leases', async (cluster) => {
     const { held, holders } = await queue(cluster, await startLocks(cluster), '3s 2s 1x')
     cluster.partition([1, 2], [3])
@@ -92,7 +105,7 @@ describe('query', () => {
       held: [{ name: 'a', mode: 'shared', member: '2', token: held[1]?.token, ageMs: about(5000) }],
       pending: [{ name: 'a', mode: 'exclusive', member: '3', token: null, ageMs: about(25_000) }],
     }
-    expect(await on(3).query('a')).toEqual(expected)
+    expect(await on(3).query('a')).toMatchObject(expected)
     expect((await on(3).query()).held).toMatchObject([{ name: 'a' }, { name: 'a"1', token: other.token }])
     expect(await on(3).query('')).toEqual({ held: [], pending: [] })
   })

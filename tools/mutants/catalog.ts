@@ -1056,9 +1056,9 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N362',
     description: 'a forced release of one token also removes the other holders',
-    file: 'src/machines/built-in/lock-table.ts',
-    find: 'request.token === null || request.token !== (token ?? request.token)',
-    replace: 'request.token === null',
+    file: 'src/machines/built-in/locks.ts',
+    find: 'holder.token === (options.token ?? holder.token)',
+    replace: 'holder.token !== null',
   },
   {
     id: 'N363',

@@ -68,6 +68,11 @@ export interface LockCommands {
 }
 
 const maxRequestsPerLock = 10_000
+/**
+ * Bounds the work of a release, which must never be rejected as too slow or too large. Each grant of a shared request notifies
+ * one more, so the rest follow.
+ */
+const maxNotified = 100
 const arrivalDigits = 16
 
 export const lockCommands: LockCommands = {
@@ -92,6 +97,7 @@ export const lockCommands: LockCommands = {
     if (request.token === null && isGrantable(state, name, request)) {
       request.token = revision
       request.since = timestamp
+      if (mode === 'shared') notify(context, name, request, 1)
     }
     return request.token
   },
@@ -103,7 +109,8 @@ export const lockCommands: LockCommands = {
     return true
   },
 
-  release({ state, emit, clearTimer }, name, id) {
+  release(context, name, id) {
+    const { state, clearTimer } = context
     const key = requestKey(name, id)
     const request = state.requests.get(key)
     if (request === undefined) return
@@ -115,26 +122,26 @@ export const lockCommands: LockCommands = {
     const count = (state.counts.get(name) as number) - 1
     if (count === 0) return void state.counts.delete(name)
     state.counts.set(name, count)
-    for (const [nextId, next] of requestsOf(state, name, place)) {
-      // A shared request was not in the way of the shared ones behind it.
-      if ((request.mode === 'shared' && next.mode === 'shared') || !isGrantable(state, name, next)) break
-      emit(nextId)
-    }
+    notify(context, name, request, maxNotified)
   },
 }
 
-/** Removes the holders of a lock, or only the one with `token`. Returns their number. */
-export function forceRelease(context: Context, name: string, token?: number): number {
-  const { state, emit } = context
-  let count = 0
-  for (const [id, request] of requestsOf(state, name)) {
-    if (!isGrantable(state, name, request)) break
-    if (request.token === null || request.token !== (token ?? request.token)) continue
-    emit(forcedEvent(id, request.token))
-    lockCommands.release(context, name, id)
-    count++
+/** Removes a holder. Returns false if it no longer holds the lock with this token. */
+export function forceRelease(context: Context, name: string, id: string, token: number): boolean {
+  if (context.state.requests.get(requestKey(name, id))?.token !== token) return false
+  context.emit(forcedEvent(id, token))
+  lockCommands.release(context, name, id)
+  return true
+}
+
+/** Tells the waiting requests behind `request` that they can be granted, if they can. It reads at most `limit` of them. */
+function notify({ state, emit }: Context, name: string, request: Request, limit: number): void {
+  const range = { prefix: JSON.stringify(name), after: queueKey(name, request), limit }
+  for (const [, id] of state.queues.entries(range)) {
+    const next = state.requests.get(requestKey(name, id)) as Request
+    if (next.token !== null || !isGrantable(state, name, next)) return
+    emit(id)
   }
-  return count
 }
 
 /**
@@ -171,18 +178,10 @@ function isGrantable({ queues, exclusive }: LockTable, name: string, request: Re
   return first === undefined || first >= queueKey(name, request)
 }
 
-function* requestsOf(
-  state: LockTable,
-  name: string,
-  after?: string,
-): Generator<[id: string, request: Request]> {
-  for (const [, id] of state.queues.entries({ prefix: JSON.stringify(name), after }))
-    yield [id, state.requests.get(requestKey(name, id)) as Request]
-}
-
 /** A request as the query `list` returns it. */
 interface ListedRequest extends Requester {
   readonly name: string
+  readonly id: string
   readonly token: number | null
   readonly since: number
 }
@@ -202,7 +201,7 @@ export function listRequests(state: LockTable, only?: string, after?: string): R
   const requests = rows.map(([key, id]) => {
     const name = JSON.parse(key.slice(0, -arrivalDigits)) as string
     const { mode, member, token, since } = state.requests.get(requestKey(name, id)) as Request
-    return { name, mode, member, token, since }
+    return { name, id, mode, member, token, since }
   })
   return { requests, next: rows[pageSize - 1]?.[0] ?? null }
 }

@@ -51,6 +51,8 @@ export type WaitingLockOptions = LockOptions & { readonly ifAvailable?: false | 
 /** A request for a lock, which is granted or waiting. */
 export interface LockInfo {
   readonly name: string
+  /** Identifies the request, while it waits and while it holds the lock. */
+  readonly id: string
   readonly mode: LockMode
   /** The name of the member that made the request. */
   readonly member: string
@@ -101,7 +103,7 @@ export interface LocksClient {
    */
   query(name?: string): Promise<LockSnapshot>
   /**
-   * Takes a lock from its holders, and returns their number. The waiting requests follow, with higher tokens. A former holder
+   * Takes a lock from its present holders, and returns their number. The waiting requests follow, with higher tokens. A former holder
    * may still be running until its signal is aborted, so only the token protects a resource from it.
    *
    * With `token`, only the holder with that token loses the lock. Pass it if you may repeat the call, so that a repetition
@@ -145,20 +147,14 @@ export function locks(): Machine<LocksClient> {
       claim: [text, text, claim],
       renew: [text, text, token],
       release: [text, text],
-      forceRelease: [text, optional(token)],
+      forceRelease: [text, text, token],
       list: [optional(text), optional(text)],
     },
     client(table, context) {
       const order = new RequestOrder(context)
 
       async function acquireLock(name: string, options: LockOptions = {}): Promise<HeldLock | null> {
-        if (typeof name !== 'string')
-          throw new UsageError(
-            'ERR_INVALID_ARGUMENT',
-            'Cannot request a lock whose name is not a string',
-            '',
-            name,
-          )
+        checkName('request', name)
         checkOptions(options, { mode: lockMode, signal: abortSignal, ifAvailable: boolean, ttlMs: leaseTime })
         const { mode = 'exclusive', ttlMs = 10_000, ifAvailable = false, signal } = options
         const lease = { mode, ttlMs, wait: !ifAvailable, priority: 'normal', signal } as const
@@ -195,13 +191,28 @@ export function locks(): Machine<LocksClient> {
 
       async function force(name: string, options: { readonly token?: number } = {}): Promise<number> {
         checkOptions(options, { token: positiveInteger })
-        return table.forceRelease(name, options.token)
+        checkName('release', name)
+        let count = 0
+        for (const holder of (await query(name)).held)
+          if (holder.token === (options.token ?? holder.token))
+            count += Number(await table.forceRelease(name, holder.id, holder.token as number))
+        return count
       }
 
       // One implementation serves the overloads, which only rule out `null`.
       return { request, acquire: acquireLock, query, forceRelease: force } as LocksClient
     },
   })
+}
+
+function checkName(operation: string, name: unknown): void {
+  if (typeof name !== 'string')
+    throw new UsageError(
+      'ERR_INVALID_ARGUMENT',
+      `Cannot ${operation} a lock whose name is not a string`,
+      '',
+      name,
+    )
 }
 
 type Callback = (lock: Lock | null) => unknown
