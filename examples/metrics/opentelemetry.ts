@@ -35,6 +35,9 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
   }
   const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')
   const active = gauge('follower.active', '', '1 if the leader is in contact with the follower')
+  const completed = gauge('job.completed', '{slot}', 'Slots that have completed')
+  const failed = gauge('job.failed', '{slot}', 'Slots that have failed after their last attempt')
+  const failing = gauge('job.failing', '', '1 if the last slot has failed or the job is overdue')
   // OpenTelemetry has no asynchronous histogram, so each latency becomes three instruments.
   const latencies = (['fsync', 'commit', 'apply'] as const).map((name) => ({
     name,
@@ -51,6 +54,12 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
       result.observe(lag, lagEntries, { follower: name })
       result.observe(active, Number(isActive), { follower: name })
     }
+    for (const job of metrics.jobs) {
+      const attributes = { machine: job.machine, name: job.name }
+      result.observe(completed, job.completed, attributes)
+      result.observe(failed, job.failed, attributes)
+      result.observe(failing, Number(job.problem !== null), attributes)
+    }
     for (const { name, count, time, duration } of latencies) {
       const latency = metrics[name]
       result.observe(count, latency.count)
@@ -63,6 +72,9 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     ...Object.values(scalars),
     lag,
     active,
+    completed,
+    failed,
+    failing,
     ...latencies.flatMap(({ count, time, duration }) => [count, time, duration]),
   ]
   meter.addBatchObservableCallback(callback, instruments)

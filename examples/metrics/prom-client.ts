@@ -1,5 +1,5 @@
 import { Counter, Gauge, register, type Registry, Summary } from 'prom-client'
-import type { FollowerMetrics, Latency, Metrics } from 'quorate'
+import type { FollowerMetrics, JobMetrics, Latency, Metrics } from 'quorate'
 
 /**
  * Adds the metrics of a node to a prom-client registry. Each scrape reads the current values.
@@ -63,6 +63,20 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
     })
   perFollower('follower_lag_entries', 'Entries that the follower has not acknowledged', (f) => f.lagEntries)
   perFollower('follower_active', '1 if the leader is in contact with the follower', (f) => f.isActive)
+
+  // Prometheus reserves the label `job` for the scraped service.
+  const perJob = (name: string, help: string, value: (job: JobMetrics) => number | boolean): Gauge =>
+    new Gauge<string>({
+      ...config(name, help),
+      labelNames: ['machine', 'name'],
+      collect() {
+        this.reset()
+        for (const job of read().jobs) this.set({ machine: job.machine, name: job.name }, Number(value(job)))
+      },
+    })
+  perJob('job_completed_slots', 'Slots that have completed', (job) => job.completed)
+  perJob('job_failed_slots', 'Slots that have failed after their last attempt', (job) => job.failed)
+  perJob('job_failing', '1 if the last slot has failed or the job is overdue', (job) => job.problem !== null)
 
   // The node has already aggregated the durations, so `get` is replaced and `observe` is never called.
   const summary = (name: string, help: string, latency: (metrics: Metrics) => Latency): void => {

@@ -26,6 +26,8 @@ export interface Diagnosis {
   readonly findings: readonly Finding[]
 }
 
+const maxJobFindings = 10
+
 /** A member that has created the cluster alone has no peers in its options, and would create another. */
 const startEmpty = 'with an empty directory, and with a running member in `join`'
 const addAgain = `Stop it. To add it again, start it ${startEmpty}.`
@@ -120,6 +122,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     ...ofGroups(['no-spare-host', 'waiting', 'copying'], degraded),
     ...ofHosts(own),
     ...ofVersions(best),
+    ...(best.leader === null ? [] : ofJobs(best.groups === null ? [best] : own)),
   ]
   const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
   if (diverged.length > 0)
@@ -305,6 +308,33 @@ function ofHosts(views: readonly Reached[]): Finding[] {
       })
   }
   return findings
+}
+
+/** On hosts, several views may have the same job. A replica that cannot serve has stale state, so its jobs only seem overdue. */
+function ofJobs(views: readonly Reached[]): Finding[] {
+  const findings = new Map<string, Finding>()
+  for (const { failingJobs, groups } of views)
+    for (const { group, machine, name, problem, error } of failingJobs) {
+      if (groups?.degraded.some((one) => one.name === group && one.stale !== null) === true) continue
+      const subject = `The job ${name}${group === undefined ? '' : ` of group ${group}`}`
+      const suffix = group === undefined ? '' : ` --group ${group}`
+      const command = (verb: string): string => `\`quorate job ${verb} ${name}${suffix}\``
+      findings.set(
+        JSON.stringify([group, machine, name]),
+        problem === 'failed'
+          ? {
+              problem: `${subject} has failed: ${error}`,
+              nextStep: `Correct the cause, which the members' logs show. The next successful run clears this report; ${command('trigger')} starts one.`,
+            }
+          : {
+              problem: `${subject} is overdue.`,
+              nextStep: `${command('show')} shows whether a run is still in progress. If no member schedules the job any more, run ${command('remove')}.`,
+            },
+      )
+    }
+  const all = [...findings.values()]
+  const rest = { problem: 'More jobs have failed or are overdue.', nextStep: 'Run `quorate job list`.' }
+  return all.length > maxJobFindings ? [...all.slice(0, maxJobFindings), rest] : all
 }
 
 function ofVersions({ version, blockedBy, members }: Reached): Finding[] {

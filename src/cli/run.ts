@@ -7,6 +7,7 @@ import { type Commands, type Invocation, type OptionName, options, type Values }
 import { CommandError, exitCodes, toCommandError, usageError } from './errors.ts'
 import { commandHelp, generalHelp, usageOf } from './help.ts'
 import { hostCommands } from './host-commands.ts'
+import { jobCommands } from './job-commands.ts'
 import { lockCommands } from './lock-commands.ts'
 import { machineCommands } from './machine-commands.ts'
 import { offlineCommands } from './offline-commands.ts'
@@ -15,7 +16,7 @@ import { type Io, Terminal } from './terminal.ts'
 const sections = {
   'For a running cluster': clusterCommands,
   'For a running cluster of hosts': hostCommands,
-  'For machines': { ...lockCommands, ...machineCommands },
+  'For machines': { ...jobCommands, ...lockCommands, ...machineCommands },
   'For a backup or a stopped member': offlineCommands,
 }
 

@@ -1,6 +1,6 @@
 /** The metrics of a host. */
 
-import type { Latency } from '../node/api/metrics.ts'
+import type { JobMetrics, Latency } from '../node/api/metrics.ts'
 import type { HostPeerMetrics } from './link.ts'
 import type { HostParts } from './parts.ts'
 
@@ -34,6 +34,8 @@ export interface HostMetrics {
   readonly overloadedProposals: number
   /** `Metrics.snapshotFailures` over the running replicas and the catalog. */
   readonly snapshotFailures: number
+  /** `Metrics.jobs` over the running replicas. */
+  readonly jobs: readonly (JobMetrics & { readonly group: string })[]
   /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
   readonly pendingBytes: number
   /** The snapshots in progress, each of which `maxConcurrentSnapshots` limits. */
@@ -68,7 +70,8 @@ export function metricsOf({
     overloadedProposals: 0,
   }
   let { snapshotFailures } = member.view.counters
-  for (const { id, state, running } of replicas.all.values()) {
+  const jobs: HostMetrics['jobs'][number][] = []
+  for (const [group, { id, state, running }] of replicas.all) {
     if (state === 'failed') counts.failed++
     if (running === null) continue
     const { activeLeader, needsNoLeader, counters } = running.view
@@ -79,6 +82,7 @@ export function metricsOf({
     counts.stateMismatches += counters.stateMismatches
     counts.overloadedProposals += counters.overloadedProposals
     snapshotFailures += counters.snapshotFailures
+    for (const job of running.view.jobs) jobs.push({ group, ...job })
   }
   const { snapshotSlots, pendingBytes, latencies } = config
   const { taking, sending, receiving } = snapshotSlots
@@ -91,6 +95,7 @@ export function metricsOf({
     replicas: replicas.all.size,
     ...counts,
     snapshotFailures,
+    jobs,
     pendingBytes: pendingBytes.total,
     snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
     undeliverableMessages: multiplexer.undeliverable,

@@ -2,6 +2,7 @@
 
 import { argumentError, describeValue } from '../core/errors.ts'
 import { RefusedError } from '../node/api/errors.ts'
+import type { JobMetrics } from '../node/api/metrics.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import type { Instance } from './instance.ts'
@@ -29,6 +30,16 @@ export function exposeInstances(node: MachineHandle, instances: Instances, watch
 /** Returns no machines for a node that has its own `stateMachine`. */
 export function listMachines(node: object): MachineInfo[] {
   return Array.from(instancesOf(node).values(), ({ name, machine }) => ({ name, kind: machine.kind ?? null }))
+}
+
+/** Returns the jobs of all schedulers, by this member's state. */
+export function listJobs(instances: Iterable<Instance>, now: number, version: number): JobMetrics[] {
+  return [...instances].flatMap((instance) => {
+    const { name, machine } = instance
+    if (machine.kind !== 'scheduler' || !machine.queries.has('metrics')) return []
+    const jobs = instance.query('metrics', [now], version) as JobMetrics[]
+    return jobs.map((job) => ({ ...job, machine: name }))
+  })
 }
 
 /**

@@ -64,10 +64,9 @@ export {
   type MapUpdate,
   type SetOptions,
 } from './built-in/map.ts'
-export {
-  type Calendar,
-  type JobRun,
-  type ScheduleOptions,
-  scheduler,
-  type SchedulerClient,
-} from './built-in/scheduler.ts'
+export type { JobRun } from './built-in/job-attempt.ts'
+export type { JobInfo } from './built-in/job-info.ts'
+export type { Calendar, SlotOptions } from './built-in/job-plan.ts'
+export type { ScheduleOptions } from './built-in/job-runner.ts'
+export type { SlotRecord } from './built-in/job-table.ts'
+export { scheduler, type SchedulerClient } from './built-in/scheduler.ts'

@@ -4,11 +4,12 @@ import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
+import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { Effects, HasEffects } from '../node/state/effects.ts'
 import { systemClock } from '../node/util/clock.ts'
-import { exposeInstances } from './admin.ts'
+import { exposeInstances, listJobs } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import { defineMachine, type Machines } from './definition.ts'
@@ -96,6 +97,10 @@ export class MachineSet
       this.instances,
       (instance, options) => new Watcher(instance, member().source, options),
     )
+  }
+
+  'quorate:jobs'(now: number): JobMetrics[] {
+    return listJobs(this.instances.values(), now, this.activeVersion)
   }
 
   commandVersion(call: MachineCall): number {

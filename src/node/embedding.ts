@@ -5,6 +5,7 @@
  * It cannot step the core or take a Ready.
  */
 
+import { jobsOf } from './operations/status.ts'
 import { taskTimeoutFactor } from './requests/stop-hooks.ts'
 import type { Status } from '../core/status.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
@@ -222,6 +223,10 @@ class NodeView {
       overloadedProposals: proposals.overloaded,
       snapshotFailures: snapshots.failures,
     }
+  }
+
+  get jobs(): Metrics['jobs'] {
+    return jobsOf(this.#node.config)
   }
 
   status(): Status {

@@ -6,6 +6,7 @@ import type { MachineInfo } from '../machines/admin.ts'
 import type { RowPage, TableInfo } from '../machines/rows.ts'
 import type { TableRange } from '../machines/table.ts'
 import type { Health } from '../node/api/health.ts'
+import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 
 /** What one member believes. */
@@ -15,6 +16,8 @@ export interface MemberView extends ClusterStatus {
   /** The checksums of other replicas that have differed from this member's since it started. */
   readonly stateMismatches: number
   readonly snapshotFailures: number
+  /** Up to 100 jobs that have failed or are overdue. On a host, those of its own replicas. */
+  readonly failingJobs: readonly (JobMetrics & { readonly group?: string })[]
   /** `null` unless the member is a host. */
   readonly groups: {
     readonly count: number

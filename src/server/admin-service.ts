@@ -38,7 +38,7 @@ const handlers: Handlers = {
   status: {
     kind: 'query',
     run(member) {
-      const { stateMismatches, snapshotFailures } = member.metrics()
+      const { stateMismatches, snapshotFailures, jobs } = member.metrics()
       const groups =
         member instanceof RaftHost
           ? {
@@ -55,6 +55,7 @@ const handlers: Handlers = {
         ...member.clusterStatus(),
         stateMismatches,
         snapshotFailures,
+        failingJobs: jobs.filter(({ problem }) => problem !== null).slice(0, 100),
         groups,
       }
     },

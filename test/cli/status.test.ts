@@ -49,6 +49,7 @@ const leader: Reached = {
   revoked: [],
   members: [voter, silent],
   stateMismatches: 0,
+  failingJobs: [],
   snapshotFailures: 0,
   groups: null,
 }

@@ -58,22 +58,25 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     expect(await isAborted).toBe(true)
   })
 
+  // A stop aborts a lock at once, but lets the run of a job continue.
   for (const [id, method, workMs, isReleased] of [
     [1, 'stop', 600, true],
     [2, 'stop', 600, true],
     [2, 'leave', 50, true],
-    [2, 'stop', 3000, false],
+    [2, 'stop', 7000, false],
   ] as const)
     clusterTest(
       `passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`,
       async (cluster) => {
         const on = await start(cluster, machines)
-        await hold(on(id), (run) => aborted(run).then(() => cluster.sleep(workMs)))
+        await hold(on(id), async (run) => {
+ if (kind === 'lock') await aborted(run)
+ await cluster.sleep(workMs) })
         const next = hold(on(3))
         const stoppedAt = cluster.time.now
         const stopped = cluster.node(id)[method]()
         // A node that leaves keeps serving until the leader has released it.
-        if (method === 'stop')
+        if (method === 'stop' && kind === 'lock')
           await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
         await Promise.all([stopped, next])
         expect(cluster.time.now - stoppedAt).toSatisfy(

@@ -25,6 +25,24 @@ export interface FollowerMetrics {
   readonly isActive: boolean
 }
 
+/** A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job was created. */
+export interface JobMetrics {
+  /** The name of the scheduler in the `machines` option. */
+  readonly machine: string
+  readonly name: string
+  /** Counter: the slots that have completed. */
+  readonly completed: number
+  /** The slots that have failed after their last attempt. It decreases if an attempt reports its success afterwards. */
+  readonly failed: number
+  /**
+   * `failed` if the last slot that ended has failed, and `overdue` if a run should have started more than 30 seconds ago.
+   * A paused job has no problem. Neither affects the health of the node.
+   */
+  readonly problem: 'failed' | 'overdue' | null
+  /** The error of the last slot that ended, if it has failed. */
+  readonly error: string | null
+}
+
 /** The result of {@link RaftNode.metrics}. Counters start at 0 when the node starts. */
 export interface Metrics {
   /** Whether {@link RaftNode.health} is `ready`. */
@@ -66,6 +84,8 @@ export interface Metrics {
   readonly applyBacklog: number
   /** On the leader, the other members. Empty on any other node. */
   readonly followers: readonly FollowerMetrics[]
+  /** The scheduled jobs. Empty unless the node has a `scheduler`. */
+  readonly jobs: readonly JobMetrics[]
 }
 
 export class LatencyRecorder {

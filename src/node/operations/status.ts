@@ -1,7 +1,7 @@
 /** Derives the status and the metrics of a node from its parts. It keeps no state. */
 
 import type { Status } from '../../core/status.ts'
-import type { Metrics } from '../api/metrics.ts'
+import type { JobMetrics, Metrics } from '../api/metrics.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 
@@ -43,7 +43,17 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
   }
 }
 
-export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Metrics {
+/** A state machine of this library that runs jobs. */
+export interface HasJobs {
+  'quorate:jobs'(): readonly JobMetrics[]
+}
+
+export function jobsOf({ stateMachine }: Config<'stateMachine'>): readonly JobMetrics[] {
+  return (stateMachine as Partial<HasJobs>)['quorate:jobs']?.() ?? []
+}
+
+export function metricsOf(config: Config<'latencies' | 'stateMachine'>, parts: Parts): Metrics {
+  const { latencies } = config
   const { core, peers, applier, monitor, snapshots, checksums, proposals, reads, writes } = parts
   const { id: self, role, term, commit, lastIndex, progress } = core.status()
   return {
@@ -74,5 +84,6 @@ export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Met
         lagEntries: lastIndex - match,
         isActive: peers.isActive(id),
       })),
+    jobs: jobsOf(config),
   }
 }

@@ -31,6 +31,7 @@ export type Invariant =
   | 'LockOrder'
   | 'GapFreeWatch'
   | 'NoLostSlot'
+  | 'JobAttempts'
   | 'ExclusiveAccess'
   | 'DurableState'
   | 'Backup'

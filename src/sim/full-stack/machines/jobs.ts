@@ -1,137 +1,239 @@
-/** The job of the built-in application, and the checks that it loses no slot and follows the cluster's time. */
+/** The job of the built-in application, and the checks of its attempts, its records and its response to wrong clocks. */
 
-import { type JobRun, scheduler, type SchedulerClient } from '../../../machines/built-in/scheduler.ts'
+import type { JobRun } from '../../../machines/built-in/job-attempt.ts'
+import type { JobInfo } from '../../../machines/built-in/job-info.ts'
+import { scheduler, type SchedulerClient } from '../../../machines/built-in/scheduler.ts'
 import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import type { MachineCall } from '../../../machines/call.ts'
-import type { MachineClient } from '../../../machines/client.ts'
 import { defineMachine, type Machine } from '../../../machines/definition.ts'
+import { LockLostError } from '../../../machines/errors.ts'
 import { jsonCodec } from '../../../node/api/codecs.ts'
+import { CommandRejectedError } from '../../../node/api/errors.ts'
 import type { AnyStateMachine } from '../../../node/api/state-machine.ts'
-import { wallEpoch } from '../../env/virtual-clock.ts'
+import { type VirtualClock, wallEpoch } from '../../env/virtual-clock.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { MachineProcess, SimulatedMachines, SimulatedMember } from './simulated-machines.ts'
 
 const slotMs = 700
-const schedule = { everyMs: slotMs, ttlMs: 1000 }
+const otherSlotMs = 1100
+const limits = { ttlMs: 1000, timeoutMs: 1500, maxAttempts: 2 }
 /** As documented, a job waits out a backward step of up to this size. */
 const maxSkewMs = 5000
+const maxHistory = 20
 const monthMs = 30 * 86_400_000
 const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
 
 type JobMachines = {
-  slots: Machine<MachineClient<{ record(context: never, slot: number): void }>>
+  slots: Machine<{ record(slot: number): Promise<void>; isStopping(): boolean }>
   jobs: Machine<SchedulerClient>
 }
 
 export function jobMachines(): JobMachines {
   return {
     /** The effect of the job. It is in the same log as the scheduler, so that a restore sets both back. */
-    slots: defineMachine({ state: () => ({}), commands: { record(_context, _slot: number) {} } }),
+    slots: defineMachine({
+      state: () => ({}),
+      commands: { record(_context, _slot: number) {} },
+      client: ({ record }, { isStopping }) => ({ record, isStopping }),
+    }),
     jobs: scheduler(),
   }
 }
 
 type Member = SimulatedMember<JobMachines>
 
-/** Returns the slots that have completed, and the times from which the job has started: at first, and after backward steps. */
-function progressIn(log: CommandLog): { done: ReadonlySet<number>; starts: readonly number[] } {
+/** What the commands of a cluster show, without the scheduler's state. */
+function factsIn(log: CommandLog) {
   const done = new Set<number>()
+  const triggers = new Set<number>()
+  /** The times from which a member has asked for its schedule to apply. */
   const starts: number[] = []
-  for (const { bytes, timestamp } of log.all) {
+  let hasJumped = false
+  let offsetMs: number | undefined
+  for (const { bytes, timestamp, elapsed } of log.all) {
     // A migration has no content.
-    const [machine, method, slot] = bytes.length === 0 ? [] : codec.decode(bytes)
-    if (machine === 'slots') done.add(slot as number)
-    else if (machine === 'jobs' && method === 'register')
-      if (starts.length === 0 || Math.max(...starts, ...done) > timestamp + maxSkewMs) starts.push(timestamp)
+    const [machine, method, ...args] = bytes.length === 0 ? [] : codec.decode(bytes)
+    if (machine === 'slots') done.add(args[0] as number)
+    if (machine !== 'jobs') continue
+    hasJumped ||= Math.abs(timestamp - elapsed - (offsetMs ?? timestamp - elapsed)) > maxSkewMs
+    offsetMs = timestamp - elapsed
+    if (method === 'trigger') triggers.add(timestamp)
+    if (method === 'register' || method === 'contest') starts.push((args[1] as { after: number }).after)
   }
-  return { done, starts }
+  return { done, triggers, starts, hasJumped }
 }
 
-function checkOrder({ world, cluster }: MachineProcess, slot: number): void {
-  const { done, starts } = progressIn(cluster())
+interface Attempt extends Omit<JobRun, 'signal'> {
+  /** Whether the slot was due by the true time. */
+  readonly isDue: boolean
+  readonly clock: VirtualClock
+  /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused one. */
+  isAborted: boolean
+}
+
+const attemptsOf = new WeakMap<object, Attempt[]>()
+
+function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...run }: JobRun): void {
+  const { slot, attempt, token } = run
+  const others = attemptsOf.get(cluster()) ?? []
+  const { done, triggers, hasJumped } = factsIn(cluster())
   if (done.has(slot)) world.cover('slot repeated')
-  if (!done.has(slot - slotMs) && !starts.some((time) => slot - slotMs <= time && time < slot))
-    world.violated('NoLostSlot', `the slot ${slot} ran before the slot ${slot - slotMs}`)
+  if (attempt > limits.maxAttempts) world.violated('JobAttempts', `the slot ${slot} got attempt ${attempt}`)
+  for (const other of others) {
+    // Only a slot that has run early may start again from its first attempt. A trigger may coincide with a slot.
+    const isSameSlot = other.slot === slot && (other.isDue || !hasJumped) && !triggers.has(slot)
+    if (isSameSlot && other.token <= token && other.attempt >= attempt)
+      world.violated(
+        'JobAttempts',
+        `attempt ${attempt} at the slot ${slot} followed attempt ${other.attempt}`,
+      )
+    // A lease assumes that clocks run at about the same speed. A paused member must notice as soon as it resumes.
+    if (!other.isAborted && other.token < token && world.config.faults.skew <= 5)
+      other.clock.defer(() => {
+        if (!other.isAborted)
+          world.violated('MutualExclusion', `the slot ${slot} started while ${other.slot} was running`)
+      })
+  }
+  const isDue = slot <= wallEpoch + world.time.now
+  const current = { ...run, isDue, clock, isAborted: signal.aborted }
+  signal.addEventListener('abort', () => (current.isAborted = true))
+  attemptsOf.set(cluster(), [...others, current])
 }
 
+/** Checks, during a run of `slot`, that the slot before it is on record, and that the records of completed slots are true. */
+function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: number, everyMs: number): void {
+  const { done, triggers, starts, hasJumped } = factsIn(cluster())
+  const { history, current } = job
+  for (const { outcome, from, to, reason } of history)
+    if (outcome !== 'completed')
+      world.cover(reason === 'schedule-changed' ? 'schedule changed' : `slot ${outcome}`)
+    else if (!done.has(from) || !done.has(to))
+      world.violated(
+        'NoLostSlot',
+        `the slots from ${from} to ${to} are recorded as completed, but have not run`,
+      )
+  // A later attempt may run under another schedule than the first.
+  if (current?.slot !== slot || current.attempts > 1 || triggers.has(slot) || slot % everyMs !== 0) return
+  const previous = slot - everyMs
+  const isRecorded = history.some(({ from, to }) => from <= previous && previous <= to)
+  const isFirst = starts.some((time) => previous <= time && time < slot)
+  // After a jump, the job may continue from the present, or from a slot whose record has left the history.
+  const mayBeGone =
+    hasJumped && (history.length === maxHistory || history.every(({ from }) => from > previous))
+  if (!isRecorded && !isFirst && !mayBeGone)
+    world.violated('NoLostSlot', `the slot ${slot} ran, but the slot ${previous} is not on record`)
+}
+
+/** Each member keeps cancelling the job and scheduling it again, sometimes with another interval, as during a rollout. */
 export async function runJob(
-  { machines, signal, sleep, random }: Member,
+  { machines: { jobs, slots }, signal, sleep, random }: Member,
   process: MachineProcess,
 ): Promise<void> {
-  const job = async (run: JobRun): Promise<void> => {
-    checkOrder(process, run.slot)
-    await sleep(random.pick([1, 1, 200, 1200]))
-    // A job may end early without an error once it is aborted.
-    if (run.signal.aborted) return
+  const { world } = process
+  const job = async (run: JobRun, everyMs: number): Promise<void> => {
+    checkAttempt(process, run)
+    if (slots.isStopping()) world.violated('JobAttempts', `a stopping member started the slot ${run.slot}`)
+    const check = ([info]: JobInfo[]): void => info && checkRecords(process, info, run.slot, everyMs)
+    world.spawn(jobs.list().then(check, ignoreTemporary))
+    await sleep(random.pick([1, 1, 1, 200, 200, 1200, 2000]))
+    if (run.signal.reason instanceof LockLostError && random.between(0, 1) === 0) throw run.signal.reason
+    // The result of a run that a timeout or a stop has ended must not count.
+    if (run.signal.aborted && !(run.signal.reason instanceof LockLostError)) return
     if (random.between(0, 9) === 0) throw new Error('the job fails')
-    await machines.slots.record(run.slot)
+    await slots.record(run.slot)
+    if (slots.isStopping()) world.cover('run finished during a stop')
   }
   while (!signal.aborted) {
-    const cancel = machines.jobs.schedule('job', schedule, job)
+    const everyMs = random.between(0, 5) === 0 ? otherSlotMs : slotMs
+    const missed = random.pick(['recent', 'recent', 'latest'] as const)
+    const cancel = jobs.schedule('job', { everyMs, missed, ...limits }, (run) => job(run, everyMs))
     signal.addEventListener('abort', cancel)
     await sleep(random.between(500, 5000))
+    const operation = (['pause', 'resume', 'resume', 'resume', 'trigger'] as const)[random.between(0, 14)]
+    if (operation !== undefined && !(signal.aborted as boolean))
+      world.spawn(
+        jobs[operation]('job').catch((error: unknown) => {
+          if (!(error instanceof CommandRejectedError && error.reason === 'unknown-job'))
+            ignoreTemporary(error)
+        }),
+      )
     signal.removeEventListener('abort', cancel)
     cancel()
   }
 }
 
+function ignoreTemporary(error: unknown): void {
+  if (!isTemporary(error)) throw error
+}
+
 /**
- * Once the clocks are correct again, the job must neither wait for a wrong date nor repeat the slots since one. It is rarely
- * far ahead during the faults, so all clocks are then set a month ahead and a month back, and corrected each time.
+ * Once the clocks are correct again, the job must continue at the true time. The faults rarely produce a long sequence of wrong
+ * clocks, so a new job then sees all clocks go ahead and behind, and be corrected.
  */
 export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { attached, machines } = machine as unknown as SimulatedMachines
   if (attached === null) throw new Error('Cannot check the job on a node that has not started')
   const { world, cluster, fireTimers } = attached
   const { time, clocks } = world
-  if (world.config.faults.clockJump === 0 || world.config.faults.skew > 0) return
+  if (world.config.faults.skew > 0) return
   const { jobs, slots } = machines as Member['machines']
+  const schedule = { everyMs: slotMs, ...limits }
   const now = (): number => wallEpoch + time.now
-  const isCurrent = (slot: number): boolean => Math.abs(slot - now()) < 2 * slotMs
+  const isCurrent = (slot: number): boolean =>
+    clocks.isCorrectAt(time.now) && Math.abs(slot - now()) < 2 * slotMs
   let onSlot: ((slot: number) => void) | undefined
-  const cancel = jobs.schedule('job', schedule, async ({ slot }) => {
-    checkOrder(attached, slot)
-    onSlot?.(slot)
-    await slots.record(slot)
-  })
-  const expectSlot = async (matches: (slot: number) => boolean, problem: string): Promise<void> => {
+  const expectSlot = async (
+    matches: (slot: number) => boolean,
+    problem: string,
+    prepare?: () => Promise<boolean>,
+  ) => {
     let hasRun = false
     onSlot = (slot) => (hasRun ||= matches(slot))
     const poll = async (): Promise<boolean> => {
-      // The lease of a holder that has crashed must expire.
-      await fireTimers().catch((error: unknown) => {
-        if (!isTemporary(error)) throw error
-      })
-      return world.waitFor(() => hasRun, schedule.ttlMs)
+      // The lease of a member that has crashed must expire.
+      await fireTimers().catch(ignoreTemporary)
+      return (await prepare?.().catch(ignoreTemporary)) === true || world.waitFor(() => hasRun, limits.ttlMs)
     }
     if (!(await world.retry(poll))) world.violated('Liveness', `the job ${problem}`)
   }
 
-  let isCatchingUp = false as boolean
-  await expectSlot((slot) => {
-    // A job that was first scheduled at a wrong time cannot tell the slots since a wrong date from those of an outage.
-    const [first = wallEpoch] = progressIn(cluster()).starts
-    isCatchingUp = slot < wallEpoch && (first < wallEpoch || first > now())
-    return clocks.isCorrectAt(time.now) && (isCatchingUp || isCurrent(slot))
-  }, 'does not resume at the true time after the faults')
+  let cancel = jobs.schedule('job', schedule, async (run) => {
+    checkAttempt(attached, run)
+    onSlot?.(run.slot)
+    await slots.record(run.slot)
+  })
+  await expectSlot(isCurrent, 'does not resume at the true time after the faults', async () => {
+    const [job] = await jobs.list()
+    if (job?.isPaused === true) await jobs.resume('job')
+    // As documented, a slot that ran early is not repeated if the jump may have been an outage.
+    const next = job?.nextSlot ?? 0
+    const isPassed = ({ slot, isDue }: Attempt): boolean => !isDue && Math.abs(slot - now()) < 2 * otherSlotMs
+    return next > now() + maxSkewMs && attemptsOf.get(cluster())?.some(isPassed) === true
+  })
+  cancel()
 
   const point = 'job followed wrong clocks and their correction'
   // One group of a run is enough.
-  if (isCatchingUp || world.coverage.has(point)) return cancel()
-  clocks.setAll(monthMs)
-  await expectSlot((slot) => slot > now() + 3 * maxSkewMs, 'does not follow clocks that are ahead')
-  const earlyUntil = now() + 3 * maxSkewMs
-  clocks.setAll(0)
-  let previous = NaN
-  await expectSlot((slot) => {
-    const isInOrder = slot === previous + slotMs
-    if (isCurrent(slot)) previous = slot
-    return isInOrder && isCurrent(slot) && slot < earlyUntil
-  }, 'does not repeat the slots that ran early when they are due')
-  clocks.setAll(-monthMs)
-  await expectSlot((slot) => slot < wallEpoch, 'does not follow clocks that are behind')
-  clocks.setAll(0)
-  await expectSlot(isCurrent, 'does not return to the true time after the clocks were behind')
+  if (world.config.faults.clockJump === 0 || world.coverage.has(point)) return
+  const onTime = new Set<number>()
+  cancel = jobs.schedule('new job', schedule, ({ slot, attempt }) => {
+    if (onTime.has(slot) && attempt === 1)
+      world.violated('JobAttempts', `the slot ${slot} ran on time, and again`)
+    if (slot <= now()) onTime.add(slot)
+    onSlot?.(slot)
+  })
+  const step = (offsetMs: number, matches: (slot: number) => boolean, problem: string): Promise<void> => {
+    clocks.setAll(offsetMs)
+    return expectSlot(matches, problem)
+  }
+  await expectSlot(isCurrent, 'does not start')
+  await step(monthMs, (slot) => slot > now() + monthMs / 2, 'does not follow clocks that are ahead')
+  await step(0, isCurrent, 'does not return to the true time after the clocks were ahead')
+  await step(8 * maxSkewMs, (slot) => slot > now() + 7 * maxSkewMs, 'does not run the slots that seem due')
+  const earlyUntil = now() + 7 * maxSkewMs
+  await step(-monthMs, (slot) => slot < wallEpoch, 'does not follow clocks that are behind')
+  const isRepeated = (slot: number): boolean => isCurrent(slot) && slot < earlyUntil
+  await step(0, isRepeated, 'does not repeat the slots that ran early when they are due')
   cancel()
   world.cover(point)
 }

@@ -1,0 +1,120 @@
+/** The commands for the jobs of a `scheduler`. */
+
+import { type JobInfo, listAllJobs } from '../machines/built-in/job-info.ts'
+import type { Command, Commands, Invocation } from './command.ts'
+import { CommandError } from './errors.ts'
+import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
+import { formatTime, style, table, wrap } from './terminal.ts'
+
+export const jobCommands: Commands = {
+  'job list': {
+    args: [],
+    options: machineOptions,
+    summary: 'List the jobs with their schedules and states',
+    details: 'NEXT is the next slot, in UTC. DONE and FAILED count slots. Whether a job is overdue is judged by the clock of this computer.',
+    example: 'job list',
+    async run(invocation) {
+      const machines = await findMachines(invocation, 'scheduler')
+      const jobs = (await Promise.all(machines.map(jobsOf))).flat()
+      const rows = jobs.map((job) => [
+        machines.length > 1 ? `${job.machine}/${job.name}` : job.name,
+        job.schedule,
+        stateOf(job),
+        formatSlot(job.nextSlot),
+        String(job.completed),
+        String(job.failed),
+      ])
+      const header = ['NAME', 'SCHEDULE', 'STATE', 'NEXT', 'DONE', 'FAILED']
+      return { json: jobs, lines: jobs.length === 0 ? ['There are no jobs.'] : table([header, ...rows]) }
+    },
+  },
+
+  'job show': {
+    args: ['NAME'],
+    options: machineOptions,
+    summary: 'Show the current run of a job, and its history',
+    details: 'Each line of the history stands for the slots from FROM to TO, in UTC.',
+    example: 'job show report',
+    async run(invocation) {
+      const [name] = invocation.args
+      const job = (await jobsOf(await findMachine(invocation, 'scheduler'))).find((one) => one.name === name)
+      if (job === undefined) throw new CommandError('ERR_REFUSED', `No job is named ${JSON.stringify(name)}`)
+      const { current, history } = job
+      const lines = [
+        `${name}: ${stateOf(job)}`,
+        `Schedule: ${job.schedule}`,
+        `Next slot: ${formatSlot(job.nextSlot)}`,
+      ]
+      if (current !== null) {
+        const attempt = `attempt ${current.attempts} ${current.member === null ? 'has ended' : `is running on ${current.member}`}`
+        lines.push(`Current slot: ${formatTime(current.slot)}, ${attempt}`)
+        if (current.error !== null) lines.push(...wrap(current.error, 'Last error: '))
+      }
+      const rows = history.map(({ from, to, outcome, reason }) => [
+        formatTime(from),
+        formatTime(to),
+        reason === null ? outcome : `${outcome}: ${reason.replaceAll(/\s+/g, ' ')}`,
+      ])
+      if (rows.length > 0) lines.push('', ...table([['FROM', 'TO', 'OUTCOME'], ...rows]))
+      return { json: job, lines }
+    },
+  },
+
+  'job pause': change('pause', 'paused', {
+    summary: 'Stop starting runs of a job',
+    details: 'A running attempt continues. The job stays paused across restarts.',
+  }),
+
+  'job resume': change('resume', 'resumed', {
+    summary: 'Continue a paused job from the present',
+    details: 'The slots that were due during the pause are recorded as skipped.',
+  }),
+
+  'job trigger': change('trigger', 'triggered', {
+    summary: 'Request an extra run of a job',
+    details: 'It starts after the current slot, also if the job is paused. `job show` reports its outcome.',
+  }),
+
+  'job remove': change('remove', 'removed', {
+    summary: 'Delete a job and its history',
+    details: 'A member that still has the job in its code creates it anew at its next start.',
+    warning: 'will be deleted with its history, and a running attempt will be aborted',
+  }),
+}
+
+function change(
+  method: string,
+  participle: string,
+  { warning, ...help }: Pick<Command, 'summary' | 'details'> & { readonly warning?: string },
+): Command {
+  return {
+    ...help,
+    args: ['NAME'],
+    options: warning === undefined ? machineOptions : ['yes', ...machineOptions],
+    example: `job ${method} report`,
+    async run(invocation: Invocation) {
+      const [name] = invocation.args
+      const machine = await findMachine(invocation, 'scheduler')
+      if (warning !== undefined)
+        await invocation.terminal.confirm(`The job ${name} ${warning}.`, invocation.values.yes === true)
+      await machine.command(method, name)
+      return { json: { [participle]: name }, lines: [`The job ${name} has been ${participle}.`] }
+    },
+  }
+}
+
+async function jobsOf(machine: RemoteMachine): Promise<(JobInfo & { machine: string })[]> {
+  const jobs = await listAllJobs((after) => machine.query('list', Date.now(), after))
+  return jobs.map((job) => ({ machine: machine.name, ...job }))
+}
+
+function stateOf({ isPaused, problem, current }: JobInfo): string {
+  if (isPaused) return style('yellow', 'paused')
+  if (problem !== null) return style('red', problem)
+  if (current === null) return 'idle'
+  return current.member === null ? style('yellow', 'retrying') : 'running'
+}
+
+function formatSlot(slot: number | null): string {
+  return slot === null ? '-' : formatTime(slot)
+}

@@ -1,0 +1,91 @@
+/** Runs the application's function for one attempt, within its time limit and under a lease. */
+
+import { describeCause } from '../../core/errors.ts'
+import { RefusedError } from '../../node/api/errors.ts'
+import { promiseTry } from '../../node/util/async.ts'
+import type { ClientContext } from '../client.ts'
+import type { Grant, Outcome } from './job-table.ts'
+import { checkOnRead, sleep } from './waiting.ts'
+
+/** The argument of a job. */
+export interface JobRun {
+  /**
+   * The scheduled time, or the time of `trigger`, in milliseconds since the epoch. All attempts have the same one, so use
+   * it as an idempotency key.
+   */
+  readonly slot: number
+  /** 1 for the first attempt at this slot, on any member. */
+  readonly attempt: number
+  /** A fencing token, which is higher for each later attempt and slot. */
+  readonly token: number
+  /**
+   * Aborted after `timeoutMs`, when a stop can wait no longer, when the job is removed, and before another member can take
+   * over. A job that then gives up must throw, as `signal.throwIfAborted()` does, because returning reports a success.
+   */
+  readonly signal: AbortSignal
+}
+
+export interface Attempt {
+  readonly name: string
+  readonly grant: Grant
+  readonly run: (run: JobRun) => unknown
+  readonly timeoutMs: number
+  /** The time for which a run that has timed out keeps its lease, so that the next one does not overlap with it. */
+  readonly graceMs: number
+  readonly lease: AbortSignal
+  /** Aborted when a stop can wait no longer. */
+  readonly deadline: AbortSignal
+}
+
+type Result = readonly [outcome: Outcome, error: string]
+
+/** Resolves once the run has settled, its time is over, or the node has stopped. */
+export async function runAttempt(context: ClientContext, attempt: Attempt): Promise<Result> {
+  const { name, grant, timeoutMs, lease, deadline } = attempt
+  const fields = { job: name, slot: grant.slot, attempt: grant.attempt }
+  const controller = new AbortController()
+  const { signal } = controller
+  const ended = new AbortController()
+  let result: Result | undefined
+  const fail = (outcome: Outcome, err: unknown): void => {
+    if (result !== undefined) return
+    result = [outcome, describeCause(err)]
+    context.log('warn', `an attempt of the job ${name} has failed: ${result[1]}`, { ...fields, err })
+    controller.abort(err)
+  }
+  const loseLease = (): void => {
+    if (result === undefined)
+      context.log('warn', `the job ${name} has lost its lease, so another attempt may start`, fields)
+    controller.abort(lease.reason)
+  }
+  const interrupt = (): void =>
+    fail('interrupted', new RefusedError('stopped', 'The node stopped before the run had finished'))
+  lease.addEventListener('abort', loseLease)
+  deadline.addEventListener('abort', interrupt)
+  checkOnRead(signal, () => lease.aborted)
+  const unsubscribe = context.onStop(() => {
+    interrupt()
+    ended.abort()
+  })
+
+  const timeout = sleep(context, timeoutMs, ended.signal)
+  void promiseTry(() => attempt.run({ ...grant, signal }))
+    .then(
+      () => {
+        // If the run has blocked the process, nothing else has noticed the end of the lease yet.
+        void lease.aborted
+        result ??= ['completed', '']
+      },
+      (error: unknown) => fail(lease.aborted ? 'interrupted' : 'failed', error),
+    )
+    .finally(() => ended.abort())
+  await timeout
+  if (result === undefined) {
+    fail('failed', new DOMException(`The run has exceeded its \`timeoutMs\` of ${timeoutMs}`, 'TimeoutError'))
+    await sleep(context, attempt.graceMs, ended.signal)
+  }
+  unsubscribe()
+  lease.removeEventListener('abort', loseLease)
+  controller.abort()
+  return result as Result
+}

@@ -1,0 +1,66 @@
+/** What the application and its operators see of a job. */
+
+import type { JobMetrics } from '../../node/api/metrics.ts'
+import type { Job, SlotRecord } from './job-table.ts'
+
+/** A job, as {@link SchedulerClient.list} returns it. Times are in milliseconds since the epoch. */
+export interface JobInfo extends Omit<JobMetrics, 'machine'> {
+  /** Describes the schedule in effect, such as `every 60000 ms` or `0 9 * * MON (Europe/Paris)`. */
+  readonly schedule: string
+  readonly isPaused: boolean
+  /** The next slot to start, or `null` if the calendar has no more. */
+  readonly nextSlot: number | null
+  /** The slot that is running or waits for another attempt, with the attempts so far and the error of the last one that ended. */
+  readonly current: {
+    readonly slot: number
+    readonly attempts: number
+    /** The name of the member or client that is running an attempt, or `null` between attempts. */
+    readonly member: string | null
+    readonly error: string | null
+  } | null
+  /** The latest 20 records, oldest first. Consecutive slots that have completed share one. */
+  readonly history: readonly SlotRecord[]
+}
+
+/** A takeover with the default lease is over well within this time. */
+export const overdueMs = 30_000
+
+export function jobMetrics(name: string, job: Job, now: number): Omit<JobMetrics, 'machine'> {
+  const { schedule, triggeredAt, pending, lease, completed, failed } = job
+  const last = job.history.findLast(({ outcome }) => outcome !== 'skipped')
+  const error = last?.reason ?? null
+  const retryAt = lease === null ? pending?.retryAt.timestamp : null
+  const dueAt = Math.min(schedule.next ?? Infinity, triggeredAt ?? Infinity, retryAt ?? Infinity)
+  const isOverdue = now - Math.max(dueAt, job.resumedAt ?? -Infinity) > overdueMs
+  const problem = error === null ? (isOverdue ? 'overdue' : null) : 'failed'
+  return { name, completed, failed, problem: job.isPaused ? null : problem, error }
+}
+
+export function jobInfo(name: string, job: Job, now: number): JobInfo {
+  const { schedule, isPaused, pending, lease, history } = job
+  return {
+    ...jobMetrics(name, job, now),
+    schedule: schedule.description,
+    isPaused,
+    nextSlot: schedule.next,
+    current: pending && {
+      slot: pending.slot,
+      attempts: pending.attempts,
+      member: lease?.member ?? null,
+      error: pending.error,
+    },
+    history,
+  }
+}
+
+export const jobsPerPage = 100
+
+/** @param readPage - runs the query `list` */
+export async function listAllJobs(readPage: (after?: string) => Promise<JobInfo[]>): Promise<JobInfo[]> {
+  const all: JobInfo[] = []
+  for (;;) {
+    const page = await readPage(all.at(-1)?.name)
+    all.push(...page)
+    if (page.length < jobsPerPage) return all
+  }
+}

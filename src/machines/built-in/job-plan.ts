@@ -1,0 +1,118 @@
+/** Computes the slots of a schedule, and the next step of a job. */
+
+import { OptionsError } from '../../core/errors.ts'
+import type { ClusterTime } from '../../node/api/state-machine.ts'
+import type { Job, Schedule, SlotRecord, Step } from './job-table.ts'
+import { coveredUntil } from './job-timeline.ts'
+
+/** A source of slots. A `Cron` of the croner package is one. */
+export interface Calendar {
+  /** Returns the first slot that is later than `after`, or `null` if there is none. It must depend only on `after`. */
+  nextRun(after: Date): Date | null
+  /** Names the calendar in listings. A change of the name counts as a change of the schedule. */
+  getPattern?(): string | undefined
+}
+
+/** When a job runs. Pass either `everyMs` or `cron`. */
+export interface SlotOptions {
+  /** The slots are the multiples of this many milliseconds since the epoch, so 3,600,000 is each full hour in UTC. */
+  readonly everyMs?: number | undefined
+  /** For example, `new Cron('0 9 * * MON', { timezone: 'Europe/Paris' })`. */
+  readonly cron?: Calendar | undefined
+  /**
+   * Which slots to run when several are due, after an outage or a slow run. The others are recorded as skipped.
+   * - `recent`: all of them if the oldest is at most a minute late, as after a failover, and otherwise only the latest.
+   * - `latest`: only the latest.
+   * - `all`: all of them, however many there are.
+   * @defaultValue 'recent'
+   */
+  readonly missed?: 'recent' | 'latest' | 'all' | undefined
+}
+
+const maxLatenessMs = { recent: 60_000, latest: 0, all: Infinity }
+
+export interface Plan {
+  readonly step: Step
+  /** Whether the step starts an attempt. */
+  readonly hasRun: boolean
+}
+
+export class Planner {
+  readonly #options: SlotOptions
+  readonly #description: string
+
+  constructor(options: SlotOptions) {
+    const { everyMs, cron } = options
+    if ((everyMs === undefined) === (cron === undefined))
+      throw new OptionsError('everyMs', 'set if and only if `cron` is omitted', everyMs)
+    const zone = (cron as { options?: { timezone?: string } } | undefined)?.options?.timezone
+    const pattern = `${cron?.getPattern?.() ?? 'calendar'}${zone === undefined ? '' : ` (${zone})`}`
+    this.#options = options
+    this.#description = everyMs === undefined ? pattern : `every ${everyMs} ms`
+  }
+
+  /** @throws OptionsError if the calendar returns something other than a later date */
+  scheduleAfter(after: number): Schedule {
+    const { everyMs, cron } = this.#options
+    const description = this.#description
+    if (everyMs !== undefined)
+      return { description, after, next: (Math.floor(after / everyMs) + 1) * everyMs }
+    const date = cron?.nextRun(new Date(after)) ?? null
+    if (date === null) return { description, after, next: null }
+    if (date instanceof Date && date.getTime() > after) return { description, after, next: date.getTime() }
+    throw new OptionsError('cron.nextRun()', `null or a Date after ${new Date(after).toJSON()}`, date)
+  }
+
+  /** Returns whether this member's schedule is the one in effect. */
+  matches({ schedule }: Job): boolean {
+    return (
+      schedule.description === this.#description && this.scheduleAfter(schedule.after).next === schedule.next
+    )
+  }
+
+  /** @param canRun - whether this member may start an attempt now */
+  plan(job: Job, { timestamp, elapsed }: ClusterTime, canRun: boolean): Plan {
+    const { pending, resumedAt } = job
+    const isTriggered = job.triggeredAt !== null
+    const schedule = this.#uncoveredAfter(job, job.timeline.current.until)
+    const due = schedule.next ?? Infinity
+    const unchanged = { skipped: null, slot: null, schedule }
+    const skip = (to: number, reason: string): SlotRecord => ({ outcome: 'skipped', from: due, to, reason })
+
+    if (resumedAt !== null) {
+      const to = Math.min(resumedAt, timestamp)
+      const skipping = { skipped: skip(to, 'paused'), slot: null, schedule: this.#uncoveredAfter(job, to) }
+      return { step: due <= to ? skipping : unchanged, hasRun: false }
+    }
+    if (!canRun || job.lease !== null) return { step: unchanged, hasRun: false }
+    if (pending !== null) {
+      const isWanted = !job.isPaused || pending.isTriggered || isTriggered
+      return { step: unchanged, hasRun: isWanted && pending.retryAt.elapsed <= elapsed }
+    }
+    if (isTriggered || job.isPaused || due > timestamp) return { step: unchanged, hasRun: isTriggered }
+
+    const isTooLate = timestamp - due > maxLatenessMs[this.#options.missed ?? 'recent']
+    const slot = isTooLate ? this.#latest(job, due, timestamp) : due
+    const skipped = slot > due ? skip(slot - 1, 'missed') : null
+    return { step: { skipped, slot, schedule: this.#uncoveredAfter(job, slot) }, hasRun: true }
+  }
+
+  /** Like `scheduleAfter`, but omits the slots that the job has passed before a jump of the clocks. */
+  #uncoveredAfter(job: Job, after: number): Schedule {
+    const schedule = this.scheduleAfter(after)
+    const until = coveredUntil(job.timeline, schedule.next ?? Infinity)
+    return until === undefined ? schedule : this.#uncoveredAfter(job, until)
+  }
+
+  /** Returns the last slot up to `now`, by a binary search, because a long outage may have left millions of slots. */
+  #latest(job: Job, first: number, now: number): number {
+    let slot = first
+    for (let end = now; slot < end;) {
+      const middle = Math.floor((slot + end) / 2)
+      const next = this.#uncoveredAfter(job, middle).next ?? Infinity
+      if (next <= now) slot = next
+      else end = middle
+    }
+    return slot
+  }
+}

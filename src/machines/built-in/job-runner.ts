@@ -1,0 +1,255 @@
+/** One job on one member. It follows the job's row, and competes with the other members for each attempt. */
+
+import { describeCause } from '../../core/errors.ts'
+import type { ClientContext, MachineClient } from '../client.ts'
+import type { QueryContext } from '../definition.ts'
+import { type JobRun, runAttempt } from './job-attempt.ts'
+import { jobMetrics, overdueMs } from './job-info.ts'
+import { Planner, type SlotOptions } from './job-plan.ts'
+import {
+  contestMs,
+  type Grant,
+  type Job,
+  type JobCommands,
+  type JobTable,
+  maxErrorLength,
+  type Observation,
+  type Outcome,
+  type Step,
+} from './job-table.ts'
+import { hasJumped, maxSkewMs } from './job-timeline.ts'
+import { Renewal } from './renewal.ts'
+import { retry, retryMs, sleep } from './waiting.ts'
+
+/** When and how a job runs. Pass either `everyMs` or `cron`. */
+export interface ScheduleOptions extends SlotOptions {
+  /**
+   * The time in milliseconds after which an attempt is aborted and has failed, at most 24 days.
+   * @defaultValue 600,000
+   */
+  readonly timeoutMs?: number | undefined
+  /**
+   * The number of attempts after which a slot is recorded as failed. An attempt counts however it ends. After an error or
+   * a timeout, the next one waits for a delay that doubles from one second up to one minute.
+   * @defaultValue 5
+   */
+  readonly maxAttempts?: number | undefined
+  /**
+   * The time after which another member takes over a run whose member has died. See {@link LockOptions.ttlMs}.
+   * @defaultValue 10,000
+   */
+  readonly ttlMs?: number | undefined
+}
+
+export interface RunnerHandlers extends JobCommands {
+  readonly get: (context: QueryContext<JobTable>, name: string) => Job | undefined
+}
+
+type Machine = MachineClient<RunnerHandlers>
+
+/** The longest sleep. The cluster's timestamp jumps with the wall clocks, and other members change the row. */
+const pollMs = 1000
+
+export class JobRunner {
+  readonly #machine: Machine
+  readonly #context: ClientContext
+  readonly #name: string
+  readonly #options: ScheduleOptions
+  readonly #planner: Planner
+  readonly #run: (run: JobRun) => unknown
+  readonly #cancelled = new AbortController()
+  #wake = new AbortController()
+  #isBusy = false
+  /** The timestamp minus the monotonic time, when the row last agreed with it. It is `null` before the registration. */
+  #offsetMs: number | null = null
+  #contestAt = -Infinity
+  /** The row as it was last read, so that only news is logged. */
+  #known: Job | undefined
+
+  constructor(
+    machine: Machine,
+    context: ClientContext,
+    name: string,
+    options: ScheduleOptions,
+    run: (run: JobRun) => unknown,
+  ) {
+    this.#machine = machine
+    this.#context = context
+    this.#name = name
+    this.#options = options
+    this.#planner = new Planner(options)
+    this.#run = run
+    // An invalid calendar throws here, where the application sees it.
+    this.#planner.scheduleAfter(context.clock.wallTime())
+    void this.#loop().finally(context.onStop(() => this.cancel()))
+  }
+
+  get isCancelled(): boolean {
+    return this.#cancelled.signal.aborted
+  }
+
+  /** Starts no further attempt. One that is running continues. */
+  cancel(): void {
+    this.#cancelled.abort()
+    this.wake()
+  }
+
+  wake(): void {
+    this.#wake.abort()
+  }
+
+  async #loop(): Promise<void> {
+    const context = this.#context
+    const calledAt = context.clock.now()
+    for (let isRegistered = false; !this.isCancelled;) {
+      if (this.#wake.signal.aborted) this.#wake = new AbortController()
+      let sleepMs = pollMs
+      try {
+        isRegistered ||= await this.#register(calledAt)
+        if (isRegistered) sleepMs = Math.min(pollMs, await this.#poll())
+      } catch (err) {
+        if (this.#cancelled.signal.aborted) return
+        this.#logError(err)
+      }
+      await sleep(context, sleepMs, this.#wake.signal)
+    }
+  }
+
+  /** The schedule applies from the call, and not from its registration, which may have to wait for a quorum. */
+  #register(calledAt: number): Promise<boolean> {
+    const context = this.#context
+    const { signal } = this.#cancelled
+    const machine = this.#machine.with({ signal, priority: 'high' })
+    return retry(context, signal, async () => {
+      const job = (this.#known = await machine.get(this.#name))
+      const observation = this.#observe()
+      const schedule = this.#planner.scheduleAfter(
+        observation.now - Math.floor(context.clock.now() - calledAt),
+      )
+      const isDifferent = job !== undefined && !this.#planner.matches(job)
+      return machine.register(this.#name, schedule, observation, isDifferent)
+    })
+  }
+
+  /** Takes the next step, if there is one, and returns the time until another may be due. Waiting writes nothing to the log. */
+  async #poll(): Promise<number> {
+    const context = this.#context
+    const name = this.#name
+    const { signal } = this.#cancelled
+    const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
+    const job = await retry(context, signal, () => machine.get(name))
+    const time = context.time()
+    this.#logNews(job, time.timestamp)
+    if (job === undefined) return pollMs
+    const isBehindClocks = hasJumped(job.timeline, time)
+    if (!isBehindClocks) this.#offsetMs = time.timestamp - context.clock.now()
+    const observation = this.#observe()
+
+    if (!this.#planner.matches(job)) {
+      // The members that have the schedule in effect may all be gone, as after a rollback. The job would then never run again.
+      if (context.clock.now() < this.#contestAt || context.isStopping()) return pollMs
+      const schedule = this.#planner.scheduleAfter(time.timestamp)
+      await retry(context, signal, () => machine.contest(name, schedule, observation))
+      this.#contestAt = context.clock.now() + contestMs
+      return retryMs
+    }
+
+    const { step, hasRun } = this.#planner.plan(job, time, !this.#isBusy && !context.isStopping())
+    const { next } = step.schedule
+    if (hasRun) this.#startAttempt(job.revision, step, observation)
+    else if (isBehindClocks || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
+      await retry(context, signal, () => machine.advance(name, job.revision, step, observation, null))
+    const waits = [(next ?? Infinity) - time.timestamp, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
+    return Math.min(...waits.filter((ms) => ms > 0))
+  }
+
+  #observe(): Observation {
+    const now = this.#context.time().timestamp
+    const offsetMs = now - this.#context.clock.now()
+    return { now, hasSeenJump: Math.abs(offsetMs - (this.#offsetMs ?? offsetMs)) > maxSkewMs }
+  }
+
+  /** The loop continues meanwhile, because it must notice a jump of the clocks, a contest or an overdue slot also during a long run. */
+  #startAttempt(revision: number, step: Step, observation: Observation): void {
+    const context = this.#context
+    const stopped = new AbortController()
+    const attempt = this.#attempt(revision, step, observation, stopped.signal).catch((error: unknown) => {
+      if (stopped.signal.aborted) return undefined
+      this.#logError(error)
+      return sleep(context, pollMs, stopped.signal)
+    })
+    // A stop also waits for a claim that is in flight, so that the attempt is returned instead of expiring.
+    const subscriptions = [context.onStop((error) => stopped.abort(error)), context.beforeStop(() => attempt)]
+    this.#isBusy = true
+    void attempt.finally(() => {
+      for (const unsubscribe of subscriptions) unsubscribe()
+      this.#isBusy = false
+      this.wake()
+    })
+  }
+
+  async #attempt(revision: number, step: Step, observation: Observation, signal: AbortSignal): Promise<void> {
+    const context = this.#context
+    const { clock, random } = context
+    const name = this.#name
+    const { ttlMs = 10_000, timeoutMs = 600_000, maxAttempts = 5 } = this.#options
+    const machine = this.#machine.with({ signal, priority: 'high' })
+    const claim = { id: `${random()} ${random()}`, member: context.name, ttlMs, maxAttempts }
+    let sentAt = 0
+    const grant = await retry(context, signal, () => {
+      sentAt = clock.now()
+      return machine.advance(name, revision, step, observation, claim)
+    })
+    if (grant === null) return sleep(context, retryMs, signal)
+    const finish = (outcome: Outcome, error: string): Promise<void> =>
+      retry(context, signal, () => machine.finish(name, grant, outcome, error.slice(0, maxErrorLength)))
+    // A grant that took long to arrive leaves too little time for the first renewal.
+    const isLate = clock.now() >= sentAt + ttlMs / 2
+    if (isLate)
+      context.log('warn', `the job ${name} did not start, because that took over half of its \`ttlMs\``)
+    if (isLate || this.isCancelled || context.isStopping()) return finish('not-started', '')
+
+    const renewal = this.#renew(grant, ttlMs, sentAt)
+    const attempt = { name, grant, run: this.#run, timeoutMs, graceMs: ttlMs, lease: renewal.signal }
+    await context
+      .runTask(async (deadline) => finish(...(await runAttempt(context, { ...attempt, deadline }))))
+      .finally(() => renewal.end())
+  }
+
+  #renew({ token }: Grant, ttlMs: number, sentAt: number): Renewal {
+    const name = this.#name
+    return new Renewal(this.#context, { name, ttlMs, sentAt }, (signal) =>
+      this.#machine.with({ signal, priority: 'high' }).renew(name, token),
+    )
+  }
+
+  /** Every member that has the job logs these, because the member that caused them may have died. */
+  #logNews(job: Job | undefined, now: number): void {
+    const known = this.#known
+    const name = this.#name
+    const log = (level: 'warn' | 'error', news: string, fields?: object): void =>
+      this.#context.log(level, `the job ${name} ${news}`, { job: name, ...fields })
+    this.#known = job
+    if (job === undefined) {
+      if (known !== undefined) log('warn', 'has been removed, and runs again only after a call to `schedule`')
+      return
+    }
+    const { description } = job.schedule
+    if (known !== undefined && known.schedule.description !== description)
+      log('warn', `has a new schedule: ${description}`)
+    for (const { outcome, from, to, reason } of job.history) {
+      if (known?.history.some((old) => old.outcome === outcome && old.to === to) === true) continue
+      if (outcome === 'failed')
+        log('error', `has given up a slot after its last attempt: ${reason}`, { slot: to })
+      if (outcome === 'skipped') log('warn', `has skipped slots (${reason})`, { from, to })
+    }
+    if (jobMetrics(name, job, now).problem !== 'overdue') return
+    const cause = job.lease === null ? 'no member has started it' : 'an earlier slot is still running'
+    log('warn', `is overdue by more than ${overdueMs / 1000} s, because ${cause}`)
+  }
+
+  #logError(err: unknown): void {
+    const job = this.#name
+    this.#context.log('error', `cannot schedule the job ${job}: ${describeCause(err)}`, { job, err })
+  }
+}

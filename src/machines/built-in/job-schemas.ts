@@ -1,0 +1,61 @@
+/** Validates the arguments of the scheduler's commands, so that no caller can store a row that the members cannot read. */
+
+import { isObject } from '../../core/validate.ts'
+import type { StandardSchema } from '../schema.ts'
+import { type JobCommands, maxErrorLength } from './job-table.ts'
+import { leaseTime, positiveInteger, schema } from './schemas.ts'
+
+type Check = (value: unknown) => boolean
+
+export function isJobName(value: unknown): boolean {
+  return typeof value === 'string' && value.length > 0 && value.length <= 256
+}
+
+export function jobSchemas(): Record<keyof JobCommands, never> {
+  const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
+  const isText: Check = (value) => typeof value === 'string' && value.length <= maxErrorLength
+  const isBoolean: Check = (value) => typeof value === 'boolean'
+  const isCount = positiveInteger[1]
+  const schedule = shape({ description: isText, after: isTime, next: orNull(isTime) })
+  const observation = shape({ now: isTime, hasSeenJump: isBoolean })
+  const skipped = shape({ outcome: oneOf('skipped'), from: isTime, to: isTime, reason: isText })
+  const step = shape({ skipped: orNull(skipped), slot: orNull(isTime), schedule })
+  const claim = shape({ id: isText, member: isText, ttlMs: leaseTime[1], maxAttempts: isCount })
+  const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
+  const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
+  return {
+    register: afterName(schedule, observation, isBoolean),
+    contest: afterName(schedule, observation),
+    advance: afterName(isCount, step, observation, orNull(claim)),
+    renew: afterName(isCount),
+    finish: afterName(grant, outcome, isText),
+    pause: afterName(),
+    resume: afterName(),
+    trigger: afterName(),
+    remove: afterName(),
+  }
+}
+
+function afterName(...checks: Check[]): never {
+  const schemas: StandardSchema[] = [
+    schema('the name of a job', isJobName),
+    ...checks.map((check) => schema("a value from the scheduler's client", check)),
+  ]
+  return schemas as never
+}
+
+function shape(fields: Readonly<Record<string, Check>>): Check {
+  const entries = Object.entries(fields)
+  return (value) =>
+    isObject(value) &&
+    Object.keys(value).length === entries.length &&
+    entries.every(([name, check]) => check((value as Record<string, unknown>)[name]))
+}
+
+function orNull(check: Check): Check {
+  return (value) => value === null || check(value)
+}
+
+function oneOf(...values: unknown[]): Check {
+  return (value) => values.includes(value)
+}

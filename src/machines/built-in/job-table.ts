@@ -1,0 +1,355 @@
+/**
+ * The replicated part of the scheduler: a row for each job.
+ *
+ * Commands cannot compute slots, because a calendar is code of the application. A member computes the next step from the row,
+ * and `advance` carries it out if the row has not changed since.
+ */
+
+import { CommandRejectedError } from '../../node/api/errors.ts'
+import type { CommandContext } from '../definition.ts'
+import type { Table } from '../table.ts'
+import {
+  createTimeline,
+  followClocks,
+  markSkipped,
+  markStarted,
+  maxSkewMs,
+  type Timeline,
+} from './job-timeline.ts'
+
+/** The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch. */
+export interface SlotRecord {
+  readonly outcome: 'completed' | 'failed' | 'skipped'
+  readonly from: number
+  readonly to: number
+  /** For a failed slot, the error of its last attempt. For skipped ones, `missed`, `paused` or `schedule-changed`. */
+  readonly reason: string | null
+}
+
+/** Identifies a schedule. Two calendars with the same description differ if they disagree about the slot after `after`. */
+export interface Schedule {
+  readonly description: string
+  readonly after: number
+  /** The first slot that is later than `after`, if there is one. */
+  readonly next: number | null
+}
+
+/** A slot that has been started, and has neither completed nor failed. */
+interface PendingSlot {
+  readonly slot: number
+  /** The token of the first attempt. It tells this slot from an earlier run of the same one. */
+  readonly token: number
+  readonly isTriggered: boolean
+  attempts: number
+  error: string | null
+  /** The time of the next attempt, by both of the cluster's clocks. */
+  retryAt: { readonly elapsed: number; readonly timestamp: number }
+}
+
+/** An attempt that a member may run. */
+export interface Grant {
+  readonly slot: number
+  readonly attempt: number
+  readonly token: number
+}
+
+/** A member's request for the next attempt. `id` makes it safe to repeat. */
+export interface Claim {
+  readonly id: string
+  readonly member: string
+  readonly ttlMs: number
+  readonly maxAttempts: number
+}
+
+export interface Job {
+  /** The revision of the last command that may have changed the next step. */
+  revision: number
+  /** The schedule in effect. Its `next` is the next slot to start. */
+  schedule: Schedule
+  /** The time from which the schedule applies, or `null` once the timestamp has jumped. */
+  since: number | null
+  /** Set when a member with another schedule asks whether any member still has this one. */
+  contested: { readonly elapsed: number; readonly term: number } | null
+  readonly timeline: Timeline
+  isPaused: boolean
+  /** The time up to which the slots of a pause have yet to be recorded as skipped. */
+  resumedAt: number | null
+  triggeredAt: number | null
+  pending: PendingSlot | null
+  /** The attempt that is running. The timer with the name of the job ends it. */
+  lease: (Claim & Grant) | null
+  completed: number
+  failed: number
+  history: SlotRecord[]
+}
+
+export interface JobTable {
+  readonly jobs: Table<Job>
+}
+
+/** What a member knows about the time when it sends a command. */
+export interface Observation {
+  /** Its estimate of the timestamp. */
+  readonly now: number
+  /** Whether it has seen the timestamp jump against its monotonic clock. */
+  readonly hasSeenJump: boolean
+}
+
+export interface Step {
+  readonly skipped: SlotRecord | null
+  /** The slot to start, unless the step continues a pending slot or starts a triggered run. */
+  readonly slot: number | null
+  /** With the slot that follows the step. */
+  readonly schedule: Schedule
+}
+
+/** An attempt that was `interrupted` is repeated at once. One that was `not-started` does not count. */
+export type Outcome = 'completed' | 'failed' | 'interrupted' | 'not-started'
+
+type Context = CommandContext<JobTable>
+
+export interface JobCommands {
+  /**
+   * Puts a schedule into effect from its `after`, unless it already is. Returns false if the member's time is too far off.
+   * @param isDifferent - whether the member's calendar disagrees with the stored one
+   */
+  readonly register: (
+    context: Context,
+    name: string,
+    schedule: Schedule,
+    observation: Observation,
+    isDifferent: boolean,
+  ) => boolean
+  /** Puts a schedule into effect if no member has called `advance` since an earlier `contest`, at least `contestMs` ago. */
+  readonly contest: (context: Context, name: string, schedule: Schedule, observation: Observation) => void
+  /** Carries out a step. Returns the attempt that it has granted to `claim`, if any. */
+  readonly advance: (
+    context: Context,
+    name: string,
+    revision: number,
+    step: Step,
+    observation: Observation,
+    claim: Claim | null,
+  ) => Grant | null
+  /** Returns false if the attempt has lost its lease. */
+  readonly renew: (context: Context, name: string, token: number) => boolean
+  /** Records the end of an attempt. It is safe to repeat. */
+  readonly finish: (context: Context, name: string, grant: Grant, outcome: Outcome, error: string) => void
+  readonly pause: (context: Context, name: string) => void
+  readonly resume: (context: Context, name: string) => void
+  readonly trigger: (context: Context, name: string) => void
+  readonly remove: (context: Context, name: string) => void
+}
+
+export const contestMs = 5000
+export const maxErrorLength = 500
+const maxHistory = 20
+const maxRetryDelayMs = 60_000
+
+export const jobCommands: JobCommands = {
+  register(context, name, schedule, observation, isDifferent) {
+    if (!isCurrent(context, observation)) return false
+    const job = context.state.jobs.get(name)
+    if (job === undefined) context.state.jobs.set(name, createJob(context, schedule))
+    else {
+      observe(context, job, observation)
+      if (isDifferent || schedule.description !== job.schedule.description) replace(context, job, schedule)
+      else if (job.since !== null && schedule.after < job.since) startEarlier(context, job, schedule)
+      job.contested = null
+    }
+    return true
+  },
+
+  contest(context, name, schedule, observation) {
+    const { state, elapsed, term } = context
+    const job = state.jobs.get(name)
+    if (job === undefined || !isCurrent(context, observation)) return
+    observe(context, job, observation)
+    // Nobody could respond during an election.
+    if (job.contested?.term !== term) job.contested = { elapsed, term }
+    else if (elapsed - job.contested.elapsed >= contestMs) replace(context, job, schedule)
+  },
+
+  advance(context, name, revision, { skipped, slot, schedule }, observation, claim) {
+    const job = context.state.jobs.get(name)
+    if (job === undefined) return null
+    if (claim !== null && job.lease?.id === claim.id) return startLease(context, name, job.lease)
+    observe(context, job, observation)
+    if (job.revision !== revision || !isCurrent(context, observation, claim?.ttlMs)) return null
+    Object.assign(job, { revision: context.revision, schedule, contested: null, resumedAt: null })
+    if (skipped !== null) {
+      markSkipped(job.timeline, skipped.to)
+      record(job, skipped)
+    }
+    if (claim === null) return null
+    job.pending ??= startSlot(context, job, slot)
+    job.lease = { ...claim, slot: job.pending.slot, attempt: ++job.pending.attempts, token: context.revision }
+    return startLease(context, name, job.lease)
+  },
+
+  renew(context, name, token) {
+    const lease = context.state.jobs.get(name)?.lease
+    if (lease?.token !== token) return false
+    startLease(context, name, lease)
+    return true
+  },
+
+  finish(context, name, grant, outcome, error) {
+    const job = context.state.jobs.get(name)
+    if (job === undefined) return
+    if (outcome === 'completed') complete(context, job, grant)
+    if (job.lease?.token === grant.token) endAttempt(context, name, outcome, error)
+  },
+
+  pause(context, name) {
+    change(context, name).isPaused = true
+  },
+
+  resume(context, name) {
+    const job = change(context, name)
+    if (job.isPaused) job.resumedAt = context.timestamp
+    job.isPaused = false
+  },
+
+  trigger(context, name) {
+    change(context, name).triggeredAt ??= context.timestamp
+  },
+
+  remove(context, name) {
+    change(context, name)
+    context.state.jobs.delete(name)
+    context.clearTimer(name)
+  },
+}
+
+export function expireAttempt(context: Context, name: string): void {
+  const member = context.state.jobs.get(name)?.lease?.member
+  const error = `its lease expired, because ${member} died, was cut off or was blocked`
+  endAttempt(context, name, 'interrupted', error)
+}
+
+function createJob(context: Context, schedule: Schedule): Job {
+  return {
+    revision: context.revision,
+    schedule,
+    since: schedule.after,
+    contested: null,
+    timeline: createTimeline(schedule.after, context),
+    isPaused: false,
+    resumedAt: null,
+    triggeredAt: null,
+    pending: null,
+    lease: null,
+    completed: 0,
+    failed: 0,
+    history: [],
+  }
+}
+
+function change({ state, revision }: Context, name: string): Job {
+  const job = state.jobs.get(name)
+  if (job === undefined)
+    throw new CommandRejectedError('unknown-job', { message: `No job is named ${JSON.stringify(name)}` })
+  job.revision = revision
+  return job
+}
+
+/** A member's estimate is wrong while it replays its log, and a command may have waited through an outage. */
+function isCurrent({ timestamp }: Context, { now }: Observation, maxAgeMs = 0): boolean {
+  return now <= timestamp + maxSkewMs && now >= timestamp - Math.max(maxSkewMs, maxAgeMs)
+}
+
+function observe(context: Context, job: Job, { hasSeenJump }: Observation): void {
+  if (!followClocks(job.timeline, context, hasSeenJump)) return
+  job.revision = context.revision
+  job.since = null
+}
+
+/** The new schedule starts from the present. What was due by either schedule, and will not run, goes on record. */
+function replace(context: Context, job: Job, schedule: Schedule): void {
+  markSkipped(job.timeline, schedule.after)
+  const from = Math.min(job.schedule.next ?? Infinity, schedule.next ?? Infinity)
+  const to = Math.min(job.timeline.current.until, context.timestamp)
+  if (from <= to) record(job, { outcome: 'skipped', from, to, reason: 'schedule-changed' })
+  Object.assign(job, { revision: context.revision, schedule, since: schedule.after, contested: null })
+}
+
+/** Handles a member that called `schedule` earlier than the one whose registration was committed first. */
+function startEarlier(context: Context, job: Job, schedule: Schedule): void {
+  const { current } = job.timeline
+  const since = job.since as number
+  if (current.from === since && current.until === since) {
+    current.from = current.until = current.dueUntil = schedule.after
+    Object.assign(job, { revision: context.revision, schedule })
+  } else if (schedule.next !== null && schedule.next <= since)
+    record(job, { outcome: 'skipped', from: schedule.next, to: since, reason: 'missed' })
+  job.since = schedule.after
+}
+
+function startSlot({ revision, timestamp, elapsed }: Context, job: Job, slot: number | null): PendingSlot {
+  const pending = {
+    slot: slot ?? job.triggeredAt ?? timestamp,
+    token: revision,
+    isTriggered: slot === null,
+    attempts: 0,
+    error: null,
+    retryAt: { timestamp, elapsed },
+  }
+  if (slot === null) job.triggeredAt = null
+  else markStarted(job.timeline, slot, timestamp)
+  return pending
+}
+
+function startLease(
+  { setTimer }: Context,
+  name: string,
+  { slot, attempt, token, ttlMs }: Claim & Grant,
+): Grant {
+  setTimer(name, { afterMs: ttlMs })
+  return { slot, attempt, token }
+}
+
+/**
+ * A success counts even if the attempt has lost its lease. Otherwise a job that blocks its process for longer than the lease
+ * would never complete. If another attempt is running by now, it keeps its lease, so that the next slot waits for it.
+ */
+function complete(context: Context, job: Job, { slot, token }: Grant): void {
+  const completed = { outcome: 'completed', from: slot, to: slot, reason: null } as const
+  const failure = job.history.findLastIndex(({ outcome, to }) => outcome === 'failed' && to === slot)
+  if (job.pending?.slot === slot && job.pending.token <= token) {
+    job.pending = null
+    record(job, completed)
+  } else if (failure >= 0) {
+    job.history[failure] = completed
+    job.failed--
+  } else return
+  job.completed++
+  job.revision = context.revision
+}
+
+function endAttempt(context: Context, name: string, outcome: Outcome, error: string): void {
+  const job = change(context, name)
+  const { attempt, maxAttempts } = job.lease as Claim & Grant
+  const { pending } = job
+  job.lease = null
+  context.clearTimer(name)
+  if (pending === null) return
+  if (outcome === 'not-started') pending.attempts--
+  else if (attempt >= maxAttempts) {
+    job.pending = null
+    job.failed++
+    record(job, { outcome: 'failed', from: pending.slot, to: pending.slot, reason: error })
+  } else {
+    const delayMs = outcome === 'failed' ? Math.min(1000 * 2 ** (attempt - 1), maxRetryDelayMs) : 0
+    pending.error = error
+    pending.retryAt = { elapsed: context.elapsed + delayMs, timestamp: context.timestamp + delayMs }
+  }
+}
+
+/** Consecutive slots with the same outcome share a record, so that a frequent job does not push its failures out of the history. */
+function record({ history }: Job, next: SlotRecord): void {
+  const last = history.at(-1)
+  const isSame = last?.outcome === next.outcome && last.reason === next.reason && next.outcome !== 'failed'
+  if (isSame && last.to < next.from) history[history.length - 1] = { ...last, to: next.to }
+  else if (history.push(next) > maxHistory) history.shift()
+}

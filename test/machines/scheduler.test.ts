@@ -1,0 +1,547 @@
+import {
+  combineMachines,
+  type JobInfo,
+  type JobRun,
+  locks,
+  type MachineNode,
+  type ScheduleOptions,
+  scheduler,
+} from 'quorate/machines'
+import { describe, expect } from 'vitest'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
+import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
+import { range } from '../node/helpers.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { hostTest } from '../support/host-cluster.ts'
+import { aborted, start } from './cluster.ts'
+
+const machines = { jobs: scheduler(), locks: locks() }
+const hour = 3_600_000
+const never = () => new Promise(() => {})
+const seconds = (time: number) => (time - wallEpoch) / 1000
+const at = (second: number) => wallEpoch + 1000 * second
+/** A calendar with the given slots, in seconds since the start of the test. */
+const calendar = (...slots: number[]) => ({
+  nextRun: (after: Date) => slots.map((slot) => new Date(at(slot))).find((slot) => slot > after) ?? null,
+})
+
+/** Starts three nodes, and returns helpers for the job `a`. Times are in seconds since the start of the test. */
+async function setUp(cluster: TestCluster) {
+  const on = await start(cluster, machines, { electionTimeoutMs: 500, heartbeatIntervalMs: 160 })
+  const runs: { id: number; slot: number; attempt: number; at: number }[] = []
+  const info = async (id = 1) => (await on(id).jobs.list())[0] as JobInfo
+  return {
+    on,
+    runs,
+    info,
+    slots: () => runs.map(({ slot }) => slot),
+    until: (second: number) => cluster.sleep(1000 * second - cluster.time.now),
+    warnings: () => cluster.ids.flatMap((id) => cluster.host(id).warnings).join('\n'),
+    history: async (id = 1) =>
+      (await info(id)).history.map(({ outcome, from, to, reason }) =>
+        [outcome, seconds(from), Math.floor(seconds(to)), ...(reason === null ? [] : [reason])].join(' '),
+      ),
+    /** Returns a function that cancels the job on these members. */
+    schedule(ids: readonly number[], options: ScheduleOptions, job?: (run: JobRun, id: number) => unknown) {
+      const cancels = ids.map((id) =>
+        on(id).jobs.schedule('a', options, (run) => {
+          runs.push({ id, slot: seconds(run.slot), attempt: run.attempt, at: cluster.time.now / 1000 })
+          return job?.(run, id)
+        }),
+      )
+      return () => cancels.forEach((cancel) => cancel())
+    },
+  }
+}
+
+const all = [1, 2, 3]
+
+function setClocks(cluster: TestCluster, offsetMs: number, ms: number): Promise<void> {
+  for (const id of cluster.ids) cluster.host(id).clock.wallOffsetMs = offsetMs
+  return cluster.sleep(ms)
+}
+
+clusterTest('runs each slot once and on time, and writes nothing in between', async (cluster) => {
+  const { schedule, runs, until, history } = await setUp(cluster)
+  schedule([2, 3], { everyMs: 5000 })
+  await until(15.5)
+  const { lastIndex } = cluster.node(1).status()
+  await until(19.9)
+  expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
+  expect(runs.map((run) => [run.slot, run.at - run.slot < 0.1])).toEqual([5, 10, 15].map((s) => [s, true]))
+  expect(await history()).toEqual(['completed 5 15'])
+})
+
+clusterTest('refuses bad input before anything is proposed', async (cluster) => {
+  const { jobs } = (await setUp(cluster)).on(1)
+  const { lastIndex } = cluster.node(1).status()
+  const everyMs = 1000
+  for (const options of [
+    {},
+    { cron: '* * * * *' },
+    { cron: { nextRun: (after: Date) => after } },
+    { everyMs, timeoutMs: Infinity },
+    { everyMs, maxAttempts: 0 },
+    { everyMs, missed: 'none' },
+  ])
+    expect(() => jobs.schedule('a', options as never, never)).toThrow(
+      expect.objectContaining({ code: 'ERR_INVALID_OPTION' }),
+    )
+  expect(() => jobs.schedule('', { everyMs }, never)).toThrow('without a name')
+  await expect(jobs.pause(1 as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+  await cluster.sleep(100)
+  expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
+  for (const method of ['pause', 'resume', 'trigger', 'remove'] as const)
+    await expect(jobs[method]('a')).rejects.toMatchObject({ reason: 'unknown-job' })
+  jobs.schedule('a', { everyMs }, never)
+  expect(() => jobs.schedule('a', { everyMs }, never)).toThrow('twice')
+})
+
+describe('every run ends', () => {
+  clusterTest('a slot fails after its last attempt, is reported, and later slots run', async (cluster) => {
+    const { schedule, runs, until, history, warnings } = await setUp(cluster)
+    schedule(all, { cron: calendar(5, 25) }, ({ slot }) => slot === at(5) && Promise.reject(new Error('no')))
+    await until(24)
+    expect(runs.map((run) => [run.attempt, Math.floor(run.at)])).toEqual(
+      [5, 6, 8, 12, 20].map((second, i) => [i + 1, second]),
+    )
+    expect(warnings()).toContain('the job a has given up a slot after its last attempt: no')
+    const failed = { machine: 'jobs', name: 'a', completed: 0, failed: 1, problem: 'failed', error: 'no' }
+    for (const id of all)
+      expect([cluster.node(id).metrics().jobs, cluster.node(id).health()]).toEqual([[failed], 'ready'])
+    await until(26)
+    expect(await history()).toEqual(['failed 5 5 no', 'completed 25 25'])
+    expect(cluster.node(1).metrics().jobs).toEqual([{ ...failed, completed: 1, problem: null, error: null }])
+  })
+
+  for (const [behavior, job, nextAt] of [
+    ['returns once it is aborted', aborted, 8],
+    ['ignores its signal', never, 11],
+  ] as const)
+    clusterTest(`a run that ${behavior} fails at its timeout`, async (cluster) => {
+      const { schedule, runs, until, history } = await setUp(cluster)
+      const options = { cron: calendar(5, 6), timeoutMs: 3000, ttlMs: 3000, maxAttempts: 1 }
+      let reason: unknown
+      schedule([2], options, (run) => {
+        void aborted(run).then(() => (reason ??= run.signal.reason))
+        return run.slot === at(5) && job(run)
+      })
+      await until(12)
+      expect([reason, Math.floor(runs[1]?.at ?? 0)]).toMatchObject([{ name: 'TimeoutError' }, nextAt])
+      expect(await history()).toEqual([expect.stringMatching(/^failed 5 5 .*timeoutMs/), 'completed 6 6'])
+    })
+
+  clusterTest('an attempt that kills its process counts', async (cluster) => {
+    const { schedule, runs, until, history, warnings } = await setUp(cluster)
+    const options = { cron: calendar(5), maxAttempts: 2, ttlMs: 3000 }
+    const job = (_: JobRun, id: number) => {
+      void cluster.sleep(10).then(async () => {
+        cluster.crash(id)
+        await cluster.restart(id)
+        schedule([id], options, job)
+      })
+      return never()
+    }
+    schedule(all, options, job)
+    await until(20)
+    expect(runs.map(({ attempt }) => attempt)).toEqual([1, 2])
+    expect(await history()).toEqual([expect.stringMatching(/^failed 5 5 its lease expired/)])
+    expect(warnings()).toContain('has given up a slot')
+  })
+
+  for (const maxAttempts of [1, 5])
+    clusterTest(
+      `a success counts after its lease has ended, with ${maxAttempts} attempts`,
+      async (cluster) => {
+        const { schedule, runs, until, info, history, warnings } = await setUp(cluster)
+        schedule(all, { cron: calendar(5), maxAttempts }, (_, id) => {
+          cluster.host(id).clock.pause(13_000)
+          return new Promise<void>((resolve) => cluster.host(id).clock.setTimer(1, resolve))
+        })
+        await until(40)
+        expect([runs.length, await history()]).toEqual([Math.min(maxAttempts, 2), ['completed 5 5']])
+        expect(await info()).toMatchObject({ completed: 1, failed: 0, problem: null, current: null })
+        expect(warnings()).toContain('the job a has lost its lease')
+      },
+    )
+
+  clusterTest('a run that is cut off is aborted, and repeated before the later slots', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    schedule(all, { cron: calendar(5, 6), ttlMs: 3000 }, async (run, id) => {
+      if (slots().length > 1) return
+      cluster.network.isolate(id)
+      await aborted(run)
+      cluster.network.heal()
+      run.signal.throwIfAborted()
+    })
+    await until(12)
+    expect(slots()).toEqual([5, 5, 6])
+  })
+
+  clusterTest('a job is overdue behind a hung run, or without any member', async (cluster) => {
+    const { on, schedule, until, warnings } = await setUp(cluster)
+    schedule([2], { everyMs: 5000 }, never)
+    const cancel = on(3).jobs.schedule('b', { everyMs: 10_000 }, never)
+    await until(4).then(cancel)
+    const problems = () =>
+      cluster
+        .node(1)
+        .metrics()
+        .jobs.map(({ problem }) => problem)
+    await until(39)
+    expect(problems()).toEqual([null, null])
+    await until(42)
+    expect([problems(), cluster.node(2).health()]).toEqual([['overdue', 'overdue'], 'ready'])
+    expect(warnings()).toContain(
+      'the job a is overdue by more than 30 s, because an earlier slot is still running',
+    )
+  })
+})
+
+describe('a deployment', () => {
+  for (const [id, method, timeoutMs, runMs] of [
+    [1, 'stop', undefined, 3000],
+    [2, 'stop', undefined, 3000],
+    [2, 'stop', 30_000, 20_000],
+    [1, 'leave', undefined, 3000],
+    [2, 'leave', 30_000, 20_000],
+  ] as const)
+    clusterTest(
+      `${method}() of node ${id} lets a run of ${runMs} ms finish, and starts no other`,
+      async (cluster) => {
+        const { on, schedule, runs, until, history } = await setUp(cluster)
+        const options = { cron: calendar(5, 6) }
+        const wasAborted: boolean[] = []
+        schedule([id], options, ({ signal }) =>
+          on(id).locks.request('x', async (lock) => {
+            await cluster.sleep(runMs)
+            wasAborted.push(signal.aborted, lock.signal.aborted)
+          }),
+        )
+        await until(5.1)
+        schedule([3], options)
+        await cluster.node(id)[method]({ timeoutMs })
+        await cluster.sleep(1500)
+        expect([runs.map((run) => run.id), wasAborted]).toEqual([
+          [id, 3],
+          [false, false],
+        ])
+        expect(await history(3)).toEqual(['completed 5 6'])
+      },
+    )
+
+  clusterTest('a run that outlasts the stop is aborted, and repeated at once', async (cluster) => {
+    const { schedule, runs, until } = await setUp(cluster)
+    schedule([2], { cron: calendar(5) }, aborted)
+    await until(6)
+    schedule([3], { cron: calendar(5) })
+    await cluster.node(2).stop({ timeoutMs: 2000 })
+    await until(9.5)
+    expect(runs).toMatchObject([
+      { id: 2 },
+      { id: 3, attempt: 2, at: expect.toSatisfy((s) => s > 8) as number },
+    ])
+  })
+
+  clusterTest('a stop during the claim of a slot costs no attempt', async (cluster) => {
+    const { schedule, runs, until } = await setUp(cluster)
+    const options = { cron: calendar(5), maxAttempts: 1 }
+    schedule([2], options)
+    cluster.latencyMs = 50
+    await until(5.08)
+    await cluster.node(2).stop()
+    schedule([3], options)
+    await until(8)
+    expect(runs).toMatchObject([{ id: 3, attempt: 1 }])
+  })
+
+  clusterTest(
+    'a member starts no run while it waits to leave, and resumes if that is refused',
+    async (cluster) => {
+      const { schedule, runs, until } = await setUp(cluster)
+      for (const id of [2, 3]) await cluster.node(id).leave()
+      schedule([1], { cron: calendar(10) })
+      await until(9)
+      await expect(cluster.node(1).leave({ timeoutMs: 4000 })).rejects.toThrow('only voter')
+      expect(runs).toEqual([])
+      await until(15)
+      expect(runs).toHaveLength(1)
+    },
+  )
+
+  clusterTest('a cancelled job finishes its run', async (cluster) => {
+    const { schedule, until, history } = await setUp(cluster)
+    const cancel = schedule([2], { everyMs: 5000 }, ({ signal }) =>
+      cluster.sleep(2000).then(() => signal.throwIfAborted()),
+    )
+    await until(6).then(cancel)
+    await until(12)
+    expect(await history()).toEqual(['completed 5 5'])
+  })
+
+  hostTest('a replica finishes its run before it moves, and the host reports the job', async (cluster) => {
+    cluster.options = { stateMachine: () => combineMachines(machines) }
+    const [a, b] = await cluster.bootstrap(['g'])
+    await cluster.start('d')
+    const { jobs } = ((await a.group('g')) as MachineNode<typeof machines>).machines
+    await new Promise<void>((resolve) =>
+      jobs.schedule('a', { everyMs: 1000 }, () => (resolve(), cluster.sleep(500))),
+    )
+    await a.moveReplica('g', { from: 'a', to: 'd' })
+    await cluster.sleep(500)
+    expect(b.metrics().jobs).toMatchObject([{ group: 'g', name: 'a', completed: 1 }])
+    expect(await ((await b.group('g')) as MachineNode<typeof machines>).machines.jobs.list()).toMatchObject([
+      { current: null },
+    ])
+  })
+})
+
+describe('a schedule', () => {
+  for (const [kind, before, after] of [
+    ['interval', { everyMs: hour }, { everyMs: 2000 }],
+    ['calendar', { cron: calendar(3600) }, { cron: calendar(...range(20).map((i) => 2 * i)) }],
+  ] as const)
+    clusterTest(
+      `starts from the present if its ${kind} has changed, while old code still runs`,
+      async (cluster) => {
+        const { schedule, slots, runs, until } = await setUp(cluster)
+        schedule([1, 2], before)
+        await until(11)
+        schedule([3], { ...after, missed: 'all' })
+        await until(31)
+        expect([slots(), runs.every(({ id }) => id === 3)]).toEqual([range(10).map((i) => 12 + 2 * i), true])
+      },
+    )
+
+  clusterTest('is not changed by a restart, which finds the missed slots', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    await until(6)
+    const cancel = schedule([2], { cron: calendar(5, 7, 10, 12) })
+    await until(8).then(cancel)
+    await until(13)
+    schedule([3], { cron: calendar(5, 7, 10, 12) })
+    await until(14)
+    expect(slots()).toEqual([7, 10, 12])
+  })
+
+  clusterTest('returns to the remaining members if those with the new one are gone', async (cluster) => {
+    const { schedule, slots, until, info } = await setUp(cluster)
+    schedule([1, 2], { everyMs: 5000 })
+    await until(6)
+    schedule([3], { everyMs: hour })
+    await until(21)
+    expect([slots(), (await info()).schedule]).toEqual([[5], 'every 3600000 ms'])
+    cluster.crash(3)
+    await until(41)
+    expect(slots().slice(-2)).toEqual([35, 40])
+    expect(slots()[1]).toBeGreaterThan(21)
+  })
+
+  clusterTest('records the due slots of the schedule that it replaces', async (cluster) => {
+    const { schedule, until, history } = await setUp(cluster)
+    const cancel = schedule([2], { everyMs: 5000 })
+    await until(6).then(cancel)
+    await until(16.5)
+    schedule([3], { everyMs: 6000 })
+    await until(19)
+    expect(await history()).toEqual(['completed 5 5', 'skipped 10 16 schedule-changed', 'completed 18 18'])
+  })
+
+  clusterTest('applies from the call, although there is no quorum until later', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    for (const id of all) cluster.network.isolate(id)
+    await until(4)
+    schedule([2], { everyMs: 5000 })
+    await until(18)
+    cluster.network.heal()
+    await until(24)
+    expect(slots()).toEqual([5, 10, 15, 20])
+  })
+
+  for (const [everyMs, expected] of [
+    [15_000, ['completed 15 15']],
+    [10_000, ['completed 20 20', 'skipped 10 16 missed']],
+  ] as const)
+    clusterTest(
+      `accounts for an earlier call that is registered later, every ${everyMs} ms`,
+      async (cluster) => {
+        const { schedule, until, history } = await setUp(cluster)
+        cluster.network.isolate(2)
+        await until(4)
+        schedule([2], { everyMs })
+        await until(16.5)
+        schedule([3], { everyMs })
+        await until(21)
+        cluster.network.heal()
+        await until(28)
+        expect(await history()).toEqual(expected)
+      },
+    )
+
+  for (const [missed, resumeAt, expected] of [
+    [undefined, 42, ['completed 10 40']],
+    [undefined, 92, ['completed 10 10', 'skipped 20 89 missed', 'completed 90 90']],
+    ['latest', 42, ['completed 10 10', 'skipped 20 39 missed', 'completed 40 40']],
+    ['all', 92, ['completed 10 90']],
+  ] as const)
+    clusterTest(`with missed: ${missed}, handles an outage until second ${resumeAt}`, async (cluster) => {
+      const { schedule, until, history, info, runs, warnings } = await setUp(cluster)
+      schedule(all, { everyMs: 10_000, missed })
+      await until(11)
+      for (const id of all) cluster.crash(id)
+      await until(resumeAt)
+      await Promise.all(all.map((id) => cluster.restart(id)))
+      schedule(all, { everyMs: 10_000, missed })
+      await until(resumeAt + 7)
+      const isSkipping = expected.length > 1
+      expect([await history(), warnings().includes('has skipped slots')]).toEqual([expected, isSkipping])
+      expect([(await info()).completed, runs.length]).toEqual(
+        Array(2).fill(isSkipping ? 2 : (resumeAt - 2) / 10),
+      )
+    })
+
+  clusterTest('can be paused, triggered and resumed', async (cluster) => {
+    const { on, schedule, slots, until, info, history } = await setUp(cluster)
+    const cancel = schedule([2], { everyMs: 5000 })
+    await until(6)
+    await on(1).jobs.pause('a')
+    cancel()
+    schedule([2], { everyMs: 5000 })
+    await until(42)
+    expect(await info()).toMatchObject({ isPaused: true, problem: null })
+    await Promise.all([on(1).jobs.trigger('a'), on(1).jobs.trigger('a')])
+    await until(47)
+    await on(3).jobs.resume('a')
+    expect(await info()).toMatchObject({ isPaused: false, problem: null })
+    await until(51)
+    expect(slots().map(Math.floor)).toEqual([5, 42, 50])
+    expect((await history()).slice(1)).toEqual(['skipped 10 47 paused', 'completed 50 50'])
+  })
+
+  clusterTest('can be removed, which aborts its run, and be scheduled again', async (cluster) => {
+    const { on, schedule, slots, until } = await setUp(cluster)
+    let signal: AbortSignal | undefined
+    schedule([2], { everyMs: 5000 }, (run) => ((signal = run.signal), aborted(run)))
+    await until(6)
+    await on(1).jobs.remove('a')
+    await until(21)
+    expect([slots(), signal?.aborted, await on(1).jobs.list()]).toEqual([[5], true, []])
+    schedule([3], { everyMs: 5000 })
+    await until(26)
+    expect(slots()).toEqual([5, 25])
+  })
+
+  clusterTest('is listed with any number of others', async (cluster) => {
+    const { jobs } = (await setUp(cluster)).on(1)
+    for (const i of range(201)) jobs.schedule(`job ${i}`, { everyMs: hour }, never)
+    await cluster.sleep(500)
+    expect(new Set((await jobs.list()).map(({ name }) => name)).size).toBe(201)
+  })
+})
+
+describe('wrong clocks', () => {
+  const everyMs = 10_000
+  type Runs = Awaited<ReturnType<typeof setUp>>['runs']
+
+  /** A slot that has run at or after its true time must never run again. */
+  function repeatsIn(runs: Runs): number[] {
+    const isRepeat = (slot: number, i: number) =>
+      runs.slice(0, i).some((run) => run.slot === slot && run.at >= slot)
+    return runs.map(({ slot }) => slot).filter(isRepeat)
+  }
+
+  for (const offsets of [
+    [30],
+    [3600],
+    [-25],
+    [-3600],
+    [-3600, -7200],
+    [30, -25],
+    [30, -3600],
+    [3600, -25],
+    [3600, 30, -25],
+    [-25, 30],
+    [-25, 0, -25],
+    [30, 0, -30, 0, 30],
+    range(40).map((i) => (i % 2 === 0 ? -20 - i : 20 + i)),
+  ])
+    for (const missed of offsets.includes(3600) || offsets.length > 3
+      ? ['recent' as const]
+      : (['recent', 'all'] as const))
+      clusterTest(
+        `off by ${offsets.slice(0, 5).join(', ')} s repeat only early slots, with missed: ${missed}`,
+        async (cluster) => {
+          const { schedule, runs, until } = await setUp(cluster)
+          schedule(all, { everyMs, missed })
+          await until(31)
+          for (const offset of offsets) await setClocks(cluster, 1000 * offset, 3000)
+          const correctedAt = cluster.time.now / 1000
+          await setClocks(cluster, 0, 43_000)
+          expect(repeatsIn(runs)).toEqual([])
+          const first = 10 * Math.ceil((correctedAt + 2) / 10)
+          const onTime = runs.filter((run) => run.slot >= first && Math.abs(run.at - run.slot) < 1)
+          expect(onTime.map(({ slot }) => slot).slice(0, 4)).toEqual(range(4).map((i) => first + 10 * i))
+          // The default policy runs at most the slots of one minute for each step.
+          expect(runs.length).toBeLessThan(10 + 7 * offsets.length)
+        },
+      )
+
+  clusterTest('repeat no slot after a small backward step', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    await until(3)
+    schedule(all, { everyMs: 2000 })
+    await until(7)
+    await setClocks(cluster, -4000, 10_000)
+    expect(slots()).toEqual([4, 6, 8, 10, 12])
+  })
+
+  clusterTest('that fall behind by the length of an earlier outage repeat no slot', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    schedule(all, { everyMs })
+    await until(11)
+    for (const id of all) cluster.crash(id)
+    await until(41)
+    await Promise.all(all.map((id) => cluster.restart(id)))
+    schedule(all, { everyMs })
+    await until(61)
+    await setClocks(cluster, -30_000, 15_000)
+    await setClocks(cluster, 0, 5000)
+    expect(slots()).toEqual([10, 20, 30, 40, 50, 60, 70, 80])
+  })
+
+  for (const [when, isAheadAtRestart, expected] of [
+    ['were ahead at a restart and are corrected later', true, [10, 3620, 20, 30, 40]],
+    ['go ahead and are corrected by a restart', false, [10, 3610, 20, 30, 40]],
+  ] as const)
+    clusterTest(`that ${when} do not stop the job`, async (cluster) => {
+      const { schedule, slots, until } = await setUp(cluster)
+      schedule(all, { everyMs })
+      await until(11)
+      if (!isAheadAtRestart) await setClocks(cluster, hour, 3000)
+      for (const id of all) cluster.crash(id)
+      await until(21)
+      await Promise.all(all.map((id) => cluster.restart(id)))
+      await setClocks(cluster, isAheadAtRestart ? hour : 0, 3000)
+      schedule(all, { everyMs })
+      await until(27)
+      await setClocks(cluster, 0, 14_000)
+      expect(slots()).toEqual(expected)
+    })
+
+  clusterTest('that were ahead from the start do not stop the job after a restore', async (cluster) => {
+    const { on } = await setUp(cluster)
+    const run = (id: number) =>
+      new Promise<JobRun>((resolve) => on(id).jobs.schedule('a', { everyMs: 500 }, resolve))
+    await setClocks(cluster, 1e10, 2000).then(() => run(1))
+    await cluster.sleep(100)
+    const backup = await concatChunks(cluster.node(1).backup())
+    for (const id of cluster.ids) cluster.crash(id)
+    const clock = cluster.time.createClock()
+    cluster.host(4).clock = clock
+    const storage = await cluster.openStorage(4)
+    await restoreBackup(storage, { id: 4, backup, clock }).then(() => storage.close())
+    await cluster.start(4)
+    expect(seconds((await run(4)).slot)).toBeLessThan(20)
+  })
+})
