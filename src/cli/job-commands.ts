@@ -11,7 +11,8 @@ export const jobCommands: Commands = {
     args: [],
     options: machineOptions,
     summary: 'List the jobs with their schedules and states',
-    details: 'NEXT is the next slot, in UTC. DONE and FAILED count slots. Whether a job is overdue is judged by the clock of this computer.',
+    details:
+      'NEXT is the next slot, in UTC. DONE and FAILED count slots. Whether a job is overdue is judged by the clock of this computer.',
     example: 'job list',
     async run(invocation) {
       const machines = await findMachines(invocation, 'scheduler')
@@ -105,7 +106,7 @@ function change(
 
 async function jobsOf(machine: RemoteMachine): Promise<(JobInfo & { machine: string })[]> {
   const jobs = await listAllJobs((after) => machine.query('list', Date.now(), after))
-  return jobs.map((job) => ({ machine: machine.name, ...job }))
+  return jobs.map((job) => Object.assign(job, { machine: machine.name }))
 }
 
 function stateOf({ isPaused, problem, current }: JobInfo): string {

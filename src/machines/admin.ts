@@ -38,7 +38,7 @@ export function listJobs(instances: Iterable<Instance>, now: number, version: nu
     const { name, machine } = instance
     if (machine.kind !== 'scheduler' || !machine.queries.has('metrics')) return []
     const jobs = instance.query('metrics', [now], version) as JobMetrics[]
-    return jobs.map((job) => ({ ...job, machine: name }))
+    return jobs.map((job) => Object.assign(job, { machine: name }))
   })
 }
 

@@ -226,7 +226,7 @@ class NodeView {
   }
 
   get jobs(): Metrics['jobs'] {
-    return jobsOf(this.#node.config)
+    return jobsOf(this.#node.config, this.#node)
   }
 
   status(): Status {

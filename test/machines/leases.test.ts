@@ -70,8 +70,9 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
       async (cluster) => {
         const on = await start(cluster, machines)
         await hold(on(id), async (run) => {
- if (kind === 'lock') await aborted(run)
- await cluster.sleep(workMs) })
+          if (kind === 'lock') await aborted(run)
+          await cluster.sleep(workMs)
+        })
         const next = hold(on(3))
         const stoppedAt = cluster.time.now
         const stopped = cluster.node(id)[method]()

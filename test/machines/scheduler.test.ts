@@ -43,7 +43,11 @@ async function setUp(cluster: TestCluster) {
         [outcome, seconds(from), Math.floor(seconds(to)), ...(reason === null ? [] : [reason])].join(' '),
       ),
     /** Returns a function that cancels the job on these members. */
-    schedule(ids: readonly number[], options: ScheduleOptions, job?: (run: JobRun, id: number) => unknown) {
+    schedule: (
+      ids: readonly number[],
+      options: ScheduleOptions,
+      job?: (run: JobRun, id: number) => unknown,
+    ) => {
       const cancels = ids.map((id) =>
         on(id).jobs.schedule('a', options, (run) => {
           runs.push({ id, slot: seconds(run.slot), attempt: run.attempt, at: cluster.time.now / 1000 })
@@ -124,7 +128,7 @@ describe('every run ends', () => {
       const options = { cron: calendar(5, 6), timeoutMs: 3000, ttlMs: 3000, maxAttempts: 1 }
       let reason: unknown
       schedule([2], options, (run) => {
-        void aborted(run).then(() => (reason ??= run.signal.reason))
+        void aborted(run).then(() => (reason ??= run.signal.reason as unknown))
         return run.slot === at(5) && job(run)
       })
       await until(12)
@@ -139,7 +143,7 @@ describe('every run ends', () => {
       void cluster.sleep(10).then(async () => {
         cluster.crash(id)
         await cluster.restart(id)
-        schedule([id], options, job)
+        return schedule([id], options, job)
       })
       return never()
     }
@@ -286,7 +290,10 @@ describe('a deployment', () => {
     await cluster.start('d')
     const { jobs } = ((await a.group('g')) as MachineNode<typeof machines>).machines
     await new Promise<void>((resolve) =>
-      jobs.schedule('a', { everyMs: 1000 }, () => (resolve(), cluster.sleep(500))),
+      jobs.schedule('a', { everyMs: 1000 }, () => {
+        resolve()
+        return cluster.sleep(500)
+      }),
     )
     await a.moveReplica('g', { from: 'a', to: 'd' })
     await cluster.sleep(500)
@@ -422,7 +429,10 @@ describe('a schedule', () => {
   clusterTest('can be removed, which aborts its run, and be scheduled again', async (cluster) => {
     const { on, schedule, slots, until } = await setUp(cluster)
     let signal: AbortSignal | undefined
-    schedule([2], { everyMs: 5000 }, (run) => ((signal = run.signal), aborted(run)))
+    schedule([2], { everyMs: 5000 }, (run) => {
+      signal = run.signal
+      return aborted(run)
+    })
     await until(6)
     await on(1).jobs.remove('a')
     await until(21)

@@ -2,7 +2,6 @@
 
 import { describeCause } from '../../core/errors.ts'
 import { RefusedError } from '../../node/api/errors.ts'
-import { promiseTry } from '../../node/util/async.ts'
 import type { ClientContext } from '../client.ts'
 import type { Grant, Outcome } from './job-table.ts'
 import { checkOnRead, sleep } from './waiting.ts'
@@ -69,16 +68,18 @@ export async function runAttempt(context: ClientContext, attempt: Attempt): Prom
   })
 
   const timeout = sleep(context, timeoutMs, ended.signal)
-  void promiseTry(() => attempt.run({ ...grant, signal }))
-    .then(
-      () => {
-        // If the run has blocked the process, nothing else has noticed the end of the lease yet.
-        void lease.aborted
-        result ??= ['completed', '']
-      },
-      (error: unknown) => fail(lease.aborted ? 'interrupted' : 'failed', error),
-    )
-    .finally(() => ended.abort())
+  const run = async (): Promise<void> => {
+    try {
+      await attempt.run({ ...grant, signal })
+      // If the run has blocked the process, nothing else has noticed the end of the lease yet.
+      void lease.aborted
+      result ??= ['completed', '']
+    } catch (error) {
+      fail(lease.aborted ? 'interrupted' : 'failed', error)
+    }
+    ended.abort()
+  }
+  void run()
   await timeout
   if (result === undefined) {
     fail('failed', new DOMException(`The run has exceeded its \`timeoutMs\` of ${timeoutMs}`, 'TimeoutError'))

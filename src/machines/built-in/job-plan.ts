@@ -72,16 +72,16 @@ export class Planner {
 
   /** @param canRun - whether this member may start an attempt now */
   plan(job: Job, { timestamp, elapsed }: ClusterTime, canRun: boolean): Plan {
-    const { pending, resumedAt } = job
+    const { revision, pending, resumedAt } = job
     const isTriggered = job.triggeredAt !== null
     const schedule = this.#uncoveredAfter(job, job.timeline.current.until)
     const due = schedule.next ?? Infinity
-    const unchanged = { skipped: null, slot: null, schedule }
+    const unchanged = { revision, skipped: null, slot: null, schedule }
     const skip = (to: number, reason: string): SlotRecord => ({ outcome: 'skipped', from: due, to, reason })
 
     if (resumedAt !== null) {
       const to = Math.min(resumedAt, timestamp)
-      const skipping = { skipped: skip(to, 'paused'), slot: null, schedule: this.#uncoveredAfter(job, to) }
+      const skipping = { ...unchanged, skipped: skip(to, 'paused'), schedule: this.#uncoveredAfter(job, to) }
       return { step: due <= to ? skipping : unchanged, hasRun: false }
     }
     if (!canRun || job.lease !== null) return { step: unchanged, hasRun: false }
@@ -94,7 +94,7 @@ export class Planner {
     const isTooLate = timestamp - due > maxLatenessMs[this.#options.missed ?? 'recent']
     const slot = isTooLate ? this.#latest(job, due, timestamp) : due
     const skipped = slot > due ? skip(slot - 1, 'missed') : null
-    return { step: { skipped, slot, schedule: this.#uncoveredAfter(job, slot) }, hasRun: true }
+    return { step: { revision, skipped, slot, schedule: this.#uncoveredAfter(job, slot) }, hasRun: true }
   }
 
   /** Like `scheduleAfter`, but omits the slots that the job has passed before a jump of the clocks. */

@@ -121,7 +121,8 @@ export class JobRunner {
     const { signal } = this.#cancelled
     const machine = this.#machine.with({ signal, priority: 'high' })
     return retry(context, signal, async () => {
-      const job = (this.#known = await machine.get(this.#name))
+      const job = await machine.get(this.#name)
+      this.#known = job
       const observation = this.#observe()
       const schedule = this.#planner.scheduleAfter(
         observation.now - Math.floor(context.clock.now() - calledAt),
@@ -156,9 +157,9 @@ export class JobRunner {
 
     const { step, hasRun } = this.#planner.plan(job, time, !this.#isBusy && !context.isStopping())
     const { next } = step.schedule
-    if (hasRun) this.#startAttempt(job.revision, step, observation)
+    if (hasRun) this.#startAttempt(step, observation)
     else if (isBehindClocks || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
-      await retry(context, signal, () => machine.advance(name, job.revision, step, observation, null))
+      await retry(context, signal, () => machine.advance(name, step, observation, null))
     const waits = [(next ?? Infinity) - time.timestamp, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
     return Math.min(...waits.filter((ms) => ms > 0))
   }
@@ -170,10 +171,10 @@ export class JobRunner {
   }
 
   /** The loop continues meanwhile, because it must notice a jump of the clocks, a contest or an overdue slot also during a long run. */
-  #startAttempt(revision: number, step: Step, observation: Observation): void {
+  #startAttempt(step: Step, observation: Observation): void {
     const context = this.#context
     const stopped = new AbortController()
-    const attempt = this.#attempt(revision, step, observation, stopped.signal).catch((error: unknown) => {
+    const attempt = this.#attempt(step, observation, stopped.signal).catch((error: unknown) => {
       if (stopped.signal.aborted) return undefined
       this.#logError(error)
       return sleep(context, pollMs, stopped.signal)
@@ -188,7 +189,7 @@ export class JobRunner {
     })
   }
 
-  async #attempt(revision: number, step: Step, observation: Observation, signal: AbortSignal): Promise<void> {
+  async #attempt(step: Step, observation: Observation, signal: AbortSignal): Promise<void> {
     const context = this.#context
     const { clock, random } = context
     const name = this.#name
@@ -198,7 +199,7 @@ export class JobRunner {
     let sentAt = 0
     const grant = await retry(context, signal, () => {
       sentAt = clock.now()
-      return machine.advance(name, revision, step, observation, claim)
+      return machine.advance(name, step, observation, claim)
     })
     if (grant === null) return sleep(context, retryMs, signal)
     const finish = (outcome: Outcome, error: string): Promise<void> =>

@@ -19,14 +19,14 @@ export function jobSchemas(): Record<keyof JobCommands, never> {
   const schedule = shape({ description: isText, after: isTime, next: orNull(isTime) })
   const observation = shape({ now: isTime, hasSeenJump: isBoolean })
   const skipped = shape({ outcome: oneOf('skipped'), from: isTime, to: isTime, reason: isText })
-  const step = shape({ skipped: orNull(skipped), slot: orNull(isTime), schedule })
+  const step = shape({ revision: isCount, skipped: orNull(skipped), slot: orNull(isTime), schedule })
   const claim = shape({ id: isText, member: isText, ttlMs: leaseTime[1], maxAttempts: isCount })
   const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
   const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
   return {
     register: afterName(schedule, observation, isBoolean),
     contest: afterName(schedule, observation),
-    advance: afterName(isCount, step, observation, orNull(claim)),
+    advance: afterName(step, observation, orNull(claim)),
     renew: afterName(isCount),
     finish: afterName(grant, outcome, isText),
     pause: afterName(),

@@ -96,6 +96,8 @@ export interface Observation {
 }
 
 export interface Step {
+  /** That of the row from which the step was computed. */
+  readonly revision: number
   readonly skipped: SlotRecord | null
   /** The slot to start, unless the step continues a pending slot or starts a triggered run. */
   readonly slot: number | null
@@ -126,7 +128,6 @@ export interface JobCommands {
   readonly advance: (
     context: Context,
     name: string,
-    revision: number,
     step: Step,
     observation: Observation,
     claim: Claim | null,
@@ -170,7 +171,7 @@ export const jobCommands: JobCommands = {
     else if (elapsed - job.contested.elapsed >= contestMs) replace(context, job, schedule)
   },
 
-  advance(context, name, revision, { skipped, slot, schedule }, observation, claim) {
+  advance(context, name, { revision, skipped, slot, schedule }, observation, claim) {
     const job = context.state.jobs.get(name)
     if (job === undefined) return null
     if (claim !== null && job.lease?.id === claim.id) return startLease(context, name, job.lease)
@@ -279,7 +280,7 @@ function startEarlier(context: Context, job: Job, schedule: Schedule): void {
   const { current } = job.timeline
   const since = job.since as number
   if (current.from === since && current.until === since) {
-    current.from = current.until = current.dueUntil = schedule.after
+    Object.assign(current, { from: schedule.after, until: schedule.after, dueUntil: schedule.after })
     Object.assign(job, { revision: context.revision, schedule })
   } else if (schedule.next !== null && schedule.next <= since)
     record(job, { outcome: 'skipped', from: schedule.next, to: since, reason: 'missed' })

@@ -45,11 +45,14 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
 
 /** A state machine of this library that runs jobs. */
 export interface HasJobs {
-  'quorate:jobs'(): readonly JobMetrics[]
+  'quorate:jobs'(timestamp: number): readonly JobMetrics[]
 }
 
-export function jobsOf({ stateMachine }: Config<'stateMachine'>): readonly JobMetrics[] {
-  return (stateMachine as Partial<HasJobs>)['quorate:jobs']?.() ?? []
+export function jobsOf(
+  { stateMachine }: Config<'stateMachine'>,
+  { timekeeper }: Parts,
+): readonly JobMetrics[] {
+  return (stateMachine as Partial<HasJobs>)['quorate:jobs']?.(timekeeper.now().timestamp) ?? []
 }
 
 export function metricsOf(config: Config<'latencies' | 'stateMachine'>, parts: Parts): Metrics {
@@ -84,6 +87,6 @@ export function metricsOf(config: Config<'latencies' | 'stateMachine'>, parts: P
         lagEntries: lastIndex - match,
         isActive: peers.isActive(id),
       })),
-    jobs: jobsOf(config),
+    jobs: jobsOf(config, parts),
   }
 }

@@ -1,0 +1,97 @@
+/** The commands for jobs, and their reports in the status, against members on real sockets. */
+
+import { type MachineHost, type MachineNode, scheduler } from 'quorate/machines'
+import { expect, test, vi } from 'vitest'
+import { systemClock } from '../../src/node/util/clock.ts'
+import { Member } from '../server/nodes.ts'
+import { quorate } from '../support/command.ts'
+
+const machines = { jobs: scheduler() }
+const yearly = { everyMs: 365 * 86_400_000, maxAttempts: 1 }
+const waiting = { timeout: 60_000, interval: 50 }
+
+async function open(method: 'open' | 'openHost' = 'open') {
+  const member = await Member.create('a')
+  const time = { offsetMs: 0 }
+  const clock = { ...systemClock, wallTime: () => Date.now() + time.offsetMs }
+  const instance = await member[method]({ stateMachine: undefined, machines, clock } as never)
+  const run = (line: string) => quorate(...line.split(' '), '--endpoints', member.address, '--timeout', '30')
+  /** Waits until the output of a command, without its line breaks, contains all the texts. */
+  const expectOutput = (line: string, ...texts: string[]) =>
+    vi.waitFor(async () => {
+      const out = (await run(line)).out.replaceAll(/\s+/g, ' ')
+      for (const text of texts) expect(out).toContain(text)
+    }, waiting)
+  return {
+    instance,
+    time,
+    run,
+    expectOutput,
+    ...(instance as unknown as MachineNode<typeof machines>).machines,
+  }
+}
+
+test('lists, pauses, triggers, resumes and removes a job', async () => {
+  const { jobs, run, expectOutput } = await open()
+  expect((await run('job list')).out).toBe('There are no jobs.\n')
+  let finish = (): void => {}
+  jobs.schedule('report', yearly, () => new Promise<void>((resolve) => (finish = resolve)))
+  await expectOutput('job list', 'report every 31536000000 ms idle')
+  expect((await run('job pause report')).out).toBe('The job report has been paused.\n')
+  await run('job trigger report')
+  await expectOutput('job show report', 'report: paused', 'attempt 1 is running on a')
+  finish()
+  await run('job resume report')
+  await expectOutput('job show report', 'report: idle', 'completed')
+  expect(JSON.parse((await run('job list --json')).out)).toMatchObject([
+    { machine: 'jobs', name: 'report', completed: 1 },
+  ])
+  expect((await run('job remove report')).code).not.toBe(0)
+  expect(await jobs.list()).toHaveLength(1)
+  await run('job remove report --yes')
+  for (const verb of ['show', 'pause'])
+    expect(await run(`job ${verb} report`)).toMatchObject({
+      code: 1,
+      error: expect.stringContaining('No job is named "report"') as string,
+    })
+})
+
+test('the status names a failed job until it succeeds, and the member stays ready', async () => {
+  const { jobs, run, expectOutput } = await open()
+  let isBroken = true
+  jobs.schedule('invoices', yearly, () => isBroken && Promise.reject(new Error('invalid recipient')))
+  await expectOutput('job trigger invoices', 'has been triggered')
+  await expectOutput(
+    'status',
+    'DEGRADED',
+    'The job invoices has failed: invalid recipient',
+    "Correct the cause, which the members' logs show.",
+    'The next successful run clears this report; `quorate job trigger invoices` starts one.',
+  )
+  expect((await run('health')).code).toBe(0)
+  isBroken = false
+  await run('job trigger invoices')
+  await expectOutput('status', 'HEALTHY')
+})
+
+test('the status names overdue jobs of a group until they are removed', async () => {
+  const { instance, time, run, expectOutput } = await open('openHost')
+  const host = instance as unknown as MachineHost<typeof machines>
+  await host.createGroup('g')
+  const { jobs } = (await host.group('g')).machines
+  const names = Array.from({ length: 11 }, (_, i) => `old-${i}`)
+  const cancels = names.map((name) => jobs.schedule(name, yearly, () => {}))
+  await vi.waitFor(async () => expect(await jobs.list()).toHaveLength(11), waiting)
+  for (const cancel of cancels) cancel()
+  time.offsetMs = 2 * yearly.everyMs
+  await expectOutput(
+    'status',
+    'The job old-0 of group g is overdue.',
+    '`quorate job show old-0 --group g` shows whether a run is still in progress.',
+    'If no member schedules the job any more, run `quorate job remove old-0 --group g`.',
+    'More jobs have failed or are overdue. Next: Run `quorate job list`.',
+  )
+  await expectOutput('job show old-0 --group g', 'Next slot')
+  for (const name of names) await run(`job remove ${name} --group g --yes`)
+  expect((await run('status')).out).not.toContain('job')
+})
