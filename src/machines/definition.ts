@@ -67,7 +67,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   readonly queries?: (Queries & Handlers<QueryContext<State>>) | undefined
   /** Called through the log when a timer is due. An exception is logged and discards the changes, but the timer is not repeated. */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
-  /** Validates the arguments of commands and queries on the caller's member. They receive the schemas' output. */
+  /** Validates the arguments of commands and queries on the member that receives the call. They receive the schemas' output. */
   readonly schemas?:
     | Uninferred<{
         readonly [Name in keyof (Commands & Queries)]?: ArgumentSchemas<

@@ -4,8 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeId } from 'quorate'
+import { map } from 'quorate/machines'
+import { connect } from 'quorate/node'
 import type { TcpOptions } from 'quorate/tcp'
 import { expect, test } from 'vitest'
+import { Member } from '../server/nodes.ts'
 import { heartbeat, until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { startNode, startPair } from '../transport/tcp/nodes.ts'
@@ -31,4 +34,22 @@ test('the openssl commands in docs/reference/transport.md produce working certif
   node1.transport.send([heartbeat(1, 2, 4)])
   await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')
   expect([...node1.errors, ...node2.errors]).toEqual([])
+})
+
+test('the openssl commands in docs/guide/client.md produce a working certificate', async () => {
+  const folder = temporaryDirectory()
+  for (const page of ['docs/reference/transport.md', 'docs/guide/client.md']) {
+    const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource(page)) ?? []
+    execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
+  }
+  const optionsOf = (name: string) => ({
+    cluster: 'orders',
+    machines: { flags: map<boolean>() },
+    tls: { ca: join(folder, 'ca.crt'), cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) },
+  })
+  const member = await Member.create('orders-0', optionsOf('orders-0'))
+  await member.open({ stateMachine: undefined as never })
+  const client = await connect({ endpoints: [member.address], ...optionsOf('reports') })
+  expect(await client.machines.flags.delete('a')).toBe(false)
+  await client.close()
 })

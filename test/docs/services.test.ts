@@ -1,12 +1,14 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
+import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { expect, test, vi } from 'vitest'
 import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/tcp-network.ts'
 import { cluster } from './processes.ts'
-import { useProject } from './project.ts'
+import { nodeArguments, useProject } from './project.ts'
 
 const free = await freePorts(8)
 const raftPorts = free.slice(0, 4)
@@ -44,6 +46,19 @@ test.each([
   await kill(0)
   output.clear()
   await vi.waitFor(() => expect([...output.values()].join('')).toMatch(expected), 60_000)
+})
+
+test('the script of the guide to clients prints its result and exits, also after the loss of a node', async () => {
+  const cwd = join(project, 'docs/guide')
+  rmSync(join(cwd, 'data'), { recursive: true, force: true })
+  const { start, kill, output } = cluster('app.ts', cwd, ['a', 'b', 'c'])
+  const run = () => promisify(execFile)(process.execPath, nodeArguments('maintenance.ts'), { cwd })
+  start(0, 1, 2)
+  await vi.waitFor(() => expect(output.size).toBe(3), 60_000)
+  expect((await run()).stdout).toBe('read-only is true\n')
+  await vi.waitFor(() => expect([...output.values()].join('')).toContain("key: 'read-only'"), 30_000)
+  await kill(0)
+  expect((await run()).stdout).toBe('read-only is true\n')
 })
 
 test('the counter survives the loss of each node and of all nodes, and accepts a fourth', async () => {

@@ -13,7 +13,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'docs/guide',
       'raw-node core-reads core-membership core-testing storage-and-transport coming-from-go',
     ),
-    'Common jobs': under('docs/guide', 'locks schedules map machines testing'),
+    'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
     Operations: under('docs/guide', 'membership operations'),
     Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
     'In depth': under(

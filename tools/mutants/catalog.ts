@@ -1,7 +1,8 @@
 /**
  * The seeded bugs: realistic protocol mistakes, each written as a search-and-replace on one source file.
  *
- * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. Those with H and a number need a RaftHost.
+ * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. Those with H and a number need a RaftHost, and
+ * those with C are in clients.
  * The others are in the core or its simulated environment.
  */
 
@@ -1349,6 +1350,27 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/machines/migrations.ts',
     find: "    if (hasInitialized(store, field)) continue\n    write([meta(`field/${field}`, true)])\n    if (store.rows('fields').get(field) !== undefined) continue\n",
     replace: '    write([meta(`field/${field}`, true)])\n',
+  // Clients.
+  {
+    id: 'C01',
+    description: "a member proposes a client's command without its request id",
+    file: 'src/client/service.ts',
+    find: '{ ...given, requestId }',
+    replace: '{ ...given }',
+  },
+  {
+    id: 'C02',
+    description: 'a client refuses a command that it has sent to a member that was lost',
+    file: 'src/client/calls.ts',
+    find: "if (call.attempt !== null && call.request.type === 'command') call.isInDoubt = true",
+    replace: '',
+  },
+  {
+    id: 'C03',
+    description: "a client's watcher continues from its first position",
+    file: 'src/client/remote-watcher.ts',
+    find: 'after = page.position',
+    replace: 'after ||= page.position',
   },
   // The WAL and its snapshot store.
   {
@@ -1517,6 +1539,87 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'C04',
+    description: 'a member serves a client before it has caught up',
+    file: 'src/client/service.ts',
+    find: '    await this.#member.machines.barrier(options)\n',
+    replace: '',
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C05',
+    description: 'a client stays with a member that is cut off',
+    file: 'src/client/link.ts',
+    find: "health !== 'electing' || clock.now() - readyAt >= electionGraceMs",
+    replace: "health === 'stopped'",
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C06',
+    description: 'a client continues in another cluster',
+    file: 'src/client/link.ts',
+    find: 'this.status !== null && clusterId !== this.status.clusterId',
+    replace: 'false',
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C07',
+    description: 'a client reports the refusal of a retry as that of the command',
+    file: 'src/client/calls.ts',
+    find: 'call.isInDoubt && !isOutcome',
+    replace: 'false',
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C08',
+    description: 'a command overtakes the start of an earlier watcher of its client',
+    file: 'src/client/calls.ts',
+    find: 'starting.order < call.order',
+    replace: 'false',
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C09',
+    description: 'a poll does not pass the events of other keys',
+    file: 'src/client/service.ts',
+    find: 'position = watcher.idlePosition ?? position',
+    replace: '',
+    suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C10',
+    description: 'a member buffers every result for a client that does not read',
+    file: 'src/client/service.ts',
+    find: 'this.#channel.queuedBytes > maxQueuedBytes',
+    replace: 'false',
+    suites: ['test/client/connect.test.ts'],
+  },
+  {
+    id: 'C11',
+    description: 'a member accepts any number of requests of a client',
+    file: 'src/client/service.ts',
+    find: 'pending.count >= maxRequests[kind] || ',
+    replace: '',
+    suites: ['test/client/connect.test.ts'],
+  },
+  {
+    id: 'C12',
+    description: "a client's certificate can administer",
+    file: 'src/transport/tcp/handshake.ts',
+    find: 'callerNames(altNames, options.cluster, role)',
+    replace:
+      "[...callerNames(altNames, options.cluster, role), ...callerNames(altNames, options.cluster, 'client')]",
+    suites: ['test/client/connect.test.ts'],
+  },
+  {
+    id: 'C13',
+    description: 'a revoked client keeps its connection',
+    file: 'src/transport/tcp/client-stream.ts',
+    find: 'revoked === undefined',
+    replace: 'true',
+    suites: ['test/client/connect.test.ts'],
+  },
   {
     id: 'N17',
     description: 'a snapshot that the core rejects is never deleted',
