@@ -42,7 +42,7 @@ function loseNextResult(network: ClientNetwork, then = (): void => {}): void {
     if (direction === 'request' || !message.includes(`${id},`)) return 1
     network.route = () => 1
     then()
-    return null
+    return 'cut'
   }
 }
 

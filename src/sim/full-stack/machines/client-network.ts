@@ -10,8 +10,8 @@ export interface Server {
   readonly clock: VirtualClock
 }
 
-/** Decides the fate of a message: its delay in milliseconds, or `null` to break the connection without notice to either end. */
-export type Route = (message: string, direction: 'request' | 'response') => number | null
+/** Returns the delay of a message in milliseconds, or breaks the connection. Neither end is told that it was `cut`. */
+export type Route = (message: string, direction: 'request' | 'response') => number | 'cut' | 'reset'
 
 /** As in the TCP transport. */
 const pingIntervalMs = 500
@@ -47,9 +47,10 @@ export class ClientNetwork implements ClientTransport {
     const pipe = (direction: 'request' | 'response', to: () => End) => {
       let arrivesAt = 0
       return (message: string): void => {
-        const delayMs = isBroken ? null : this.route(message, direction)
-        if (delayMs === null) return void (isBroken = true)
+        const delayMs = isBroken ? 'cut' : this.route(message, direction)
         const { scheduler } = this.#time
+        if (delayMs === 'reset') for (const end of [near, far]) scheduler.after(1000, () => end.receive(fin))
+        if (typeof delayMs === 'string') return void (isBroken = true)
         arrivesAt = Math.max(arrivesAt + 1, scheduler.now + Math.ceil(1000 * delayMs))
         scheduler.after(arrivesAt - scheduler.now, () => to().receive(message))
       }

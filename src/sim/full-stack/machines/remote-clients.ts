@@ -87,7 +87,7 @@ async function runClient<M extends WithMarks>(
   clock.wallOffsetMs = rng.between(-1e9, 1e9)
   const network = new ClientNetwork(time, clock, () => serversOf.get(commands) as Map<string, Server>)
   let stalledUntil = 0
-  const breakOneIn = rng.pick([40, 200, 5000])
+  const breakOneIn = rng.pick([200, 5000])
   const sent = new Set<string>()
   network.route = (message, direction) => {
     const [header = '', value = ''] = message.split('\n')
@@ -95,7 +95,9 @@ async function runClient<M extends WithMarks>(
       if (sent.has(value)) world.cover('client repeated a command whose response was lost')
       sent.add(value)
     }
-    if (faults.isActive && rng.below(breakOneIn) === 0) return null
+    if (faults.isActive && rng.below(breakOneIn) === 0) return rng.pick(['cut', 'reset'] as const)
+    // The loss of a result is the hardest case for a retry.
+    if (faults.isActive && value.includes('"recent"') && rng.below(6) === 0) return 'reset'
     return Math.max(0, stalledUntil - time.now) + rng.exponential(2)
   }
   const log: Log = (_, message) => {
@@ -158,7 +160,7 @@ async function mark(
   let seen = 0
   for (; !signal.aborted; await sleep(random.between(1, 400))) {
     const id = world.nextCommandId++
-    const timeoutMs = random.pick([20, 2500, 5000, 5000])
+    const timeoutMs = random.pick([random.between(1, 100), 2500, 5000])
     try {
       const local = await machines.marks.with({ signal, consistency: 'local' }).total()
       if (local < seen) world.violated('ReadYourWrites', `a client read the total ${local} after ${seen}`)
