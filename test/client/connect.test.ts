@@ -1,6 +1,5 @@
 /** Clients on real sockets, and in real processes. */
 
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
@@ -183,7 +182,7 @@ describe('a member', () => {
     return { socket, responses }
   }
 
-  const closed = (socket: Socket): Promise<unknown> => once(socket, 'close').catch(() => {})
+  const closed = (socket: Socket): Promise<unknown> => until(() => socket.destroyed, 'the disconnection')
 
   test('disconnects a client that sends garbage or exceeds a limit, and keeps serving others', async () => {
     const { member } = await startMember()

@@ -1350,6 +1350,7 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/machines/migrations.ts',
     find: "    if (hasInitialized(store, field)) continue\n    write([meta(`field/${field}`, true)])\n    if (store.rows('fields').get(field) !== undefined) continue\n",
     replace: '    write([meta(`field/${field}`, true)])\n',
+  },
   // Clients.
   {
     id: 'C01',
