@@ -7,6 +7,7 @@ import type { Job, SlotRecord } from './job-table.ts'
 export interface JobInfo extends Omit<JobMetrics, 'machine'> {
   /** Describes the schedule in effect, such as `every 60000 ms` or `0 9 * * MON (Europe/Paris)`. */
   readonly schedule: string
+  /** Whether `pause` is in effect. */
   readonly isPaused: boolean
   /** The next slot to start, or `null` if the calendar has no more. */
   readonly nextSlot: number | null

@@ -19,8 +19,11 @@ import {
 
 /** The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch. */
 export interface SlotRecord {
+  /** A failed slot has a record of its own. */
   readonly outcome: 'completed' | 'failed' | 'skipped'
+  /** The first slot. */
   readonly from: number
+  /** The last slot, or for skipped slots a time before the next one. */
   readonly to: number
   /** For a failed slot, the error of its last attempt. For skipped ones, `missed`, `paused` or `schedule-changed`. */
   readonly reason: string | null
