@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { map } from 'quorate/machines'
 import { openNode } from 'quorate/node'
+import { compareWith } from './machines/comparison.ts'
 import { freeAddresses } from './node/workspace.ts'
 import { atLeast, atMost, type Benchmark, logProgress, type Target } from './report.ts'
 import { median, medianRatio } from './statistics.ts'
@@ -18,11 +19,12 @@ const writesPerTurn = 20_000
 const inFlight = 256
 const value = 'x'.repeat(100)
 
-export function machinesBenchmark(): Benchmark<Target> {
+export function machinesBenchmark(baseline?: string): Benchmark<Target> {
   return {
     async run(report) {
       const root = mkdtempSync(join(tmpdir(), 'quorate-machines-'))
       try {
+        if (baseline !== undefined) return await compareWith(baseline, root, report)
         for (const target of await measureWrites(root)) report(target)
         report(await measureSnapshot(root))
       } finally {

@@ -90,7 +90,8 @@ program
   .description(
     'a map compared with a hand-written state machine; the cost of watchers and of a large snapshot',
   )
-  .action(() => run(machinesBenchmark()))
+  .option('--baseline <git ref>', 'instead, compare writes and a large map with the build at this commit')
+  .action(({ baseline }: { baseline?: string }) => run(machinesBenchmark(baseline)))
 
 try {
   await program.parseAsync()

@@ -24,6 +24,7 @@ try {
       'bench/main.ts',
       'bench/core/raw-node-process.ts',
       'bench/groups/host-process.ts',
+      'bench/machines/machines-process.ts',
       'bench/node/quorate-process.ts',
       'bench/node/sqlite-process.ts',
       'bench/services/embedded-process.ts',

@@ -1,7 +1,7 @@
-/** Builds the node worker of another commit, so that two versions of quorate can alternate in one run. */
+/** Builds a worker with the source of another commit, so that two versions of quorate can alternate in one run. */
 
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -15,12 +15,22 @@ import type { Library } from './libraries.ts'
  * @throws UnavailableError if Git is missing or does not know `ref`
  */
 export function bundleBaseline(ref: string): Library {
+  bundleAt(ref, 'baseline-process', 'bench/node/quorate-process.ts')
+  return { name: 'baseline', command: bundledScript('baseline-process') }
+}
+
+/**
+ * Bundles the program at `path` with the source of the commit `ref`, as the script `name`.
+ * @param isCurrent - whether to use the current program instead of the one in that commit
+ */
+export function bundleAt(ref: string, name: string, path: string, isCurrent = false): void {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-baseline-'))
   try {
     extract(ref, directory)
+    if (isCurrent) cpSync(path, join(directory, path))
     buildSync({
-      entryPoints: [join(directory, 'bench/node/quorate-process.ts')],
-      outfile: bundlePath('baseline-process'),
+      entryPoints: [join(directory, path)],
+      outfile: bundlePath(name),
       // Its `paths` resolve `quorate` to the extracted source.
       tsconfig: join(directory, 'tsconfig.json'),
       bundle: true,
@@ -29,7 +39,6 @@ export function bundleBaseline(ref: string): Library {
       format: 'esm',
       target: 'node20',
     })
-    return { name: 'baseline', command: bundledScript('baseline-process') }
   } finally {
     rmSync(directory, { recursive: true })
   }

@@ -1,0 +1,53 @@
+/** Compares machines with those of another commit, in alternating turns. */
+
+import { join } from 'node:path'
+import { bundledScript } from '../build.ts'
+import { bundleAt } from '../node/baseline.ts'
+import { atLeast, atMost, logProgress, type Target } from '../report.ts'
+import { median, medianRatio } from '../statistics.ts'
+import { field, turnOrder, Worker } from '../worker.ts'
+
+const turns = 7
+
+/** The targets are relative to the last commit whose replicas ran each command on plain objects. */
+const parts = {
+  writes: [
+    ['leader', 'sets on the leader per CPU second', atLeast, 0.8],
+    ['follower', 'sets on a follower per CPU second', atLeast, 0.8],
+    ['counter', 'increments of one counter per CPU second', atLeast, 0.6],
+  ],
+  large: [
+    ['snapshot', 'a million keys: longest wait of a command during a snapshot, ms', atMost, 0.03],
+    ['list', 'a million keys: list 100 by prefix, ms', atMost, 0.03],
+    ['memory', 'a million keys: heap, MiB', atMost, 1],
+  ],
+} as const
+
+export async function compareWith(
+  ref: string,
+  root: string,
+  report: (target: Target) => void,
+): Promise<void> {
+  bundleAt(ref, 'baseline-machines-process', 'bench/machines/machines-process.ts', true)
+  for (const [part, measurements] of Object.entries(parts)) {
+    const workers = ['machines-process', 'baseline-machines-process'].map(
+      (name) => new Worker(name, bundledScript(name, ['--expose-gc'], [part, join(root, name, part)])),
+    )
+    try {
+      for (const [name, title, toTarget, limit] of measurements) {
+        const values = new Map(workers.map((worker) => [worker, [] as number[]]))
+        // The first turn warms up.
+        for (let turn = 0; turn <= turns; turn++)
+          for (const worker of turnOrder(workers, turn)) {
+            const value = await worker.request(name, field('value'))
+            if (turn > 0) values.get(worker)?.push(value)
+          }
+        const [current = [], baseline = []] = values.values()
+        logProgress(`${title}: ${median(current).toFixed(2)}, and ${median(baseline).toFixed(2)} at ${ref}`)
+        report(toTarget(`${title}, relative to ${ref}`, medianRatio(current, baseline), limit))
+      }
+    } finally {
+      await Promise.all(workers.map((worker) => worker.close()))
+    }
+  }
+}
