@@ -1188,11 +1188,10 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N314',
-    description: 'a timer fires although a command in flight has cleared it',
+    description: 'timers are read from the applied state instead of the draft',
     file: 'src/machines/draft.ts',
     find: 'dueTimer(this.#current(instance).store, entry)',
-    replace:
-      'first === null && !this.fired?.has(entry) && (this.fired ??= new Set()) && dueTimer(instance.store, entry) && this.fired.add(entry) ? dueTimer(instance.store, entry) : undefined',
+    replace: 'dueTimer(instance.store, entry)',
   },
   {
     id: 'N315',

@@ -258,7 +258,12 @@ export class Clients {
     const idempotencyKey = `key-${proposal.command.id}`
     const { commands } = first.history as History
     commands.keyed.add(proposal.command.id)
-    const outcome = await this.#retry(proposal, first, () => ({ idempotencyKey }))
+    // An impatient client repeats a command while it is in flight, which a leader that evaluates commands must notice.
+    const isRepeated = first.machine.hasEffects && proposal.turn.client.rng.below(3) === 0
+    const attempts = Array.from({ length: isRepeated ? 2 : 1 }, () =>
+      this.#retry(proposal, first, () => ({ idempotencyKey })),
+    )
+    const outcome = await firstSuccess(attempts)
     if (proposal.turn.client.rng.below(8) > 0) return outcome
     const other = { ...proposal.command, id: this.#world.nextCommandId++ }
     this.#callInBackground(first, 'propose()', async () => {
@@ -425,6 +430,15 @@ export class Clients {
   #floors(): ReadonlyMap<CommandLog, number> {
     return new Map(this.#service.histories.map(({ commands }) => [commands, commands.observed]))
   }
+}
+
+/** Waits for all attempts. If none has succeeded, an unknown outcome takes precedence over a refusal. */
+async function firstSuccess(attempts: readonly Promise<unknown>[]): Promise<unknown> {
+  const outcomes = await Promise.allSettled(attempts)
+  const errors = outcomes.flatMap((one): unknown[] => (one.status === 'rejected' ? [one.reason] : []))
+  for (const error of errors) if (!isCallFailure(error)) throw error
+  for (const one of outcomes) if (one.status === 'fulfilled') return one.value
+  throw errors.find((error) => error instanceof OutcomeUnknownError) ?? errors[0]
 }
 
 /** Returns whether the error is a regular outcome of a call during faults. */

@@ -148,6 +148,10 @@ export class ObservedMachine {
     await this.#app.checkRecovery?.(this.#machine)
   }
 
+  get hasEffects(): boolean {
+    return this.#machine instanceof SimulatedMachines
+  }
+
   /** The number of applied commands, without those of an open transaction. */
   get committedPosition(): number {
     return this.#begunAt ?? this.#position

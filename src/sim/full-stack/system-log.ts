@@ -170,7 +170,7 @@ export function observeState(
   return {
     executed(envelope, state) {
       executed++
-      log()?.executed(envelope, state, 'quorate:effects' in machine.stateMachine)
+      log()?.executed(envelope, state, machine.hasEffects)
     },
     applied(entry, state) {
       log()?.checkComplete(label, entry, executed)

@@ -63,7 +63,7 @@ type Member = SimulatedMember<ReturnType<typeof createMachines>>
 export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
   // A fifth of the runs upgrade without a version.
-  const migration = ledgerMigrations[mix(seed, 0) % (ledgerMigrations.length + 1)]
+  const migration = ledgerMigrations[(mix(seed, 0) >>> 0) % (ledgerMigrations.length + 1)]
   const { upgradeFrom: _, ...application } = toStateMachineOptions({
     machines: { ...previous, ledger: ledger('next', migration), values },
     async workload({ machines, random }) {

@@ -70,23 +70,23 @@ export const ledgerMigrations: readonly Migration<State>[] = [
     accounts: table([...state.accounts].filter(([, { balance }]) => balance > 0)),
   }),
   { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
-  { name: 'bonus', step: ({ state }, after) => addBonus(state, after) },
+  { name: 'bonus', step: ({ state }, cursor) => addBonus(state, cursor) },
   {
     name: 'faulty bonus',
-    step({ state }, after) {
-      const cursor = addBonus(state, after)
-      if (cursor === undefined) throw expectedFailure
-      return cursor
+    step({ state }, cursor) {
+      if (cursor === '10') throw expectedFailure
+      return addBonus(state, cursor)
     },
   },
 ]
 
-function addBonus({ accounts, totals }: State, after: string | undefined): string | undefined {
-  const [entry] = accounts.entries({ after, limit: 1 })
-  if (entry === undefined) return undefined
-  entry[1].balance += 7
-  totals.sent += 7
-  return entry[0]
+/** Takes enough steps to overlap with snapshots and leader changes. */
+function addBonus({ accounts, totals }: State, cursor = '0'): string | undefined {
+  const step = Number(cursor)
+  const [, row] = [...accounts][step % (accounts.size || 1)] ?? []
+  if (row !== undefined) row.balance++
+  totals.sent++
+  return step < 30 ? String(step + 1) : undefined
 }
 
 /** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migration. */
