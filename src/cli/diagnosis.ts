@@ -136,6 +136,14 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
       nextStep: `Search the logs for "could not take a snapshot", which has the cause${best.groups === null ? '' : ' and the group'}. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
+  for (const problem of new Set(
+    (best.groups === null ? [best] : own).flatMap((view) => view.failedMigrations),
+  ))
+    findings.push({
+      problem,
+      nextStep:
+        'The old data is unchanged and in service. Correct the migration, and restart the members one at a time.',
+    })
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
   if (overloaded.length > 0)
     findings.push({

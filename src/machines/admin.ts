@@ -6,6 +6,7 @@ import type { JobMetrics } from '../node/api/metrics.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import type { Instance } from './instance.ts'
+import { failureOf } from './migrations.ts'
 import type { Watcher, WatchOptions } from './watchers.ts'
 
 export interface MachineInfo {
@@ -40,6 +41,11 @@ export function listJobs(instances: Iterable<Instance>, now: number, version: nu
     const jobs = instance.query('metrics', [now], version) as JobMetrics[]
     return jobs.map((job) => Object.assign(job, { machine: name }))
   })
+}
+
+/** Returns why migrations have failed, as of the node's applied state. */
+export function failedMigrations(node: object): string[] {
+  return [...instancesOf(node).values()].flatMap(({ store }) => failureOf(store) ?? [])
 }
 
 /**

@@ -18,6 +18,8 @@ export interface MemberView extends ClusterStatus {
   readonly snapshotFailures: number
   /** Up to 100 jobs that have failed or are overdue. On a host, those of its own replicas. */
   readonly failingJobs: readonly (JobMetrics & { readonly group?: string })[]
+  /** Up to ten migrations that have failed, each with its error. On a host, those of its own replicas. */
+  readonly failedMigrations: readonly string[]
   /** `null` unless the member is a host. */
   readonly groups: {
     readonly count: number

@@ -2,7 +2,7 @@
 
 import { argumentError, describeValue, isRaftError, OptionsError } from '../core/errors.ts'
 import { RaftHost } from '../host/raft-host.ts'
-import { callMachine, findInstance, listMachines } from '../machines/admin.ts'
+import { callMachine, failedMigrations, findInstance, listMachines } from '../machines/admin.ts'
 import { listTables, readRows } from '../machines/rows.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
@@ -56,6 +56,7 @@ const handlers: Handlers = {
         stateMismatches,
         snapshotFailures,
         failingJobs: jobs.filter(({ problem }) => problem !== null).slice(0, 100),
+        failedMigrations: migrationProblems(member).slice(0, 10),
         groups,
       }
     },
@@ -159,6 +160,15 @@ const handlers: Handlers = {
     },
   },
   balance: { kind: 'change', run: (member, _, options) => hostOf(member).balanceLeaders(options) },
+}
+
+function migrationProblems(member: AdministeredMember): string[] {
+  if (!(member instanceof RaftHost)) return failedMigrations(member)
+  return member
+    .replicas()
+    .flatMap(({ group, node }) =>
+      (node === null ? [] : failedMigrations(node)).map((problem) => `In group ${group}: ${problem}`),
+    )
 }
 
 function machineCaller(type: 'commands' | 'queries'): Handlers['queryMachine']['run'] {

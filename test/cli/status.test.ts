@@ -51,6 +51,7 @@ const leader: Reached = {
   stateMismatches: 0,
   failingJobs: [],
   snapshotFailures: 0,
+  failedMigrations: [],
   groups: null,
 }
 

@@ -67,7 +67,7 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
 export const ledgerMigrations: readonly Migration<State>[] = [
   ({ state }) => ({
     ...state,
-    accounts: table([...state.accounts].filter(([, { balance }]) => balance > 0)),
+    accounts: table([...state.accounts].filter((_, i) => i % 2 === 1)),
   }),
   { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
   { name: 'bonus', step: ({ state }, cursor) => addBonus(state, cursor) },
