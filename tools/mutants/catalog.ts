@@ -1055,33 +1055,11 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'exclusive',
   },
   {
-    id: 'N362',
-    description: 'a forced release of one token also removes the other holders',
-    file: 'src/machines/built-in/locks.ts',
-    find: 'holder.token === (options.token ?? holder.token)',
-    replace: 'holder.token !== null',
-  },
-  {
-    id: 'N363',
-    description: 'a request keeps a lock that it was granted before an earlier request of its member',
-    file: 'src/machines/built-in/request-order.ts',
-    find: 'if (lock === null || isFirst()) return lock',
-    replace: 'if (lock === null || wait || isFirst()) return lock',
-  },
-  {
     id: 'N364',
     description: 'a watcher without a position receives the replay of a member that has just started',
     file: 'src/machines/member.ts',
     find: '(health.isCurrent ? null : present.find(signal))',
     replace: '(signal.aborted ? present.find(signal) : null)',
-  },
-  {
-    id: 'N365',
-    description:
-      'a watcher starts after its barrier, and misses a command that its member proposed in the meantime',
-    file: 'src/machines/present.ts',
-    find: 'return Math.min(revision, search.revision)',
-    replace: 'return revision',
   },
   {
     id: 'N366',
@@ -2246,6 +2224,31 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'this.#retryDelay.after(round.retries++)',
     replace: 'electionTimeoutMs',
     suites: ['test/node/lost-messages.test.ts'],
+  },
+  {
+    id: 'N362',
+    description: 'a forced release of one token also removes the other holders',
+    file: 'src/machines/built-in/locks.ts',
+    find: 'holder.token === (options.token ?? holder.token)',
+    replace: 'holder.token !== null',
+    suites: ['test/machines/locks.test.ts'],
+  },
+  {
+    id: 'N363',
+    description: 'a request keeps a lock that it was granted before an earlier request of its member',
+    file: 'src/machines/built-in/request-order.ts',
+    find: 'if (lock === null || isFirst()) return lock',
+    replace: 'if (lock === null || wait || isFirst()) return lock',
+    suites: ['test/machines/locks.test.ts'],
+  },
+  {
+    id: 'N365',
+    description:
+      'a watcher starts after its barrier, and misses a command that its member proposed in the meantime',
+    file: 'src/machines/present.ts',
+    find: 'return Math.min(revision, search.revision)',
+    replace: 'return revision',
+    suites: ['test/machines/watch.test.ts'],
   },
   {
     id: 'N367',

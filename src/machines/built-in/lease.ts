@@ -36,11 +36,9 @@ export interface HeldLock extends Lock, AsyncDisposable {
 }
 
 export interface LeaseOptions {
-  readonly mode?: LockMode
+  readonly mode: LockMode
   readonly ttlMs: number
   readonly wait: boolean
-  /** Applies until the request has a lease, so that a flood of new requests cannot delay the renewals. */
-  readonly priority: 'normal' | 'high'
   /** Aborts the request until it is granted. */
   readonly signal: AbortSignal | undefined
 }
@@ -55,7 +53,7 @@ export async function acquire(
   table: Table,
   context: ClientContext,
   name: string,
-  { mode = 'exclusive', ttlMs, wait, priority: initialPriority, signal: callerSignal }: LeaseOptions,
+  { mode, ttlMs, wait, signal: callerSignal }: LeaseOptions,
 ): Promise<HeldLock | null> {
   callerSignal?.throwIfAborted()
   const { clock, random } = context
@@ -65,7 +63,8 @@ export async function acquire(
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
   const request = { mode, member: context.name, ttlMs, wait }
-  let priority = initialPriority
+  // It rises only once the request has a lease, so that a flood of new requests cannot delay the renewals.
+  let priority: 'normal' | 'high' = 'normal'
   let sentAt = -Infinity
   let lateGrants = 0
   callerSignal?.addEventListener('abort', abort)

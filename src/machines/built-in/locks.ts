@@ -157,7 +157,7 @@ export function locks(): Machine<LocksClient> {
         checkName('request', name)
         checkOptions(options, { mode: lockMode, signal: abortSignal, ifAvailable: boolean, ttlMs: leaseTime })
         const { mode = 'exclusive', ttlMs = 10_000, ifAvailable = false, signal } = options
-        const lease = { mode, ttlMs, wait: !ifAvailable, priority: 'normal', signal } as const
+        const lease = { mode, ttlMs, wait: !ifAvailable, signal }
         return order.acquire(name, lease, () => acquire(table, context, name, lease))
       }
 
