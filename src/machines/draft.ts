@@ -26,7 +26,7 @@ import {
   versionWrites,
   visibleVersion,
 } from './migrations.ts'
-import { clearTimer, dueTimer } from './timers.ts'
+import { clearTimer, type DueTimer, dueTimer } from './timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
 export type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
@@ -127,20 +127,17 @@ export class MachineDraft implements Draft {
   }
 
   /** Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers of the others. */
-  #dueTimer(entry: ApplyContext): [Instance, key: string] | null {
-    let first: [Instance, string] | null = null
-    let longestMs = -1
+  #dueTimer(entry: ApplyContext): [Instance, DueTimer] | null {
+    let first: [Instance, DueTimer] | null = null
     for (const instance of this.#instances.values()) {
       if (instance.machine.onTimer === undefined || this.#isMigrating(instance, entry)) continue
       const timer = dueTimer(this.#current(instance).store, entry)
-      if (timer === undefined || timer.lateMs <= longestMs) continue
-      first = [instance, timer.key]
-      longestMs = timer.lateMs
+      if (timer !== undefined && timer.lateMs > (first?.[1].lateMs ?? -1)) first = [instance, timer]
     }
     return first
   }
 
-  #runTimer(instance: Instance, key: string, entry: ApplyContext): Candidate {
+  #runTimer(instance: Instance, { key, dueAt }: DueTimer, entry: ApplyContext): Candidate {
     const label = `The timer handler of ${instance.name}`
     const handler = (context: CommandContext<unknown>): number => {
       context.clearTimer(key)
@@ -149,7 +146,9 @@ export class MachineDraft implements Draft {
       return maxTimersPerEffect
     }
     try {
-      return this.#withSecondAttempt(() => this.#run(instance, label, entry, handler))
+      return this.#attempt(instance, `timer ${dueAt} ${key}`, () =>
+        this.#run(instance, label, entry, handler),
+      )
     } catch (error) {
       instance.logError(`${label} threw for the key ${JSON.stringify(key)}: ${describeCause(error)}`, error)
       // If the timer were rolled back too, it would fire forever.
@@ -188,7 +187,7 @@ export class MachineDraft implements Draft {
       ])
     }
     try {
-      return this.#commit(instance, this.#withSecondAttempt(step))
+      return this.#commit(instance, this.#attempt(instance, 'migration', step))
     } catch (error) {
       const problem = `${label} has failed: ${withoutFix(error).slice(0, 500)}`
       instance.hasFailedMigration = true
@@ -257,14 +256,21 @@ export class MachineDraft implements Draft {
     return instance.isMigrating(this.#current(instance), version)
   }
 
-  /** A pause of the process must not cost a timer or a migration. No proposer would repeat them, as it does a command. */
-  #withSecondAttempt(run: () => Candidate): Candidate {
-    try {
-      return run()
-    } catch (error) {
-      if (!this.#isLate()) throw error
-      return run()
-    }
+  /**
+   * Runs a timer handler or a step of a migration. A pause of the process must not make it fail, so it gets a second attempt.
+   *
+   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader would block in the
+   * same way, forever. A process therefore remembers the failure, and records it at once when it leads again.
+   */
+  #attempt(instance: Instance, id: string, run: () => Candidate): Candidate {
+    for (let attempts = 0; instance.tooSlow !== id; attempts++)
+      try {
+        return run()
+      } catch (error) {
+        if (!this.#isLate()) throw error
+        if (attempts > 0) instance.tooSlow = id
+      }
+    throw this.#tooSlow('It')
   }
 
   /** Starts to measure the time of the application's code, and returns the current time. */

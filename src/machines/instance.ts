@@ -38,6 +38,8 @@ export class Instance {
   readonly waiting: WaitingWatchers = new WaitingWatchers()
   /** Whether a migration has failed in this process. Another process may have corrected code, and tries it again. */
   hasFailedMigration = false
+  /** Identifies the latest timer or migration that was too slow in this process. */
+  tooSlow: string | null = null
   readonly #owner: InstanceOwner
   readonly #initialFields: readonly string[]
   #rows: MachineRows = { store: new Store(), staged: null }

@@ -49,14 +49,20 @@ export function firstTimer(
   return row && { key: row[0].slice(float.byteLength), dueAt: Number(row[1]) }
 }
 
+export interface DueTimer {
+  readonly key: string
+  readonly dueAt: number
+  readonly lateMs: number
+}
+
 /** Returns the timer that has been due for the longest time, if any is due. */
-export function dueTimer(store: Store, now: ClusterTime): { key: string; lateMs: number } | undefined {
-  let due: { key: string; lateMs: number } | undefined
+export function dueTimer(store: Store, now: ClusterTime): DueTimer | undefined {
+  let due: DueTimer | undefined
   for (const clock of clocks) {
     const timer = firstTimer(store, clock)
     if (timer === undefined || timer.dueAt > now[clock]) continue
     const lateMs = now[clock] - timer.dueAt
-    if (lateMs > (due?.lateMs ?? -1)) due = { key: timer.key, lateMs }
+    if (lateMs > (due?.lateMs ?? -1)) due = { ...timer, lateMs }
   }
   return due
 }

@@ -137,11 +137,9 @@ clusterTest('an effect that follows a skipped one is evaluated again', async (cl
   // The second session evicts the first while the deposit is in flight.
   const outcomes = await Promise.allSettled([
     cluster.node(1).openSession(),
-    cluster
-      .node(1)
-      .propose(['account', 'deposit', 100], {
-        requestId: { session: session.id, sequence: 1, acknowledged: 0 },
-      }),
+    cluster.node(1).propose(['account', 'deposit', 100], {
+      requestId: { session: session.id, sequence: 1, acknowledged: 0 },
+    }),
     on(1).account.withdraw(60),
   ])
   expect(outcomes.slice(1)).toMatchObject([
@@ -179,7 +177,15 @@ clusterTest('a command whose effect is too large is rejected, and changes nothin
 function slow(cluster: TestCluster) {
   const block = (ms: number): void => {
     const leaders = cluster.ids.map((id) => cluster.node(id).status()).filter(({ role }) => role === 'leader')
-    cluster.host(leaders.sort((a, b) => b.term - a.term)[0]?.id as number).clock.advance(ms)
+    const id = leaders.sort((a, b) => b.term - a.term)[0]?.id as number
+    cluster.host(id).clock.advance(ms)
+    if (ms < 1000) return
+    // The virtual clock does not delay the messages that the leader sends afterwards.
+    cluster.partition(
+      [id],
+      cluster.ids.filter((other) => other !== id),
+    )
+    void cluster.sleep(ms).then(() => cluster.network.heal())
   }
   let pauses = 1
   return defineMachine({
@@ -196,12 +202,17 @@ function slow(cluster: TestCluster) {
           return 'caught'
         }
       },
+      addLater: ({ setTimer }, ms: number) => setTimer(String(ms), { afterMs: 100 }),
       addAfterPause({ state }) {
         if (pauses-- > 0) block(600)
         return ++state.count
       },
     },
     queries: { get: ({ state }) => state.count },
+    onTimer({ state }, ms) {
+      block(Number(ms))
+      state.count++
+    },
   })
 }
 
@@ -219,6 +230,14 @@ for (const caller of [1, 2])
       expect(await on(caller).slow.get()).toBe(0)
     },
   )
+
+clusterTest('a timer handler that deposes each leader is dropped, and later timers fire', async (cluster) => {
+  const on = await start(cluster, { slow: slow(cluster) })
+  await on(1).slow.addLater(4000)
+  await on(1).slow.addLater(5)
+  await cluster.sleep(45_000)
+  expect(await on(1).slow.get()).toBe(1)
+})
 
 clusterTest('a command succeeds if the leader was paused while it ran', async (cluster) => {
   const on = await start(cluster, { slow: slow(cluster) })
