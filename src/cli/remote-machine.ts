@@ -34,7 +34,7 @@ export async function findReplica(invocation: Invocation): Promise<Replica> {
 }
 
 /** Returns a member's machines of one kind, which may be none. */
-export async function machinesOf(replica: Replica, kind: string): Promise<RemoteMachine[]> {
+async function machinesOf(replica: Replica, kind: string): Promise<RemoteMachine[]> {
   const { client, endpoint, group, isLocal } = replica
   const machines = await client.call(endpoint, { type: 'listMachines', group })
   return machines

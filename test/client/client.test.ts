@@ -218,6 +218,32 @@ describe('a client', () => {
     expect(await on(2).locks.acquire('a', { ifAvailable: true })).not.toBeNull()
   })
 
+  clusterTest('shares a lock with a member, and learns at once of its forced release', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client } = await connectTo(cluster, machines, [1, 2, 3])
+    const { token, signal } = await client.machines.locks.acquire('a', { mode: 'shared' })
+    const kept = await on(2).locks.acquire('a', { mode: 'shared' })
+    expect((await client.machines.locks.query()).held).toMatchObject([{ token }, { member: '2' }])
+    await on(3).locks.forceRelease('a', { token })
+    await cluster.sleep(100)
+    expect([signal.aborted, kept.signal.aborted]).toEqual([true, false])
+  })
+
+  clusterTest('follows a map through the crash of its member, until it closes', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client } = await connectTo(cluster, machines, [1, 2, 3])
+    await on(2).values.set('a', 1)
+    const stream = client.machines.values.follow()
+    await stream.next()
+    cluster.crash(1)
+    await cluster.leader([2, 3])
+    await on(2).values.set('b', 2)
+    expect((await stream.next()).value).toMatchObject({ entries: new Map(Object.entries({ a: 1, b: 2 })) })
+    const last = stream.next()
+    await client.close()
+    expect(await last).toMatchObject({ done: true })
+  })
+
   clusterTest("runs jobs by the cluster's time, whatever its own clock shows", async (cluster) => {
     await start(cluster, machines)
     const { client, clock } = await connectTo(cluster, machines)
