@@ -1,4 +1,7 @@
 import { describe, expect } from 'vitest'
+import type { SnapshotView } from '../../src/node/api/state-machine.ts'
+import { deferred } from '../../src/node/util/async.ts'
+import { DiskMachine } from '../support/disk-machine.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { type HostCluster, type HostOptions, hostTest, type TestHost } from '../support/host-cluster.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
@@ -83,6 +86,45 @@ describe('hosts with different initial states', () => {
       await restart(cluster, 'b', {})
       expect(await stateOf(cluster, 'g')).toEqual([initial, 'x'])
     })
+
+  hostTest('restore a database only after the view of its initial state is released', async (cluster) => {
+    const gate = deferred<null>()
+    const machines: SlowToSerialize[] = []
+    class SlowToSerialize extends DiskMachine {
+      openViews = 0
+      takeView(): SnapshotView {
+        const bytes = super.snapshot()
+        const isFirstLeader = cluster.leader('g') !== undefined && (machines[0] ??= this) === this
+        this.openViews++
+        return {
+          serialize: () => (isFirstLeader ? gate.promise.then(() => bytes) : bytes),
+          release: () => void this.openViews--,
+        }
+      }
+    }
+    cluster.options = {
+      stateMachine() {
+        const machine = new SlowToSerialize({ synced: { items: [], records: new Map() } })
+        return Object.assign(machine, { snapshot: () => machine.takeView() })
+      },
+    }
+    const [a] = await cluster.bootstrap()
+    await a.createGroup('g')
+    await cluster.until(() => machines.length > 0)
+    const [first, leader] = [machines[0]!, cluster.leader('g')!]
+    await cluster.sleep(500)
+    expect(first.openViews).toBe(1)
+    const host = cluster.hosts.findIndex((one) => one.replicas().some(({ node }) => node === leader))
+    cluster.network.isolate('abc'[host]!)
+    await cluster.until(() => (cluster.leader('g') ?? leader) !== leader)
+    await cluster.leader('g')!.propose('x')
+    cluster.network.heal()
+    await cluster.until(() => leader.status().commit === cluster.leader('g')?.status().commit)
+    await cluster.sleep(500)
+    expect(first.calls).not.toContain('restore')
+    gate.resolve(null)
+    expect(await leader.read(null)).toEqual(['x'])
+  })
 
   hostTest('do not form a group if the states are too large for an entry', async (cluster) => {
     let count = 0

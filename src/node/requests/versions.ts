@@ -199,7 +199,8 @@ export class Versions {
   #replicateInitialState(): void {
     const { clock, log, maxCommandBytes, electionTimeoutMs } = this.#options
     const { tasks, applier } = this.#parts
-    if (applier.isBusy || !this.#canAppend() || clock.now() < this.#serializeAt) return
+    if (applier.isBusy || applier.isSerializing || !this.#canAppend() || clock.now() < this.#serializeAt)
+      return
     const replicate = async (): Promise<void> => {
       try {
         const state = await applier.serializeMachine(maxCommandBytes)

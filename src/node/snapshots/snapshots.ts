@@ -470,7 +470,7 @@ export class Snapshots {
     const snapshot = writes.snapshotToRestore
     if (snapshot === null || snapshot.index <= applier.index) return
     // A snapshot view reads the database's files. If a restore replaced them meanwhile, that snapshot would mix two states.
-    const hasOpenView = this.#isTaking && applier.database !== null
+    const hasOpenView = (this.#isTaking || applier.isSerializing) && applier.database !== null
     // The entries that the core has already handed out precede the snapshot. If they were applied after the restore, they
     // would change a state that already includes them.
     if (applier.isWritable && !applier.hasBacklog && !hasOpenView) void tasks.spawn(this.#install(snapshot))

@@ -142,6 +142,8 @@ export class Applier {
   /** An asynchronous batch that has completed, but has not been returned. */
   #completed: AppliedBatch | null = null
   #runningQueries = 0
+  /** Resolves when the call of `serializeMachine` that is in progress has released its view. */
+  #serializing: Promise<unknown> | null = null
   /** The time of the latest batch or pause within one, or of the start of the backlog if that is later. */
   #progressAt = 0
   #batchStartedAt = 0
@@ -342,14 +344,21 @@ export class Applier {
    * @throws StateMachineError if the state machine fails
    */
   serializeMachine(maxBytes: number): Promise<Uint8Array | null> {
-    return this.snapshot(async (chunks) => {
+    const serialized = this.snapshot(async (chunks) => {
       const writer = new ByteWriter()
       for await (const chunk of chunks) {
         if (writer.length + chunk.length > maxBytes) return null
         writer.raw(chunk)
       }
       return writer.view()
-    }, false)
+    }, false).finally(() => (this.#serializing = null))
+    this.#serializing = serialized.catch(() => {})
+    return serialized
+  }
+
+  /** Whether `serializeMachine` is in progress, during which it must not be called again. */
+  get isSerializing(): boolean {
+    return this.#serializing !== null
   }
 
   /** Makes the state of an on-disk state machine durable. */
@@ -651,7 +660,11 @@ export class Applier {
   /** After a crash within it, the flag makes the node restore its own initial snapshot and apply the entry again. */
   async #restoreInitialState(snapshot: Uint8Array): Promise<void> {
     const state = this.#state
-    if (this.database !== null) await this.#identity.setRestoring(true)
+    if (this.database !== null) {
+      // A former leader may still be serializing its own state, through a view that reads the files that the restore replaces.
+      await this.#serializing
+      await this.#identity.setRestoring(true)
+    }
     await this.#restoreMachine(new ChunkReader([new Uint8Array(snapshot)]), state.version)
     state.awaitsInitialState = false
     if (this.database === null) return
