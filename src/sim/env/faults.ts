@@ -60,12 +60,16 @@ function faultName(kind: string, a: number, b: number, c: number): string {
   return `${kind}-${(mix(mix(mix(0, a), b), c) >>> 0).toString(36)}`
 }
 
+/** Injects one fault. `target` is the node that it should affect, if the caller has chosen one. */
+export type Injector = (rng: Rng, target?: number) => unknown
+
 /** Decides which faults to inject, and counts them. */
 export class FaultInjector<Kind extends string> {
   readonly #rates: Rates<Kind>
   readonly #excluded: ReadonlySet<string>
   readonly #counts = new Map<Kind, number>()
   readonly #injected: string[] | null
+  readonly #injectors = new Map<Kind, Injector>()
   #active = true
 
   /**
@@ -109,13 +113,22 @@ export class FaultInjector<Kind extends string> {
   }
 
   /** Calls `inject` at random intervals during the fault phase, each time with a new random stream. */
-  repeat(kind: Kind, scheduler: Scheduler, rng: Rng, inject: (rng: Rng) => unknown): void {
+  repeat(kind: Kind, scheduler: Scheduler, rng: Rng, inject: Injector): void {
     const rate = this.rate(kind)
     if (rate === 0) return
+    this.#injectors.set(kind, inject)
     scheduler.after(rng.exponential(rate * 1000), () => {
       if (this.#active && this.tryInject(kind, 0, 0, rng.drawn)) inject(rng.fork('one', rng.drawn))
       this.repeat(kind, scheduler, rng, inject)
     })
+  }
+
+  /** Injects a fault of a repeated kind out of turn, if that kind is enabled. */
+  injectNow(kind: Kind, rng: Rng, target?: number): void {
+    const inject = this.#injectors.get(kind)
+    const name = rng.next()
+    if (inject !== undefined && this.#active && this.tryInject(kind, 1, 0, name))
+      inject(rng.fork('now', name), target)
   }
 
   /** True during the fault phase. */

@@ -81,6 +81,10 @@ export class VirtualClock {
   #offset: Micros = 0
   #busyUntil: Micros = 0
   #pausedUntil: Micros = 0
+  /** The end of the latest {@link VirtualClock.slowDown}, or 0. */
+  #slowUntil: Micros = 0
+  /** The time that the local clock has lost in completed slowdowns, which the wall clock makes up for. */
+  #lostMs = 0
   #isCrashed = false
   /** The error of `wallTime()` in milliseconds. Changing it simulates a step of the system clock. */
   wallOffsetMs = 0
@@ -94,6 +98,11 @@ export class VirtualClock {
     return this.#blockedFor > 0
   }
 
+  /** Whether the local time has ever been slowed down. */
+  get hasBeenSlow(): boolean {
+    return this.#slowUntil > 0
+  }
+
   /** Returns the local time in milliseconds. It never decreases. */
   now(): number {
     return (this.#offset + this.#rate * this.#time) / 1000
@@ -101,13 +110,23 @@ export class VirtualClock {
 
   /** Returns the local wall time in whole milliseconds since the Unix epoch. */
   wallTime(): number {
-    return wallEpoch + Math.floor(this.now() + this.wallOffsetMs)
+    return wallEpoch + Math.floor(this.now() + this.#lostMs + this.wallOffsetMs)
   }
 
   /** Calls `callback` after `ms` local milliseconds. Returns a function that cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void {
     let pending: (() => void) | null = callback
-    this.schedule(Math.max(1, Math.ceil((ms * 1000) / this.#rate)), () => pending?.())
+    const dueAt = this.now() + ms
+    const wait = (remainingMs: number): void => {
+      const slowFor = this.#slowUntil - this.#time
+      const delay = Math.min(Math.ceil((remainingMs * 1000) / this.#rate), slowFor > 0 ? slowFor : Infinity)
+      this.schedule(Math.max(1, delay), () => {
+        // A slowdown may have begun or ended since.
+        if (pending !== null && this.hasBeenSlow && this.now() < dueAt) wait(dueAt - this.now())
+        else pending?.()
+      })
+    }
+    wait(ms)
     return () => {
       pending = null
     }
@@ -145,6 +164,23 @@ export class VirtualClock {
   setRate(rate: number): void {
     this.#offset += (this.#rate - rate) * this.#time
     this.#rate = rate
+  }
+
+  /**
+   * Multiplies the speed of the local time by `factor` for `ms` milliseconds, as on a starved virtual machine. Timers follow
+   * the local time, and the wall clock is corrected at the end. Has no effect during another slowdown.
+   */
+  slowDown(factor: number, ms: number): void {
+    if (this.hasBeenSlow && this.#slowUntil >= this.#scheduler.now) return
+    const rate = this.#rate
+    const delay = Math.round(ms * 1000)
+    const since = this.#time
+    this.#slowUntil = this.#scheduler.now + delay
+    this.setRate(rate * factor)
+    this.#scheduler.after(delay, () => {
+      this.#lostMs += (rate * (1 - factor) * (this.#time - since)) / 1000
+      this.setRate(rate)
+    })
   }
 
   /** Discards all pending and future callbacks. */

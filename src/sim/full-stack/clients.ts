@@ -367,13 +367,16 @@ export class Clients {
 
   /** Reads from every node, at a time when a stale read is likely. */
   probeAllNodes(rng: Rng): void {
-    const { leases } = this.#world.config.node
     for (const target of this.#service.running) {
       if (target.history === null) continue
-      const consistency = rng.below(4) === 0 ? 'local' : leases === true ? 'lease' : 'linearizable'
+      const consistency = rng.below(4) === 0 ? 'local' : this.#mayUseLease ? 'lease' : 'linearizable'
       const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
       this.#callInBackground(target, 'read()', () => target.node.read(query, { consistency }))
     }
+  }
+
+  get #mayUseLease(): boolean {
+    return this.#world.config.node.leases === true && this.#world.clocks.areLeasesSafe
   }
 
   #refused({ history }: Target, { id }: TaggedCommand, { message }: RefusedError): void {
@@ -384,8 +387,7 @@ export class Clients {
 
   async #read(turn: Turn, query: unknown): Promise<unknown> {
     const target = this.#pickTarget(turn)
-    const consistency =
-      this.#world.config.node.leases === true && turn.client.rng.below(4) > 0 ? 'lease' : 'linearizable'
+    const consistency = this.#mayUseLease && turn.client.rng.below(4) > 0 ? 'lease' : 'linearizable'
     const tagged = { query, floors: this.#floors() }
     return this.#call(turn, target, 'read()', (options) =>
       target.node.read(tagged, { ...options, consistency }),

@@ -43,6 +43,8 @@ export class Clocks {
   /** A clock counts as wrong even after its correction, because peers keep its reading for a while. */
   readonly #everWrong = new Set<number>()
   readonly #progress = new WeakMap<object, Progress>()
+  /** The total duration of the slowdowns so far, and the end of the last one. */
+  #slow = { totalMs: 0, until: -Infinity }
   #smallestQuorum = Infinity
   #hasUncheckedStart = false
   #faultsEndedAt = Infinity
@@ -60,6 +62,22 @@ export class Clocks {
     // The voters replace an agreement on a wrong time only once a quorum of them is in contact again.
     const since = this.#everWrong.size > 0 ? this.#resumedAt : this.#faultsEndedAt
     return faults.skew === 0 && time > since + 4 * node.electionTimeoutMs
+  }
+
+  /** Whether no leader can hold a lease that a slow clock has extended. */
+  get areLeasesSafe(): boolean {
+    return this.#world.time.now > this.#slow.until + 2 * this.#world.config.node.electionTimeoutMs
+  }
+
+  slowDown(
+    { number, clock }: { readonly number: number; readonly clock: VirtualClock },
+    factor: number,
+    ms: number,
+  ): void {
+    const { totalMs, until } = this.#slow
+    this.#slow = { totalMs: totalMs + ms, until: Math.max(until, this.#world.time.now + ms) }
+    this.#everWrong.add(number)
+    clock.slowDown(factor, ms)
   }
 
   offsetOf(computer: number): number {
@@ -153,7 +171,8 @@ export class Clocks {
     const latest = progress.latest.get(term)
     if (latest !== undefined && startedAt >= latest.endedAt) {
       const lostMs = (1 - drift) * (startedAt - latest.endedAt) - (elapsed - latest.elapsed)
-      if (lostMs > slackMs) fail('ElapsedTime', `has lost ${lostMs} ms since an earlier command of its term`)
+      if (lostMs > slackMs + (1 + drift) * this.#slow.totalMs)
+        fail('ElapsedTime', `has lost ${lostMs} ms since an earlier command of its term`)
     }
     progress.latest.set(term, { elapsed, endedAt })
   }

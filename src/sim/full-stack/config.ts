@@ -27,12 +27,14 @@ export type FaultKind =
   | 'restart'
   | 'pause'
   | 'pausedLeader'
+  | 'slowLeader'
   | 'skew'
   | 'clockJump'
   | 'slowApply'
   | 'stalledApply'
   | 'slowSnapshot'
   | 'failedSnapshot'
+  | 'snapshotOverlap'
   | 'slowDisk'
   | 'stalledDisk'
   | 'fullDisk'
@@ -166,6 +168,8 @@ const nodeSpecs = {
   recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },
   forgery: { unit: 'interval', rates: [1_000, 300] },
   revocation: occasional,
+  slowLeader: { unit: 'interval', rates: [10_000, 4_000, 2_000] },
+  snapshotOverlap: { unit: 'interval', rates: [4_000, 2_000, 1_500] },
 } as const
 
 const hostSpecs = {
@@ -191,6 +195,8 @@ const hostSpecs = {
   failedMachine: frequent,
   powerLossInDeletion: { unit: 'ppm', rates: [100_000, 400_000] },
   powerLossInReclamation: { unit: 'ppm', rates: [30_000, 100_000, 300_000] },
+  slowLeader: nodeSpecs.slowLeader,
+  snapshotOverlap: nodeSpecs.snapshotOverlap,
 } as const
 
 export const faultSpecs: FaultSpecs<FaultKind> = { ...nodeSpecs, ...hostSpecs }
@@ -212,6 +218,7 @@ const disruptiveKinds: readonly FaultKind[] = [
   'restart',
   'pause',
   'pausedLeader',
+  'slowLeader',
   'slowApply',
   'stalledApply',
   'stalledDisk',
@@ -252,6 +259,8 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
   ['lateRequest', 'transfer', 'stalledApply', 'snapshot'],
   ['failedSync', 'powerLoss', 'wipe'],
+  ['snapshotOverlap', 'slowSnapshot', 'snapshot', 'backup'],
+  ['slowLeader', 'readProbe', 'membership'],
 ]
 
 /** All fault kinds. */
@@ -334,7 +343,8 @@ export function randomConfig(
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
   const isBusy = sizes.below(40) === 0 && isBuiltIn
-  const combination = combinations[sizes.fork('combination').below(3 * combinations.length)]
+  // Most runs have no combination.
+  const combination = combinations[sizes.fork('combination').below(24)]
   const service = rng.fork('orchestrator')
   const isOrchestrated =
     service.below(3) === 0 && groups === 0 && !isBusy && !isLoadRun && combination === undefined
@@ -369,6 +379,8 @@ export function randomConfig(
   const maxPendingBytes = sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26])
   const everyBytes = sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26])
   const maxInflightBytes = maxSizePerMsg * sizes.pick([1, 4, 2 ** 10])
+  // A follower that is briefly disconnected needs a snapshot only if the log is short.
+  const maxLogEntries = faults.snapshotOverlap > 0 ? 5 : Infinity
   const config: Config = {
     seed,
     voters: Math.max(
@@ -419,10 +431,12 @@ export function randomConfig(
       // Checksums keep a group active, so their interval must be well above `quiesceAfterMs`.
       checksumIntervalMs: rng.pick([groups === 0 ? 300 : 300_000, 1_000, 3_000, 300_000]),
       snapshots: {
-        everyEntries: (isBusy ? 10 : 1) * rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
+        everyEntries:
+          (isBusy ? 10 : 1) *
+          Math.min(3 * maxLogEntries, rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40])),
         everyBytes,
         minRatio: rng.pick([0, 0.25]),
-        trailingEntries: rng.pick([0, 0, 5, 50]),
+        trailingEntries: Math.min(maxLogEntries, rng.pick([0, 0, 5, 50])),
         maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
         // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
         maxRate: rng.pick([10_000, 50_000, Infinity]),

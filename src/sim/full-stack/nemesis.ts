@@ -1,5 +1,6 @@
 /** Injects the faults of the network, the processes and the disks. */
 
+import type { Injector } from '../env/faults.ts'
 import { partition, partitionStyles } from '../env/partitions.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Clients } from './clients.ts'
@@ -19,10 +20,21 @@ const filteredTypes: readonly PacketType[] = [
   'response',
 ]
 
+/** The work that a snapshot transfer triggers, as far as the run enables it. */
+const overlappingKinds: readonly FaultKind[] = [
+  'snapshot',
+  'backup',
+  'transfer',
+  'membership',
+  'moveReplica',
+  'deleteGroup',
+  'stopGroup',
+]
+
 /** Calls each function at the random intervals of its fault kind, until the fault phase ends. */
 export function injectRepeatedly(
   world: World,
-  injectors: Readonly<Partial<Record<FaultKind, (rng: Rng) => void>>>,
+  injectors: Readonly<Partial<Record<FaultKind, Injector>>>,
 ): void {
   for (const [kind, inject] of Object.entries(injectors))
     world.faults.repeat(kind as FaultKind, world.time.scheduler, world.rng.fork(kind), inject)
@@ -61,6 +73,7 @@ export function startNemesis(
   }
   let partitions = 0
 
+  if (world.faults.rate('snapshotOverlap') > 0) overlapTransfers(deployment, clients)
   injectRepeatedly(world, {
     partition(rng) {
       const style = rng.pick(partitionStyles)
@@ -113,6 +126,36 @@ export function startNemesis(
       world.after(ms - 1, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(leader.number, false))
     },
+    // `checkQuorum` would soon make the leader step down, and so hide any use of its leadership without a confirmation.
+    slowLeader(rng) {
+      const leader = deployment.leaders[0]?.computer.process
+      const ms = rng.between(3, 6) * electionTimeoutMs
+      if (!leader || world.time.now + ms >= world.config.faultPhaseMs) return
+      const factor = rng.pick([0.02, 0.1, 0.2])
+      world.note(
+        `leader ${leader.number} is disconnected, and its clock runs at ${factor} of its speed, for ${ms} ms`,
+      )
+      world.clocks.slowDown(leader, factor, ms)
+      network.isolate(leader.number, true)
+      world.after(0.7 * ms, () => clients.burst(6, rng))
+      world.after(0.85 * ms, () => {
+        const leaders = new Set(deployment.leaders.map(({ computer }) => computer.process))
+        if (leaders.has(leader) && leaders.size > 1) world.cover('deposed leader with a slow clock called')
+        clients.probeAllNodes(rng)
+        world.faults.injectNow('membership', rng, leader.number)
+      })
+      world.after(rng.pick([0.85, 1]) * ms, () => network.isolate(leader.number, false))
+    },
+    // The node falls behind the compacted log. `overlapTransfers` then disturbs its catch-up.
+    snapshotOverlap(rng) {
+      const followers = deployment.all.filter((computer) => computer !== deployment.leaders[0]?.computer)
+      if (followers.length < 2) return
+      const [{ number }, ms] = [rng.pick(followers), rng.between(2, 4) * electionTimeoutMs]
+      world.note(`node ${number} is disconnected for ${ms} ms, while clients write`)
+      network.isolate(number, true)
+      for (let i = 0; i < 12; i++) world.after((i * ms) / 12, () => clients.burst(2, rng.fork('writes', i)))
+      world.after(ms, () => network.isolate(number, false))
+    },
     clockJump: (rng) => world.clocks.jump(pickComputer(rng), deployment.all, rng),
     stalledApply: lasting('has a stalled state machine', 5 * electionTimeoutMs, ({ number }, ms, rng) => {
       world.applyStalls.set(number, world.time.now + ms)
@@ -144,11 +187,51 @@ export function startNemesis(
   })
 }
 
+/** Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too short to meet any. */
+function overlapTransfers({ world, wire, all }: Deployment, clients: Pick<Clients, 'burst'>): void {
+  const { electionTimeoutMs } = world.config.node
+  const { minDelayMs, meanDelayMs } = world.config
+  const random = world.rng.fork('overlap')
+  const overlap = (from: number, to: number, rng: Rng): void => {
+    if (!world.faults.isActive) return
+    world.cover('snapshot transfer overlapped other work')
+    clients.burst(2, rng)
+    for (const kind of overlappingKinds)
+      if (rng.below(kind === 'snapshot' || kind === 'backup' ? 2 : 5) === 0)
+        world.faults.injectNow(kind, rng, rng.pick([from, to, to]))
+    const choice = rng.below(16)
+    const receiver = all.find(({ number }) => number === to)
+    if (choice === 0 && receiver?.process?.service) {
+      world.note(`node ${to} stops and restarts while it receives a snapshot`)
+      world.spawn(receiver.process.stop(false))
+    } else if (choice <= 2) {
+      const ms = rng.between(2, 4) * electionTimeoutMs
+      world.note(`node ${from} is disconnected for ${ms} ms while it sends a snapshot`)
+      // The receiver then stores the part only after the next election.
+      if (choice === 2) receiver?.disk.stall(ms)
+      world.after(
+        2 * (minDelayMs + meanDelayMs),
+        () => world.faults.isActive && wire.network.isolate(from, true),
+      )
+      world.after(ms, () => wire.network.isolate(from, false))
+    }
+  }
+  wire.onSnapshotPart = (from, to) => {
+    const name = random.next()
+    if (!world.faults.tryInject('snapshotOverlap', from, to, name)) return 0
+    const rng = random.fork('part', name)
+    const ms = rng.exponential(electionTimeoutMs / 8)
+    world.after(ms, () => overlap(from, to, rng))
+    return ms
+  }
+}
+
 /** Stops the injection of faults, and ends those that last. */
 export function endFaults({ world, wire, all }: Deployment): void {
   world.note('random faults end, and the final checks begin, which include a restart of the cluster')
   world.faults.stop()
   wire.network.heal()
+  wire.onSnapshotPart = null
   wire.filters.clear()
   wire.throttles.clear()
   world.clocks.endFaults(all)

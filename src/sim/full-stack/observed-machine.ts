@@ -371,6 +371,8 @@ export class ObservedMachine {
     if (this.#writer !== 'restore') this.#assertWritable('restore')
     this.#writer = 'restore'
     const snapshot = await read()
+    // The view of a database reads the files that a restore replaces.
+    if (isDurable(machine) && this.openViews > 0) this.#overlapped('restore', 'before release() of a view')
     const { position, index, data } = parseHeader(snapshot)
     const { database } = this.#owner
     // `index` is that at which the state was serialized. A recovery stores that state at a later position in the log, and

@@ -46,6 +46,11 @@ export function computerOf(address: string): number {
   return Number.parseInt(address.slice('host-'.length), 10) || 0
 }
 
+/** On a host, the request is the payload of another. */
+function isSnapshotPart(bytes: Uint8Array): boolean {
+  return Buffer.from(bytes.subarray(0, 300)).includes('"type":"snapshot"')
+}
+
 /** The network, and the transports that are listening on it. */
 export class Wire {
   readonly network: Network<Packet>
@@ -58,6 +63,8 @@ export class Wire {
   readonly throttles: Map<number, Throttle> = new Map()
   /** Sees each packet as it departs, and returns false to lose it. */
   intercept: ((from: number, to: number, type: PacketType) => boolean) | null = null
+  /** Sees each part of a snapshot as it is sent, and returns the milliseconds by which to delay it. */
+  onSnapshotPart: ((from: number, to: number) => number) | null = null
   dns: Dns | null = null
   /** Returns the addresses of `serviceName`. */
   service: () => readonly string[] = () => []
@@ -296,6 +303,9 @@ export class SimulatedTransport implements Transport {
     if (bytes.length > this.maxMessageBytes)
       this.#world.violated('BoundedResources', `node ${from} sent a ${packet.type} of ${bytes.length} bytes`)
     const throttle = this.#wire.throttles.get(packet.to)
+    const { onSnapshotPart } = this.#wire
+    if (throttle === undefined && onSnapshotPart !== null && isSnapshotPart(bytes))
+      return this.#world.after(onSnapshotPart(from, packet.to), () => this.#depart(from, packet))
     if (throttle === undefined) return this.#depart(from, packet)
     const { now } = this.#world.time
     const connection = `${from} ${packet.isBulk}`

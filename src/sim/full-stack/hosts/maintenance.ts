@@ -15,10 +15,13 @@ const timeoutMs = 3_000
 
 export function startMaintenance(deployment: HostDeployment, operator: Operator): void {
   const { world, groups, all } = deployment
-  const onAnyReplica = (action: (replica: GroupMember, rng: Rng) => Promise<unknown>) => (rng: Rng) => {
-    const replicas = groups.active.flatMap(({ running }) => running)
-    if (replicas.length > 0) world.spawn(operator.attempt(action(rng.pick(replicas), rng)))
-  }
+  const onAnyReplica =
+    (action: (replica: GroupMember, rng: Rng) => Promise<unknown>) => (rng: Rng, target?: number) => {
+      const replicas = groups.active
+        .flatMap(({ running }) => running)
+        .filter(({ number }) => number === (target ?? number))
+      if (replicas.length > 0) world.spawn(operator.attempt(action(rng.pick(replicas), rng)))
+    }
   injectRepeatedly(world, {
     transfer: onAnyReplica(async ({ label, node, call }) => {
       world.note(`the operator asks ${label} to transfer leadership`)

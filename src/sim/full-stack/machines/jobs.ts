@@ -88,7 +88,7 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
         `attempt ${attempt} at the slot ${slot} followed attempt ${other.attempt}`,
       )
     // A lease assumes that clocks run at about the same speed. A paused member must notice as soon as it resumes.
-    if (!other.isAborted && other.token < token && world.config.faults.skew <= 5)
+    if (!other.isAborted && other.token < token && world.config.faults.skew <= 5 && !other.clock.hasBeenSlow)
       other.clock.defer(() => {
         if (!other.isAborted)
           world.violated('MutualExclusion', `the slot ${slot} started while ${other.slot} was running`)

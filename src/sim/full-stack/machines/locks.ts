@@ -79,7 +79,7 @@ function checkGrant({ token, mode, signal }: Lock, highestToken: number, process
   const holder = { token, mode, clock, isAborted: signal.aborted }
   // A lease assumes that clocks run at about the same speed. A paused holder must notice as soon as it resumes.
   for (const other of world.config.faults.skew > 5 || holder.isAborted ? [] : holders) {
-    if (other.isAborted) continue
+    if (other.isAborted || other.clock.hasBeenSlow) continue
     if (mode === 'shared' && other.mode === 'shared') world.cover('lock shared')
     // The earlier of two grants may become known last. Only its forced release justifies that both are held.
     else if (!forced.has(Math.min(token, other.token))) {

@@ -28,10 +28,15 @@ const noPeers: Transport = {
 type Source = Target & { readonly computer: Computer }
 
 /** Reads a backup slowly. Returns `null` if it fails, or if the reader abandons it. */
-export async function readBackup(world: World, process: Source, rng: Rng): Promise<Uint8Array[] | null> {
+export async function readBackup(
+  world: World,
+  process: Source,
+  rng: Rng,
+  consistency: 'linearizable' | 'local' = 'linearizable',
+): Promise<Uint8Array[] | null> {
   const chunks: Uint8Array[] = []
-  world.note(`the operator takes a backup of node ${process.number}`)
-  const backup = process.node.backup({ timeoutMs })
+  world.note(`the operator takes a ${consistency} backup of node ${process.number}`)
+  const backup = process.node.backup({ consistency, timeoutMs })
   try {
     for (;;) {
       const isAbandoned = rng.below(30) === 0
@@ -50,7 +55,7 @@ export async function readBackup(world: World, process: Source, rng: Rng): Promi
   }
 }
 
-/** A complete backup must include every call that preceded it. */
+/** A complete backup must include every call that preceded it, unless it is local. */
 export async function checkBackup(
   deployment: Pick<NodeDeployment, 'world' | 'app'>,
   process: Source,
@@ -58,8 +63,10 @@ export async function checkBackup(
 ): Promise<void> {
   const { world } = deployment
   const { commands } = process.history as History
-  const floor = commands.observed
-  const chunks = await readBackup(world, process, rng)
+  // Only a local backup starts on a node that is waiting for the leader's snapshot.
+  const isLocal = rng.fork('consistency').below(2) === 0
+  const floor = isLocal ? 0 : commands.observed
+  const chunks = await readBackup(world, process, rng, isLocal ? 'local' : 'linearizable')
   if (chunks === null) return
   const clock = world.time.createClock()
   const random = toRandom(rng.fork('restore'))

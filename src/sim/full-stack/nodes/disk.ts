@@ -49,6 +49,11 @@ export class NodeDisk extends Disk<WalStorage> {
     )
   }
 
+  get hasObsoleteSnapshots(): boolean {
+    const snapshot = this.storage?.snapshot()
+    return this.snapshotFiles.length > (typeof snapshot === 'object' && snapshot.data.length > 0 ? 1 : 0)
+  }
+
   /** The writes that the storage has acknowledged, or `null` if it has never been opened. */
   get image(): LogImage | null {
     return this.storage && imageOf(this.storage)

@@ -49,6 +49,8 @@ export class Healing {
     await this.#awaitAutopilot(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
+    // Any restart deletes the files that the faults have left behind, so this check precedes the later steps.
+    await this.#checkSnapshotFiles(history)
     await this.#membersOf(history)[0]?.running?.machine.checkRecovery()
     await this.#orchestrate(history)
     await this.#cutOffMember(history)
@@ -406,15 +408,16 @@ export class Healing {
     await Promise.all(this.#membersOf(history).map((computer) => this.#checkSnapshotFilesOf(computer)))
   }
 
-  /** After a new snapshot, no other snapshot file may remain. */
+  /** Before and after a new snapshot, only the file to which the log refers may remain. A database needs none. */
   async #checkSnapshotFilesOf({ number, running, disk }: NodeComputer): Promise<void> {
     if (running === null) return
+    const check = async (): Promise<void> => {
+      if (!(await this.#world.waitFor(() => !disk.hasObsoleteSnapshots)))
+        this.#world.violated('BoundedResources', `node ${number} keeps obsolete snapshot files`)
+    }
+    await check()
     await running.call('snapshot()', limitMs, () => running.node.snapshot())
-    if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1)) return
-    this.#world.violated(
-      'BoundedResources',
-      `node ${number} keeps ${disk.snapshotFiles.length} snapshot files`,
-    )
+    await check()
   }
 
   #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {

@@ -51,10 +51,12 @@ export class Operator {
   start(): void {
     this.#startInitialMembers()
     injectRepeatedly(this.#world, {
-      membership: (rng) => this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng)),
+      membership: (rng, target) =>
+        this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng), target),
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
-      snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
-      backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng)),
+      snapshot: (rng, target) => this.#onAnyNode(rng, (process) => this.#snapshot(process), target),
+      backup: (rng, target) =>
+        this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng), target),
       newAddress: (rng) => this.#changeAddresses(rng),
       failedMachine: (rng) =>
         this.#onAnyNode(rng, ({ number, machine }) => {
@@ -169,8 +171,10 @@ export class Operator {
     }
   }
 
-  #onAnyNode(rng: Rng, action: (process: RunningProcess) => Promise<void>): void {
-    const candidates = this.#deployment.running.filter(({ history }) => history !== null)
+  #onAnyNode(rng: Rng, action: (process: RunningProcess) => Promise<void>, target?: number): void {
+    const candidates = this.#deployment.running.filter(
+      ({ history, number }) => history !== null && number === (target ?? number),
+    )
     if (candidates.length > 0) this.#world.spawn(this.attempt(action(rng.pick(candidates))))
   }
 
