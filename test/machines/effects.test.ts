@@ -150,6 +150,15 @@ clusterTest('an effect that follows a skipped one is evaluated again', async (cl
   expect(cluster.node(2).metrics().skippedEffects).toBe(2)
 })
 
+clusterTest(
+  'a command does not wait for other entries, even if some are always in flight',
+  async (cluster) => {
+    const on = await start(cluster, release(0), { checksumIntervalMs: 20 })
+    cluster.latencyMs = 30
+    for (let i = 0; i < 20; i++) await on(1).account.with({ timeoutMs: 70 }).deposit(1)
+  },
+)
+
 clusterTest('a command whose effect is too large is rejected, and changes nothing', async (cluster) => {
   const rows = defineMachine({
     state: () => ({ rows: table<string>() }),

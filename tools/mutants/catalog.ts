@@ -1154,7 +1154,7 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/requests/evaluator.ts',
     find: '    if (this.#parts.applier.index >= (this.#prediction?.lastIndex ?? Infinity)) this.#prediction = null',
     replace:
-      '    const { core } = this.#parts\n const stale = this.#prediction\n if (stale === null || core.status().term === stale.term) return\n Object.assign(stale, { term: core.status().term, lastIndex: core.status().lastIndex })',
+      '    const { core } = this.#parts\n const stale = this.#prediction\n if (stale === null || core.status().term === stale.term) return\n Object.assign(stale, { term: core.status().term, lastIndex: 0 })',
   },
   {
     id: 'N313',

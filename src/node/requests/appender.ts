@@ -1,6 +1,6 @@
 /** Appends entries to the log of a leader, or refuses all of them. */
 
-import type { LogIndex, Term } from '../../core/types.ts'
+import type { EntryId, LogIndex, Term } from '../../core/types.ts'
 import { overloadedError, RefusedError } from '../api/errors.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { ClusterTime } from '../api/state-machine.ts'
@@ -28,11 +28,20 @@ export class Appender {
   readonly commitLatency: CommitLatency
   readonly #options: Options
   readonly #parts: Parts
+  #lastChange: EntryId = { index: 0, term: 0 }
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
     this.commitLatency = new CommitLatency(options.clock, options.latencies.commit)
+  }
+
+  /**
+   * Returns the index of the last entry of `term` that may change the state machine or the revision, or 0 if there is none.
+   * Checksums and membership changes do not.
+   */
+  lastChangeIndex(term: Term): LogIndex {
+    return this.#lastChange.term === term ? this.#lastChange.index : 0
   }
 
   /**
@@ -44,12 +53,15 @@ export class Appender {
     const { id } = this.#options
     const { peers, timekeeper } = this.#parts
     this.assertCanAppend(term)
-    if (time !== undefined) setTime(entries, time)
-    else if (entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation))))
-      setTime(entries, timekeeper.stamp(term))
+    const isChange =
+      time !== undefined ||
+      entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation)))
+    if (isChange) setTime(entries, time ?? timekeeper.stamp(term))
     const { index, dropped } = raw.proposeBatch(entries)
     if (index !== undefined) {
-      this.commitLatency.appended(index + entries.length - 1)
+      const lastIndex = index + entries.length - 1
+      if (isChange) this.#lastChange = { index: lastIndex, term }
+      this.commitLatency.appended(lastIndex)
       return index
     }
     if (dropped === 'overloaded' || dropped === 'index-overflow')

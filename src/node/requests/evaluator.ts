@@ -3,7 +3,7 @@
  *
  * A command must see the effects of all earlier ones, including those in flight, so the commands run in one order on a draft
  * of the state. Each time slice is evaluated and appended in one synchronous step. Between slices, the draft therefore
- * describes the end of the log, or it is known to be invalid.
+ * includes every change in the log, or it is known to be invalid.
  */
 
 import { crc32 } from '../../codec/crc32.ts'
@@ -169,10 +169,9 @@ export class Evaluator {
     if (clock.now() - arrivedAt > limits.maxBacklogMs)
       throw overloadedError('The leader is behind with the evaluation of commands', 0)
     // The response can describe only consecutive entries.
-    const { lastIndex } = core.status()
-    if (entrySizes.length > 0 && lastIndex !== index + entrySizes.length - 1)
+    if (entrySizes.length > 0 && core.status().lastIndex !== index + entrySizes.length - 1)
       throw overloadedError('The leader has appended another entry', 0)
-    return (this.#prediction = this.#predict(term, lastIndex))
+    return (this.#prediction = this.#predict(term, appender.lastChangeIndex(term)))
   }
 
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
@@ -180,11 +179,12 @@ export class Evaluator {
     const { applier } = this.#parts
     const { revision, version, head, skippedEffects } = applier
     const current = this.#prediction
-    // An entry from elsewhere may change the version and the revision, and the entries of an earlier term may have been
+    // An activation changes the version and the revision, and the entries of an earlier term may have been
     // replaced. After a skipped effect, the draft has changes that the replicas lack.
     const isAtEnd = current?.term === term && current.lastIndex === lastIndex
     if (isAtEnd && current.skippedEffects === skippedEffects && current.bytes < maxDraftBytes) return current
-    // A draft that lacked a debit in the log would let the next command spend the same money.
+    // A draft that lacked a debit in the log would let the next command spend the same money. The entries of earlier terms
+    // are applied, because the leader has applied one of its own.
     if (applier.index < lastIndex || !applier.isReadable) return null
     // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
     const maxCommandMs = Math.max(100, electionTimeoutMs / 2)
