@@ -77,6 +77,22 @@ clusterTest('runs each slot once and on time, and writes nothing in between', as
   expect(await history()).toEqual(['completed 5 15'])
 })
 
+hostTest('a job that waits for its slot lets its group quiesce', async (cluster) => {
+  cluster.options = { stateMachine: () => combineMachines(machines) }
+  const hosts = await cluster.bootstrap(['g'])
+  for (const host of hosts)
+    ((await host.group('g')) as MachineNode<typeof machines>).machines.jobs.schedule(
+      'a',
+      { everyMs: hour },
+      never,
+    )
+  await cluster.sleep(10_000)
+  for (const _ of range(20)) {
+    expect(hosts.map((host) => host.metrics().quiesced)).toEqual([1, 1, 1])
+    await cluster.sleep(110)
+  }
+})
+
 clusterTest('refuses bad input before anything is proposed', async (cluster) => {
   const { jobs } = (await setUp(cluster)).on(1)
   const { lastIndex } = cluster.node(1).status()
@@ -505,6 +521,17 @@ describe('wrong clocks', () => {
     await setClocks(cluster, -4000, 10_000)
     expect(slots()).toEqual([4, 6, 8, 10, 12])
   })
+
+  clusterTest(
+    'that stay behind until they reach the slots that have run do not repeat them',
+    async (cluster) => {
+      const { schedule, slots, until } = await setUp(cluster)
+      schedule(all, { everyMs })
+      await until(21)
+      await setClocks(cluster, -28_000, 38_000)
+      expect(slots()).toEqual([10, 20, 0, 30])
+    },
+  )
 
   clusterTest('that fall behind by the length of an earlier outage repeat no slot', async (cluster) => {
     const { schedule, slots, until } = await setUp(cluster)
