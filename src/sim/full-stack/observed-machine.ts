@@ -192,6 +192,9 @@ export class ObservedMachine {
             const number =
               evaluations.push({ ...inputs, bytes, effect, appliedIndex, machines: machine.definitions }) - 1
             this.#work(this.#world.config.applyMs + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
+            // A command that uses up the time slice splits its batch, and anything may happen between the parts.
+            if (this.#world.faults.isActive && this.#rng.below(3) === 0)
+              this.#owner.clock.advance(timeSliceMs)
             return prefixed(id, prefixed(number, effect))
           },
         }
