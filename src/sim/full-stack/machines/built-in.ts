@@ -23,7 +23,6 @@ export const machineCoverage: readonly string[] = [
   'effect of another release applied',
   'job followed wrong clocks and their correction',
   ...lockCoverage,
-  'run finished during a stop',
   'schedule changed',
   'slot failed',
   'slot repeated',
