@@ -35,14 +35,7 @@ export async function compareWith(
     )
     try {
       for (const [name, title, toTarget, limit] of measurements) {
-        const values = new Map(workers.map((worker) => [worker, [] as number[]]))
-        // The first turn warms up.
-        for (let turn = 0; turn <= turns; turn++)
-          for (const worker of turnOrder(workers, turn)) {
-            const value = await worker.request(name, field('value'))
-            if (turn > 0) values.get(worker)?.push(value)
-          }
-        const [current = [], baseline = []] = values.values()
+        const [current = [], baseline = []] = await measure(workers, name)
         logProgress(`${title}: ${median(current).toFixed(2)}, and ${median(baseline).toFixed(2)} at ${ref}`)
         report(toTarget(`${title}, relative to ${ref}`, medianRatio(current, baseline), limit))
       }
@@ -50,4 +43,13 @@ export async function compareWith(
       await Promise.all(workers.map((worker) => worker.close()))
     }
   }
+}
+
+/** Returns the values of each worker, without those of the first turn, which warms up. */
+async function measure(workers: readonly Worker[], name: string): Promise<number[][]> {
+  const values = new Map(workers.map((worker) => [worker, [] as number[]]))
+  for (let turn = 0; turn <= turns; turn++)
+    for (const worker of turnOrder(workers, turn))
+      values.get(worker)?.push(await worker.request(name, field('value')))
+  return Array.from(values.values(), (list) => list.slice(1))
 }

@@ -29,7 +29,7 @@ import {
 import { clearTimer, type DueTimer, dueTimer } from './timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
-export type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
+type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
 
 /** An effect that has not changed the draft yet. */
 interface Candidate {
