@@ -46,7 +46,7 @@ const rules = [
   layer(
     'machines/built-in/',
     'machines/(client|definition|errors|history|schema|table)',
-    'node/api/(codecs|errors|state-machine)',
+    'node/api/(codecs|errors|metrics|state-machine)',
   ),
   layer('client/', 'node/', 'machines/'),
   layer('server/', interfaces, 'node/', 'host/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),

@@ -41,7 +41,7 @@ export interface ScheduleOptions extends SlotOptions {
   readonly ttlMs?: number | undefined
 }
 
-export interface RunnerHandlers extends JobCommands {
+interface RunnerHandlers extends JobCommands {
   readonly get: (context: QueryContext<JobTable>, name: string) => Job | undefined
 }
 

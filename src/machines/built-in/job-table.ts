@@ -57,7 +57,7 @@ export interface Grant {
 }
 
 /** A member's request for the next attempt. `id` makes it safe to repeat. */
-export interface Claim {
+interface Claim {
   readonly id: string
   readonly member: string
   readonly ttlMs: number

@@ -44,7 +44,7 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
 }
 
 /** A state machine of this library that runs jobs. */
-export interface HasJobs {
+interface HasJobs {
   'quorate:jobs'(timestamp: number): readonly JobMetrics[]
 }
 

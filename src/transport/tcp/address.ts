@@ -278,8 +278,8 @@ export function lookupAll(host: string): Promise<readonly string[]> {
 export async function addressesOf(endpoint: string): Promise<readonly string[]> {
   const { host, port } = parseAddress(endpoint)
   // If the lookup fails or is slow, so does the connection, which reports that.
-  const hosts = await Promise.race([lookupAll(host), sleep(3000, [], { ref: false })]).catch(() => [])
-  return hosts.length > 1 ? hosts.map((one) => formatAddress({ host: one, port })) : [endpoint]
+  const found = await Promise.race([lookupAll(host), sleep(3000, [], { ref: false })]).catch(() => [])
+  return found.length > 1 ? found.map((one) => formatAddress({ host: one, port })) : [endpoint]
 }
 
 function startLookup(entry: HostEntry): void {
