@@ -83,7 +83,7 @@ interface FeedSummary extends FeedHeader {
 export type FeedLine = FeedHello | FeedState | FeedSummary | FeedEvent
 
 /** Payloads are truncated to this many bytes, and entry lists to this many entries. */
-const [maxBytes, maxEntries] = [256, 64]
+const [maxBytes, maxEntries] = [512, 64]
 
 /** Converts bytes and errors to plain objects, and truncates payloads and entry lists. */
 export function toJson<T>(value: T): FeedJson<T> {

@@ -343,32 +343,41 @@ function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
   const count = data[offset++] ?? 0
   const commands = []
   while (offset < data.length) {
-    const [, , kind, length = 0] = Array.from({ length: 4 }, readVarint)
-    const command = kind === 0 ? describeCommand(data.subarray(offset, (offset += length))) : null
+    // The proposer's tag, the kind and the nine fields of an evaluated command, and then the kind and length of a plain one.
+    const fields = Array.from({ length: 14 }, readVarint)
+    const length = fields[13] ?? 0
+    const command =
+      fields[2] === 0x13 && fields[12] === 0
+        ? describeEffect(data.subarray(offset, (offset += length)))
+        : null
     if (command === null) break
     commands.push(command)
   }
   if (commands[0] === undefined) return null
   const text = count === 1 ? commands[0].text : `${count} commands`
-  return { text, writes: commands.flatMap(({ write }) => write ?? []) }
+  return { text, writes: commands.flatMap(({ writes }) => writes) }
 }
 
-/** A command is the JSON array `[machine, method, key, ...rest]`. It is matched as text, because the feed may have cut it off. */
-function describeCommand(bytes: Uint8Array): { text: string; write?: Effect } | null {
+/** A written row of the store, with the start of its value unless it is deleted. */
+const rowPattern = /\["state\.items",("(?:[^"\\]|\\.)*"),(?:null|"\{\\"base64\\":\\"([\w+/]{0,32}))/g
+
+/** An effect is JSON that lists the written rows. It is matched as text, because the feed may have cut it off. */
+function describeEffect(bytes: Uint8Array): { text: string; writes: Effect[] } {
   const json = new TextDecoder().decode(bytes)
-  const match = /^\["(\w+)","(\w+)",("(?:[^"\\]|\\.)*")(?:,"([\w+/]{0,32}))?/.exec(json)
-  if (match === null) return null
-  const [, machine, method, quotedKey = '', base64 = ''] = match
-  if (machine === 'addresses') return { text: 'address' }
-  const key = printableText(new TextEncoder().encode(JSON.parse(quotedKey) as string))
-  if (method === 'deletePrefix') return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
-  // The feed does not report whether a condition held.
-  if (/,\{"type":"(?!none)/.test(json))
-    return { text: method === 'delete' ? `del ${key} if…` : `${key}=… if…`, write: { key, value: '?' } }
-  if (method === 'delete') return { text: `del ${key}`, write: { key, value: null } }
-  // A single character of base64 is not a whole byte.
-  const value = printableText(fromBase64(base64.length % 4 === 1 ? base64.slice(0, -1) : base64))
-  return { text: `${key}=${value}`, write: { key, value } }
+  const writes = Array.from(json.matchAll(rowPattern), ([, quotedKey = '', base64]): Effect => {
+    const key = printableText(new TextEncoder().encode(JSON.parse(quotedKey) as string))
+    if (base64 === undefined) return { key, value: null }
+    // A single character of base64 is not a whole byte.
+    return { key, value: printableText(fromBase64(base64.length % 4 === 1 ? base64.slice(0, -1) : base64)) }
+  })
+  const [first] = writes
+  if (first === undefined)
+    return {
+      text: json.startsWith('[[') ? 'rejected' : json.includes('["addresses",') ? 'address' : 'no change',
+      writes,
+    }
+  const text = first.value === null ? `del ${first.key}` : `${first.key}=${first.value}`
+  return { text: writes.length > 1 ? `${text} …` : text, writes }
 }
 
 function printableText(bytes: Uint8Array): string {

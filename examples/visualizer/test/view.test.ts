@@ -118,7 +118,7 @@ describe('values', () => {
   test('omit deleted keys', () => {
     const deletions = [
       { key: 'b', value: null },
-      { key: 'a', value: null, isPrefix: true },
+      { key: 'a1', value: null },
     ]
     expect(formatState(stateOf(put('a1'), put('b'), put('c'), ...deletions, put('a2')), 20)).toBe('a2=1 c=1')
   })

@@ -22,8 +22,6 @@ export interface Effect {
   readonly key: string
   /** `null` deletes the key. */
   readonly value: string | null
-  /** Whether a deletion covers every key that starts with `key`. */
-  readonly isPrefix?: boolean
 }
 
 export interface LogView {

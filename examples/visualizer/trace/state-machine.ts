@@ -39,13 +39,8 @@ export function valuesOf(state: State): readonly Write[] {
   let values = valueCache.get(state)
   if (values === undefined) {
     const latest = new Map<string, Write>()
-    const deletedPrefixes: string[] = []
-    for (let write: State = state; write !== null; write = write.previous) {
-      const { key, isPrefix = false } = write
-      if (isPrefix) deletedPrefixes.push(key)
-      else if (!latest.has(key) && !deletedPrefixes.some((prefix) => key.startsWith(prefix)))
-        latest.set(key, write)
-    }
+    for (let write: State = state; write !== null; write = write.previous)
+      if (!latest.has(write.key)) latest.set(write.key, write)
     values = [...latest.values()].filter(({ value }) => value !== null)
     valueCache.set(state, values)
   }

@@ -144,9 +144,9 @@ test('delivers the last event after a storage failure, and ends when the node st
 })
 
 test('truncates payloads, entry lists and error messages', () => {
-  const entries = Array.from({ length: 65 }, () => ({ data: Buffer.alloc(257, 0xff) }))
+  const entries = Array.from({ length: 65 }, () => ({ data: Buffer.alloc(513, 0xff) }))
   const error = Object.assign(new Error('x'.repeat(5000)), { code: 'ERR_STORAGE' })
-  const data = { length: 257, base64: Buffer.alloc(256, 0xff).toString('base64') }
+  const data = { length: 513, base64: Buffer.alloc(512, 0xff).toString('base64') }
   expect(toJson({ entries, error })).toMatchObject({
     entries: { length: 64, 0: { data } },
     entryCount: 65,
