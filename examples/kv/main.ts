@@ -23,7 +23,7 @@ addWatchCommand(program)
 // These are separate programs in the repository. A bundled build does not include them.
 if (process.argv[1]?.endsWith('.ts'))
   program
-    .command('soak', 'check that memory and WAL size stay bounded under load', {
+    .command('soak', 'run a service on the packed tarball through deployments and faults', {
       executableFile: '../../tools/chaos/soak/main.ts',
     })
     .command('replace', 'replace every machine and upgrade under load, and check linearizability', {

@@ -66,7 +66,12 @@ test('exits with 2 if a node cannot start', async () => {
 
 test('passes a short soak and removes its data', async () => {
   const directory = temporaryDirectory()
-  const soak = `soak --minutes=0.03 --rate=50 --connections=3 --port=${randomBasePort()}`
-  expectExit(await runFromSource(soak, directory), 0, 'PASS: no put fails')
+  const soak = `soak --minutes=0 --events=kill-leader,deploy,backup --keys=2000 --port=${randomBasePort()}`
+  expectExit(await runFromSource(soak, directory), 0, 'PASS: each acknowledged write was applied once')
   expect(readdirSync(directory).filter((name) => name.startsWith('quorate'))).toEqual([])
+})
+
+test('detects repeated transfers in a soak', async () => {
+  const soak = `soak --minutes=0 --events=kill-leader --rounds=20 --keys=10 --repeat-transfers --port=${randomBasePort()}`
+  expectExit(await runFromSource(soak), 1, /^FAIL: transfer \d+ was applied twice$/m)
 })

@@ -39,14 +39,19 @@ export abstract class ProcessCluster {
   /** The bundle that the nodes run. It restarts much faster than the TypeScript sources. */
   protected readonly program: string
   readonly #entryPoint: string
+  readonly #external: string[]
   readonly #running = new Map<number, ChildProcess>()
   readonly #logsClosed: Promise<void>[] = []
 
-  /** @param entryPoint - the program of a node, relative to the repository root, which must be the working directory */
-  protected constructor(options: ClusterOptions, entryPoint: string) {
+  /**
+   * @param entryPoint - the program of a node, relative to the repository root, which must be the working directory
+   * @param external - packages that are installed in the cluster's directory instead of being bundled
+   */
+  protected constructor(options: ClusterOptions, entryPoint: string, external: string[] = []) {
     this.options = { ...options, directory: mkdtempSync(join(tmpdir(), 'quorate-cluster-')) }
     this.program = join(this.options.directory, 'main.mjs')
     this.#entryPoint = entryPoint
+    this.#external = external
     this.ids = nodeIds(options.nodes)
     this.addresses = this.ids.map((id) => httpAddress(options.port, id))
   }
@@ -72,6 +77,7 @@ export abstract class ProcessCluster {
         entryPoints: [this.#entryPoint],
         outfile: this.program,
         bundle: true,
+        external: this.#external,
         platform: 'node',
         format: 'esm',
         logLevel: 'error',
@@ -117,11 +123,24 @@ export abstract class ProcessCluster {
     this.#running.delete(id)
   }
 
+  /** Sends a signal to a node and waits for its exit. Unless the signal is `SIGKILL`, throws if it does not exit with 0. */
+  async stop(id: number, signal: NodeJS.Signals): Promise<void> {
+    const child = this.#running.get(id)
+    if (child === undefined) return
+    this.#running.delete(id)
+    child.kill(signal)
+    const timer = setTimeout(() => child.kill('SIGKILL'), waitTimeoutMs)
+    await once(child, 'close')
+    clearTimeout(timer)
+    if (signal !== 'SIGKILL' && child.exitCode !== 0)
+      throw new Error(
+        `After ${signal}, node ${nodeName(id)} exited with ${child.signalCode ?? `code ${child.exitCode}`}`,
+      )
+  }
+
   /** Kills a node and deletes its data. */
   async wipe(id: number): Promise<void> {
-    const child = this.#running.get(id)
-    this.kill(id)
-    if (child !== undefined) await once(child, 'close')
+    await this.stop(id, 'SIGKILL')
     rmSync(dataDirectory(this.options.directory, id), { recursive: true, force: true })
   }
 

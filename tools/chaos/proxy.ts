@@ -1,6 +1,6 @@
 /**
- * A TCP proxy that injects network faults, with one port in front of each node. It reads the dialer's name from the
- * handshake, so the nodes must use neither a secret nor TLS.
+ * A TCP proxy that injects network faults, with one port in front of each node. By default it reads the dialer's name
+ * from the handshake, so the nodes must use neither a secret nor TLS.
  */
 
 import { once } from 'node:events'
@@ -38,6 +38,12 @@ export function membersFlag(members: Readonly<Record<string, string>>): string {
 export class FaultProxy {
   readonly #servers: Server[] = []
   readonly #links = new Map<string, LinkProxy>()
+  readonly #identify: ((client: Socket) => string) | undefined
+
+  /** @param identify - returns the dialer's name, for connections whose handshake is encrypted */
+  constructor(identify?: (client: Socket) => string) {
+    this.#identify = identify
+  }
 
   /** Returns the addresses by name that make the nodes connect through the proxy. */
   async listen(ids: readonly number[], raftPort: (id: number) => number): Promise<Record<string, string>> {
@@ -60,6 +66,7 @@ export class FaultProxy {
   }
 
   #accept(client: Socket, to: number, port: number): void {
+    if (this.#identify !== undefined) return this.#link(this.#identify(client), to).add(client, port)
     const route = (hello: Buffer, rest: Buffer): void => {
       client.unshift(Buffer.concat([hello, rest]))
       this.#link((decodeHello(hello) as Hello).name, to).add(client, port)

@@ -33,8 +33,8 @@ export function run(program: string, args: readonly string[], cwd: string): Prom
 }
 
 /** Packs in a copy, so that the repository's `dist` neither affects the result nor is replaced. */
-export async function install(root: string): Promise<Project> {
-  const [staged, folder] = [join(root, 'staged'), join(root, 'project')]
+export async function pack(root: string): Promise<Omit<Project, 'folder'>> {
+  const staged = join(root, 'staged')
   mkdirSync(staged)
   const files = await run('git', ['ls-files', '--cached', '--others', '--exclude-standard'], repository)
   for (const file of files.trimEnd().split('\n'))
@@ -43,7 +43,17 @@ export async function install(root: string): Promise<Project> {
   const [packed] = JSON.parse(await run('npm', ['pack', '--json', '--pack-destination', root], staged)) as [
     { filename: string; unpackedSize: number; files: { path: string }[] },
   ]
-  const tarball = join(root, packed.filename)
+  return {
+    tarball: join(root, packed.filename),
+    staged,
+    unpackedSize: packed.unpackedSize,
+    files: packed.files.map(({ path }) => path),
+  }
+}
+
+export async function install(root: string): Promise<Project> {
+  const packed = await pack(root)
+  const folder = join(root, 'project')
   cpSync(join(repository, 'test/package/project'), folder, { recursive: true })
   const authority = await TestCa.create()
   mkdirSync(join(folder, 'tls'))
@@ -56,14 +66,8 @@ export async function install(root: string): Promise<Project> {
     'typescript-oldest': 'npm:typescript@5.2.2',
   }
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, devDependencies }))
-  await run('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund', tarball], folder)
-  return {
-    folder,
-    tarball,
-    staged,
-    unpackedSize: packed.unpackedSize,
-    files: packed.files.map(({ path }) => path),
-  }
+  await run('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund', packed.tarball], folder)
+  return { folder, ...packed }
 }
 
 /**

@@ -1,153 +1,161 @@
-/** Entry point of `npm run kv -- soak`: tracks memory and WAL size under a steady load. */
+/** Entry point of `npm run kv -- soak`: runs a service on the packed tarball through deployments and faults. */
 
-import { readdirSync, statSync } from 'node:fs'
-import { join } from 'node:path'
-import { createHistogram } from 'node:perf_hooks'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { InvalidArgumentError, Option } from 'commander'
 import { createProgram, integerArg } from '../../../examples/arguments.ts'
-import { median, sum } from '../../../bench/statistics.ts'
-import { dataDirectory } from '../../../examples/kv/cli/local-node.ts'
-import {
-  basePortOption,
-  electionOption,
-  heartbeatOption,
-  positiveNumberArg,
-  type TimingOptions,
-} from '../../../examples/kv/cli/options.ts'
+import { basePortOption, electionOption, heartbeatOption } from '../../../examples/kv/cli/options.ts'
 import { runProgram } from '../../../examples/kv/cli/program.ts'
-import { NodeClient } from '../../../examples/kv/client.ts'
-import { Kv } from '../kv.ts'
+import { clients, Deployment, type DeploymentOptions, randomInteger } from './deployment.ts'
+import { type EventName, events, eventsWithoutRestart } from './events.ts'
+import { Footprints } from './footprints.ts'
+import { Load } from './load.ts'
 
-interface Options extends TimingOptions {
+interface Options extends DeploymentOptions {
   readonly minutes: number
-  /** Writes per second. */
+  readonly rounds: number
+  readonly events: readonly EventName[]
   readonly rate: number
-  readonly connections: number
-  readonly port: number
+  readonly keys: number
 }
 
-interface Sample {
-  readonly puts: number
-  /** The maximum over all nodes. */
-  readonly memoryMiB: number
-  readonly walMiB: number
+interface Usage {
+  readonly holders: number
+  readonly slots: number
+  readonly missedSlots: number
 }
 
-const MiB = 2 ** 20
-const samplesPerRun = 60
-const keys = 10_000
-const body = 'x'.repeat(100)
-const retryDelayMs = 20
-/** In shorter runs, the heap is still growing to its working size when the baseline is taken. */
-const minMemoryMinutes = 10
-/** The entries between two snapshots fit in one segment of 64 MiB. One more is partly compacted, and one is preallocated. */
-const maxWalMiB = 3 * 64
+/** `scale` occurs twice, so that each round scales up and down. */
+const allEvents = [...Object.keys(events), 'scale'] as EventName[]
 
-/** Writes 100-byte values at a fixed rate until `stop` is called. */
-class Load {
-  /** The latencies of the successful writes. */
-  readonly microseconds = createHistogram()
-  failed = 0
-  readonly #clients: readonly NodeClient[]
-  #isStopped = false
-  #nextKey = 0
-  #nextSendAt = performance.now()
-
-  constructor({ addresses }: Kv, { rate, connections }: Options) {
-    this.#clients = addresses.map((address) => new NodeClient(address))
-    for (let i = 0; i < connections; i++)
-      void this.#write(this.#clients[i % addresses.length] as NodeClient, rate)
-  }
-
-  stop(): void {
-    this.#isStopped = true
-    for (const client of this.#clients) client.close()
-  }
-
-  async #write(client: NodeClient, rate: number): Promise<void> {
-    while (!this.#isStopped) {
-      // After a stall, catch up on at most one second of missed writes.
-      this.#nextSendAt = Math.max(this.#nextSendAt + 1000 / rate, performance.now() - 1000)
-      const waitMs = this.#nextSendAt - performance.now()
-      if (waitMs > 0) await sleep(waitMs, null, { ref: false })
-      const sentAt = performance.now()
-      const path = `/kv/load-${this.#nextKey++ % keys}`
-      const response = await client.request({ method: 'PUT', path, body }, 30_000).catch(() => null)
-      if (response !== null && response.status < 300)
-        this.microseconds.record(Math.ceil(1000 * (performance.now() - sentAt)))
-      else {
-        this.failed++
-        await sleep(retryDelayMs)
-      }
-    }
-  }
+function eventsArg(text: string): EventName[] {
+  return text.split(',').flatMap((item) => {
+    const [, name = '', count = '1'] = /^([a-z-]+)(?:=([1-9]\d*))?$/.exec(item) ?? []
+    if (!Object.hasOwn(events, name))
+      throw new InvalidArgumentError(
+        `Expected NAME or NAME=COUNT, with one of ${Object.keys(events).join(', ')}.`,
+      )
+    return Array.from({ length: Number(count) }, () => name as EventName)
+  })
 }
 
-/** Prints each sample and then the checks. Returns whether all checks passed. */
-async function soak(cluster: Kv, options: Options): Promise<boolean> {
-  const { signal, unexpectedExits } = cluster
+function shuffled<T>(items: readonly T[]): T[] {
+  const rest = [...items]
+  return items.flatMap(() => rest.splice(randomInteger(rest.length), 1))
+}
+
+/** Waits until every part of the service works again, without any intervention. */
+async function waitForRecovery(deployment: Deployment, { auditor }: Load): Promise<void> {
+  const usage = (): Promise<Usage> => deployment.retry('resource', 'usage')
+  const before = await usage()
+  const { acknowledgedSequence } = auditor
+  await deployment.waitUntilReady(deployment.processes)
+  await deployment.waitForEach(
+    deployment.processes,
+    'to watch a new transfer',
+    ({ watched }) => (watched ?? 0) > acknowledgedSequence,
+  )
+  await deployment.waitUntil('the lock to pass on', async () => (await usage()).holders > before.holders)
+  await deployment.waitUntil('the job to run', async () => (await usage()).slots > before.slots)
+}
+
+/** Prints each event and then the checks. Returns whether all checks passed. */
+async function soak(deployment: Deployment, options: Options): Promise<boolean> {
+  const load = new Load(deployment, options.keys)
+  const { auditor } = load
+  const footprints = new Footprints()
+  const counts: Record<string, number> = {}
   const start = performance.now()
-  const elapsedMinutes = (): number => (performance.now() - start) / 60_000
-  const intervalMs = Math.max((options.minutes * 60_000) / samplesPerRun, 1000)
-  const load = new Load(cluster, options)
-  const samples: Sample[] = []
-  // An interrupted interval is discarded, because it could look like a stall.
-  while (
-    elapsedMinutes() < options.minutes &&
-    (await sleep(intervalMs, true, { signal }).catch(() => false))
-  ) {
-    const { count: puts } = load.microseconds
-    const p99 = (load.microseconds.percentile(99) / 1000).toFixed(1)
-    load.microseconds.reset()
-    const memoryMiB = Math.max(...(await cluster.statuses()).map((status) => status?.memoryBytes ?? 0)) / MiB
-    const walMiB = Math.max(...cluster.ids.map((id) => walBytes(cluster, id))) / MiB
-    samples.push({ puts, memoryMiB, walMiB })
-    console.log(
-      `${elapsedMinutes().toFixed(1)} min: ${puts} puts, p99 ${p99} ms, memory ${memoryMiB.toFixed(1)} MiB, WAL ${walMiB.toFixed(1)} MiB`,
-    )
+  const minutes = (): number => (performance.now() - start) / 60_000
+  const runEvent = async (name: EventName): Promise<void> => {
+    if (auditor.violations.length > 0) throw new Error('The run ends at the first violation')
+    console.log(`${minutes().toFixed(1)} min, ${auditor.counts.acknowledged} transfers: ${name}`)
+    await events[name](deployment, auditor)
+    await waitForRecovery(deployment, load)
+    counts[name] = (counts[name] ?? 0) + 1
   }
-  load.stop()
-  if (samples.length === 0) signal.throwIfAborted()
 
-  const checks: [description: string, hasPassed: boolean][] = [
-    [`no put fails (${load.failed} failed)`, load.failed === 0],
-    ['every sample has acknowledged puts', samples.every(({ puts }) => puts > 0)],
-    [`the WAL stays within ${maxWalMiB} MiB`, samples.every(({ walMiB }) => walMiB <= maxWalMiB)],
-    ...unexpectedExits.map((message): [string, boolean] => [message, false]),
-  ]
-  const growth = 100 * (medianMemory(samples, 0.8, 1) / medianMemory(samples, 0.2, 0.4) - 1)
-  const memory = `memory grows by at most 5% (${growth.toFixed(1)}%)`
-  if (elapsedMinutes() >= minMemoryMinutes) checks.push([memory, growth <= 5])
-  else console.log(`SKIP: ${memory}; needs a run of ${minMemoryMinutes} minutes`)
+  const checks: [description: string, hasPassed: boolean][] = []
+  try {
+    for (const id of clients) deployment.start(id)
+    await load.start(options.rate)
+    await waitForRecovery(deployment, load)
+    for (let round = 0; round < options.rounds || minutes() < options.minutes / 2; round++)
+      for (const name of shuffled(options.events)) await runEvent(name)
+    if (options.minutes > 0) {
+      // A restart hides a leak, so the second half of the run has none.
+      const end = minutes() + options.minutes / 2
+      while (minutes() < end)
+        for (const name of shuffled(Object.keys(eventsWithoutRestart) as EventName[])) {
+          await runEvent(name)
+          await footprints.sample(deployment)
+        }
+      checks.push(...footprints.checks())
+    }
+    await deployment.waitForEach(deployment.processes, 'to hold the lock', ({ lockGrants }) => lockGrants > 0)
+    await load.stop()
+    await load.check()
+    const { holders, slots, missedSlots } = await deployment.retry<Usage>('resource', 'usage')
+    await deployment.waitUntil('`quorate status` to succeed', () =>
+      deployment.quorate('status').then(Boolean, () => false),
+    )
+    deployment.signal.throwIfAborted()
+    checks.push(
+      [`the job ran for each slot (${slots} ran, ${missedSlots} did not)`, missedSlots === 0],
+      [
+        `the lock had one holder at a time (${holders} holders), and no watcher missed or repeated an event`,
+        true,
+      ],
+      ['the service recovered from every event without an operator', true],
+    )
+  } catch (error) {
+    checks.push([(error as Error).message, false])
+    await load.stop()
+  }
+
+  const releases = new Set(Array.from(auditor.journal.values(), ({ release }) => release))
+  console.log(`Events: ${JSON.stringify(counts)}`)
+  console.log(
+    `Transfers: ${JSON.stringify(auditor.counts)}; ${auditor.sequence} applied by ${releases.size} releases`,
+  )
+  console.log(`Map: ${load.mapWrites} writes to ${options.keys} keys`)
+  for (const violation of auditor.violations.slice(0, 10)) checks.push([violation, false])
+  if (checks.every(([, hasPassed]) => hasPassed))
+    checks.push([
+      'each acknowledged write was applied once with the result that its caller saw, and no rejected one',
+      true,
+    ])
   for (const [description, hasPassed] of checks) console.log(`${hasPassed ? 'PASS' : 'FAIL'}: ${description}`)
   return checks.every(([, hasPassed]) => hasPassed)
 }
 
-/** Returns the total size of a node's log segments, without the snapshots. */
-function walBytes({ options }: Kv, id: number): number {
-  const directory = join(dataDirectory(options.directory, id), 'raft')
-  const segments = readdirSync(directory).filter((name) => name.endsWith('.wal'))
-  // Compaction may delete a segment between the listing and the stat call.
-  return sum(segments.map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0))
-}
-
-/** Returns the median memory between two fractions of the run. */
-function medianMemory(samples: readonly Sample[], from: number, to: number): number {
-  const range = samples.slice(Math.floor(samples.length * from), Math.ceil(samples.length * to))
-  return median(range.map(({ memoryMiB }) => memoryMiB))
-}
-
 await runProgram(
   createProgram('kv soak')
-    .description('Start a KV cluster, and check that memory and WAL size stay bounded under a steady load.')
-    .option('--minutes <number>', 'duration', positiveNumberArg, 30)
-    .option('--rate <count>', 'writes per second', integerArg(1), 1000)
-    .option('--connections <count>', 'concurrent requests', integerArg(1, 4096), 256)
+    .description(
+      'Run a service with a bank, a map, locks, jobs, watchers and clients on the packed tarball, through deployments and faults. Needs Linux.',
+    )
+    .option(
+      '--minutes <count>',
+      'minimum duration; 0 runs only the rounds, and does not look for leaks',
+      integerArg(0),
+      60,
+    )
+    .option('--rounds <count>', 'minimum number of rounds', integerArg(1), 1)
+    .addOption(
+      new Option('--events <list>', 'the events of a round, such as kill-leader=10,deploy')
+        .argParser(eventsArg)
+        .default(allEvents, allEvents.join()),
+    )
+    .option('--rate <count>', 'writes per second', integerArg(1), 100)
+    .option('--keys <count>', 'size of the map', integerArg(1, 9_999_999), 100_000)
+    .option('--tarball <file>', 'test this tarball instead of running npm pack')
+    .addOption(heartbeatOption.default(100))
+    .addOption(electionOption.default(1000))
     .addOption(basePortOption(8600))
-    .addOption(heartbeatOption)
-    .addOption(electionOption)
+    .option(
+      '--repeat-transfers',
+      'make the service send some transfers twice, to show that the check detects it',
+    )
     .action((options: Options) => {
-      const cluster = new Kv({ ...options, nodes: 3 })
-      return cluster.run(() => soak(cluster, options))
+      const deployment = new Deployment(options)
+      return deployment.run(() => soak(deployment, options))
     }),
 )
