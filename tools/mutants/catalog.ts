@@ -1544,13 +1544,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '',
   },
   {
-    id: 'N195',
-    description: 'a transfer that its sender has abandoned never expires',
-    file: 'src/node/snapshots/snapshot-transfer.ts',
-    find: 'if (transfer.peer !== activeLeader || commit >= transfer.index) this.#abort()',
-    replace: '',
-  },
-  {
     id: 'N196',
     description: 'a new transfer does not abort the one in progress',
     file: 'src/node/snapshots/snapshot-transfer.ts',
@@ -1669,7 +1662,15 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/node/snapshots/snapshots.ts',
     find: '      void tasks.spawn(this.#snapshotter.setCopy(null))\n',
     replace: '',
-    suites: ['test/node/database.test.ts', 'test/node/snapshot-transfer.test.ts'],
+    suites: ['test/node/database.test.ts'],
+  },
+  {
+    id: 'N195',
+    description: 'a transfer that its sender has abandoned never expires',
+    file: 'src/node/snapshots/snapshot-transfer.ts',
+    find: 'if (transfer.peer !== activeLeader || commit >= transfer.index) this.#abort()',
+    replace: '',
+    suites: ['test/node/snapshot-transfer.test.ts'],
   },
   {
     id: 'N197',
