@@ -179,8 +179,10 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { jobs, slots } = machines as Member['machines']
   const schedule = { everyMs: slotMs, ...limits }
   const now = (): number => wallEpoch + time.now
+  // On a slow link a run takes longer than the interval, and the job then stays up to a minute behind, as documented.
+  const maxLateMs = world.config.minDelayMs >= 15 ? 60_000 : 0
   const isCurrent = (slot: number): boolean =>
-    clocks.isCorrectAt(time.now) && Math.abs(slot - now()) < 2 * slotMs
+    clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
   let onSlot: ((slot: number) => void) | undefined
   const expectSlot = async (
     matches: (slot: number) => boolean,
