@@ -15,13 +15,18 @@ export interface Snippet {
 
 const block = /^( *)```(ts|js)\n(.*?)^\1```$(?:\s*^\1```text\n(.*?)^\1```$)?/gms
 
+/** Returns a Markdown file, or a source file without the margin of its doc comments. */
+export function readPage(page: string): string {
+  const source = readSource(page)
+  return page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
+}
+
 export const snippets: readonly Snippet[] = repositoryFiles(
   '*.md',
   'src/*.ts',
   ':!test/package/api-report',
 ).flatMap((page) => {
-  const source = readSource(page)
-  const text = page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
+  const text = readPage(page)
   return [...text.matchAll(block)].map(({ index, 2: language, 3: code = '', 4: output }) => {
     const line = text.slice(0, index).split('\n').length
     const name =

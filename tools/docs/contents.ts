@@ -8,13 +8,13 @@ const under = (folder: string, names: string): string[] =>
 /** Each of these has a link in the header. A file that a page links to becomes a page too, without an entry here. */
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
-    Introduction: ['README.md', 'docs/guide/getting-started.md'],
+    Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development')],
     'The core': under(
       'docs/guide',
       'raw-node core-reads core-membership core-testing storage-and-transport coming-from-go',
     ),
     'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
-    Operations: under('docs/guide', 'membership operations'),
+    Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
     'In depth': under(
       'docs/guide',
@@ -24,7 +24,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   Reference: {
     Reference: under(
       'docs/reference',
-      'errors events cluster machines simulate transport storage-format wire-format compatibility',
+      'errors events command requests cluster machines simulate transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),

@@ -95,5 +95,5 @@ function sourcePage(file: string): string {
   const language = /\.(ts|yaml)$/.exec(file)?.[1] ?? 'text'
   const fence = '`'.repeat(8)
   const code = `${fence}${language}\n${readFileSync(file, 'utf8').trimEnd()}\n${fence}`
-  return `---\nsearch: false\nsidebar: false\naside: false\nprev: false\nnext: false\n---\n# ${file}\n\n${code}\n`
+  return `---\npageClass: source\nsearch: false\nsidebar: false\naside: false\nprev: false\nnext: false\n---\n# ${file}\n\n${code}\n`
 }
