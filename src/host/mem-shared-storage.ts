@@ -13,7 +13,12 @@ import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
  * declare function createRoom(name: string): typeof stateMachine
  *
  * const transport = new MemTransport(new MemNetwork(), { address: 'a' })
- * const host = await RaftHost.start({ name: 'a', storage: new MemSharedStorage(), transport, stateMachine: createRoom })
+ * const host = await RaftHost.start({
+ *   name: 'a',
+ *   storage: new MemSharedStorage(),
+ *   transport,
+ *   stateMachine: createRoom,
+ * })
  * ```
  * @experimental
  */

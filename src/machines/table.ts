@@ -53,7 +53,9 @@ export interface Table<Value> extends Iterable<[key: string, value: Value]> {
  * const directory = defineMachine({
  *   state: () => ({ users: table<{ email: string }>() }),
  *   commands: { add: ({ state }, name: string, email: string) => state.users.set(name, { email }) },
- *   queries: { find: ({ state }, prefix: string) => [...state.users.entries({ prefix, limit: 100 })] },
+ *   queries: {
+ *     find: ({ state }, prefix: string) => [...state.users.entries({ prefix, limit: 100 })],
+ *   },
  * })
  * ```
  * @experimental

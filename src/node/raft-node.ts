@@ -198,7 +198,10 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    *
    * @example
    * ```ts
-   * const { result, revision } = await node.propose({ type: 'debit', amount: 5 }, { idempotencyKey: 'order-1042' })
+   * const { result, revision } = await node.propose(
+   *   { type: 'debit', amount: 5 },
+   *   { idempotencyKey: 'order-1042' },
+   * )
    * ```
    */
   propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
@@ -396,7 +399,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * import { setInterval } from 'node:timers/promises'
    *
    * node.whileLeader(async ({ signal }) => {
-   *   for await (const _ of setInterval(1000, null, { signal })) await node.propose({ type: 'expire' }, { signal })
+   *   for await (const _ of setInterval(1000, null, { signal }))
+   *     await node.propose({ type: 'expire' }, { signal })
    * })
    * ```
    */

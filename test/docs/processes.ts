@@ -4,12 +4,18 @@ import { onTestFinished } from 'vitest'
 import { nodeArguments } from './project.ts'
 
 /** Starts and kills the nodes of a program, whose argument is the number of the node, or its entry in `names`. */
-export function cluster(file: string, cwd: string, names: readonly string[] = []) {
+export function cluster(
+  file: string,
+  cwd: string,
+  names: readonly string[] = [],
+  variablesOf: (n: number) => NodeJS.ProcessEnv = () => ({}),
+) {
   const processes = new Map<number, ChildProcess>()
   const output = new Map<number, string>()
   const start = (...nodes: number[]): void => {
     for (const n of nodes) {
-      const child = spawn(process.execPath, [...nodeArguments(file), names[n] ?? String(n)], { cwd })
+      const env = { ...process.env, ...variablesOf(n) }
+      const child = spawn(process.execPath, [...nodeArguments(file), names[n] ?? String(n)], { cwd, env })
       child.stdout.on('data', (text: Buffer) => output.set(n, `${output.get(n) ?? ''}${text.toString()}`))
       child.stderr.on('data', (text: Buffer) => (errors += text.toString()))
       processes.set(n, child)

@@ -1,6 +1,7 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -59,6 +60,65 @@ test('the script of the guide to clients prints its result and exits, also after
   await vi.waitFor(() => expect([...output.values()].join('')).toContain("key: 'read-only'"), 30_000)
   await kill(0)
   expect((await run()).stdout).toBe('read-only is true\n')
+})
+
+test('the fourth member of the guide to membership is a learner, and takes over the vote of a dead one', async () => {
+  const cwd = join(project, 'docs/guide')
+  rmSync(join(cwd, 'data'), { recursive: true, force: true })
+  const members = cluster('app.ts', cwd, ['a', 'b', 'c'])
+  const fourth = cluster('fourth.ts', cwd)
+  const status = async () => (await quorate('status', `--endpoints=127.0.0.1:${raftPorts[3]}`)).out
+  members.start(0, 1, 2)
+  await vi.waitFor(() => expect(members.output.size).toBe(3), 60_000)
+  fourth.start(0)
+  await vi.waitFor(() => expect(fourth.output.get(0)).toMatch(/^dark-mode is (true|false)\n$/), 30_000)
+  expect(await status()).toMatch(/^d +learner/m)
+  await members.kill(0)
+  await vi.waitFor(async () => expect(await status()).toMatch(/^d +(voter|leader)/m), 60_000)
+})
+
+test('the member for local development keeps its data until its directory is deleted', async () => {
+  const cwd = join(project, 'docs/guide')
+  const { start, kill, output } = cluster('dev.ts', cwd)
+  const run = async (expected: string): Promise<void> => {
+    output.clear()
+    start(0)
+    await vi.waitFor(() => expect(output.get(0)).toBe(expected), 30_000)
+    await kill(0)
+  }
+  await run('apples: 1\n')
+  await run('apples: 2\n')
+  rmSync(join(cwd, 'data'), { recursive: true })
+  await run('apples: 1\n')
+})
+
+test('the client of the recommended deployment outlasts the members, and all exit on SIGTERM', async () => {
+  const cwd = join(project, 'docs/guide')
+  const addresses = raftPorts.slice(0, 3).map((port, n) => [`shop-${n}`, `127.0.0.1:${port}`])
+  const variablesOf = (n: number) => ({
+    MEMBERS: JSON.stringify(Object.fromEntries(addresses)),
+    CLUSTER_SECRET: 's'.repeat(16),
+    NAME: `shop-${n}`,
+    DATA: `data/shop-${n}`,
+    PORT: `${httpPorts[n]}`,
+  })
+  const members = cluster('member.mjs', cwd, [], variablesOf)
+  const web = cluster('web.mjs', cwd, [], variablesOf)
+  members.start(0, 1, 2)
+  await waitFor([0, 1, 2], '/', 'ready')
+  web.start(3)
+  await waitFor([3], '/', 'undefined')
+  await members.kill(0)
+  expect(await post(3, '/')).toBe('200 true')
+  await members.kill(1, 2)
+  members.start(0, 1)
+  await waitFor([3], '/', 'true')
+  await waitFor([0, 1], '/', 'ready')
+
+  for (const child of [web.processes.get(3)!, members.processes.get(0)!, members.processes.get(1)!]) {
+    child.kill('SIGTERM')
+    expect(await once(child, 'exit')).toEqual([0, null])
+  }
 })
 
 test('the counter survives the loss of each node and of all nodes, and accepts a fourth', async () => {

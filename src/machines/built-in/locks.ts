@@ -122,8 +122,14 @@ const lockMode: Rule = ['"exclusive" or "shared"', (value) => value === 'exclusi
  * import { locks } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
- * const node = await openNode({ name: 'app-0', directory: 'data/locks', machines: { locks: locks() } })
- * await node.machines.locks.request('import', ({ token }) => console.log(`importing with token ${token}`))
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/locks',
+ *   machines: { locks: locks() },
+ * })
+ * await node.machines.locks.request('import', ({ token }) =>
+ *   console.log(`importing with token ${token}`),
+ * )
  * await node.stop()
  * ```
  * @experimental

@@ -70,7 +70,11 @@ export interface MapClient<Value>
    * import { map } from 'quorate/machines'
    * import { openNode } from 'quorate/node'
    *
-   * const node = await openNode({ name: 'app-0', directory: 'data/flags', machines: { flags: map<boolean>() } })
+   * const node = await openNode({
+   *   name: 'app-0',
+   *   directory: 'data/flags',
+   *   machines: { flags: map<boolean>() },
+   * })
    * for await (const { entries } of node.machines.flags.follow()) console.log(entries)
    * ```
    */
@@ -89,7 +93,11 @@ const maxPageBytes = 2 ** 20
  * import { map } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
- * const node = await openNode({ name: 'app-0', directory: 'data/flags', machines: { flags: map<boolean>() } })
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/flags',
+ *   machines: { flags: map<boolean>() },
+ * })
  * await node.machines.flags.set('dark-mode', true, { ttlMs: 60_000 })
  * await node.stop()
  * ```

@@ -50,8 +50,14 @@ export interface SchedulerClient {
  * import { scheduler } from 'quorate/machines'
  * import { openNode } from 'quorate/node'
  *
- * const node = await openNode({ name: 'app-0', directory: 'data/jobs', machines: { jobs: scheduler() } })
- * node.machines.jobs.schedule('report', { everyMs: 60_000 }, ({ slot }) => console.log(new Date(slot)))
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/jobs',
+ *   machines: { jobs: scheduler() },
+ * })
+ * node.machines.jobs.schedule('report', { everyMs: 60_000 }, ({ slot }) =>
+ *   console.log(new Date(slot)),
+ * )
  * await node.stop()
  * ```
  * @experimental

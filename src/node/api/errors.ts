@@ -187,7 +187,8 @@ export class OutcomeUnknownError extends RaftError {
  * import { CommandRejectedError } from 'quorate'
  *
  * function withdraw(balance: number, amount: number): number {
- *   if (amount > balance) throw new CommandRejectedError('insufficient-funds', { details: { balance } })
+ *   if (amount > balance)
+ *     throw new CommandRejectedError('insufficient-funds', { details: { balance } })
  *   return balance - amount
  * }
  * ```

@@ -119,14 +119,28 @@ type Survives = (change: number, sector: number) => boolean
  * const random = seededRandom(1)
  * const fileSystem = new SimulatedFileSystem({ random })
  * const onWarning = () => {} // Injected faults cause warnings, which go to stderr by default.
- * const options = { directory: '/wal', cluster: 'test', node: 1, segmentSize: 16_384, fileSystem, random, onWarning }
- * const batch = (term: number) => ({ hardState: { term, vote: 1, commit: 0 }, entries: [], snapshot: null, mustSync: true })
+ * const options = {
+ *   directory: '/wal',
+ *   cluster: 'test',
+ *   node: 1,
+ *   segmentSize: 16_384,
+ *   fileSystem,
+ *   random,
+ *   onWarning,
+ * }
+ * const batch = (term: number) => ({
+ *   hardState: { term, vote: 1, commit: 0 },
+ *   entries: [],
+ *   snapshot: null,
+ *   mustSync: true,
+ * })
  *
  * let storage = await WalStorage.open(options)
  * await storage.write(batch(1))
  * void storage.write(batch(2)) // Never settles.
  * fileSystem.powerLoss()
- * storage = await WalStorage.open(options) // Has the first batch, and either all of the second or none of it.
+ * // Has the first batch, and either all of the second or none of it.
+ * storage = await WalStorage.open(options)
  * ```
  * @experimental
  */

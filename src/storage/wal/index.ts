@@ -7,7 +7,13 @@
  * import { WalStorage } from 'quorate/wal'
  *
  * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 'a' })
- * const node = await RaftNode.start({ name: 'a', stateMachine, storage, transport, onStopped: () => storage.close() })
+ * const node = await RaftNode.start({
+ *   name: 'a',
+ *   stateMachine,
+ *   storage,
+ *   transport,
+ *   onStopped: () => storage.close(),
+ * })
  * ```
  *
  * @module quorate/wal

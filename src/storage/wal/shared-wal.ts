@@ -40,7 +40,12 @@ export interface WalStats {
  * import { SharedWal } from 'quorate/wal'
  *
  * const wal = await SharedWal.open({ directory: 'data/wal', cluster: 'orders', node: 'host-1' })
- * const batch = { hardState: { term: 1, vote: 1, commit: 0 }, entries: [], snapshot: null, mustSync: true }
+ * const batch = {
+ *   hardState: { term: 1, vote: 1, commit: 0 },
+ *   entries: [],
+ *   snapshot: null,
+ *   mustSync: true,
+ * }
  * await Promise.all([wal.log('a').write(batch), wal.log('b').write(batch)])
  * await wal.deleteLog('a')
  * await wal.close()

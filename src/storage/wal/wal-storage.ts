@@ -21,7 +21,12 @@ import { resolveWalOptions, type WalOptions } from './wal-options.ts'
  * import { WalStorage } from 'quorate/wal'
  *
  * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 1 })
- * await storage.write({ hardState: { term: 1, vote: 1, commit: 0 }, entries: [], snapshot: null, mustSync: true })
+ * await storage.write({
+ *   hardState: { term: 1, vote: 1, commit: 0 },
+ *   entries: [],
+ *   snapshot: null,
+ *   mustSync: true,
+ * })
  * await storage.close()
  * ```
  */
