@@ -536,8 +536,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Stops the node and its transport. Lets running jobs finish, aborts leader tasks and the holders of locks, and waits for
-   * them. If the quorum would end without this node, it hands its vote to a learner. It then refuses
+   * Stops the node and its transport. Lets running jobs finish, aborts the holders of locks and then leader tasks, and waits
+   * for them. If the quorum would end without this node, it hands its vote to a learner. It then refuses
    * new requests, gives pending requests `timeoutMs` to complete, and waits for storage writes in flight.
    * A node from `openNode` also closes its storage; otherwise the caller does.
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
@@ -547,7 +547,9 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const { leaderTasks, stopHooks, lifecycle, core, tasks, shutdown } = this.#node
     lifecycle.announceStop()
     const taskTimeoutMs = options.timeoutMs ?? taskTimeoutFactor * timeoutMs
-    await Promise.all([leaderTasks.stop(timeoutMs), stopHooks.run(timeoutMs, taskTimeoutMs)])
+    await stopHooks.run(timeoutMs, taskTimeoutMs)
+    // This node still leads while it waits for jobs and locks. Without its leader tasks, no lease would expire in that time.
+    await leaderTasks.stop(timeoutMs)
     if (transfer) await handOverVote(this.#node, timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
     if (transfer && timeoutMs > 0 && lifecycle.isServing && core.leader === this.id)

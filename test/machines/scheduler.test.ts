@@ -264,6 +264,18 @@ describe('a deployment', () => {
     ])
   })
 
+  clusterTest('a leader that waits for its run keeps firing timers', async (cluster) => {
+    const { on, schedule, until } = await setUp(cluster)
+    schedule([1], { cron: calendar(5) }, () => cluster.sleep(20_000))
+    await until(6)
+    await on(3).locks.acquire('a', { ttlMs: 2000 })
+    cluster.network.cut(3, 1)
+    const stopped = cluster.node(1).stop({ timeoutMs: 25_000 })
+    await on(2).locks.acquire('a')
+    expect(cluster.time.now).toBeLessThan(9000)
+    await stopped
+  })
+
   clusterTest('a stop during the claim of a slot costs no attempt', async (cluster) => {
     const { schedule, runs, until } = await setUp(cluster)
     const options = { cron: calendar(5), maxAttempts: 1 }

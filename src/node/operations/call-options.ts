@@ -16,7 +16,8 @@ export interface StopOptions {
    */
   readonly transfer?: boolean | undefined
   /**
-   * Timeout in milliseconds, applied in turn to leader tasks, jobs and locks, to the transfer, and to pending requests. 0 skips them.
+   * Timeout in milliseconds, applied in turn to jobs and locks, to leader tasks, to the transfer, and to pending requests.
+   * 0 skips them.
    * @defaultValue 1,000 for a node, which then gives running jobs 5,000; 5,000 for a host
    */
   readonly timeoutMs?: number | undefined
