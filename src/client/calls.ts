@@ -9,6 +9,7 @@ import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { OutcomeUnknownError, overloadedError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import { checkSignal } from '../node/operations/call-options.ts'
+import { MigrationWaiters } from '../node/requests/migration-waiters.ts'
 import {
   type Cancellation,
   refusalError,
@@ -41,6 +42,8 @@ interface Call extends Waiter {
   attempt: number | null
   /** Whether an earlier attempt of a command may have been applied. */
   isInDoubt: boolean
+  /** The latest refusal with `migrating`, which the caller gets at its timeout. */
+  refusal: RaftError | null
 }
 
 /** The calls of one kind, oldest first. */
@@ -81,6 +84,7 @@ export class Calls {
   ) as Record<RequestKind, Queue>
   /** The active calls that wait to be sent again. */
   readonly #delayed = new Set<Call>()
+  readonly #migrationWaiters: MigrationWaiters<Call>
   #session: Session | 'opening' | null = null
   #nextOrder = 0
   #cancelRetry: (() => void) | null = null
@@ -90,6 +94,14 @@ export class Calls {
     this.#link = link
     this.#clock = clock
     this.#timeoutMs = timeoutMs
+    this.#migrationWaiters = new MigrationWaiters(
+      clock,
+      () => link.status?.migration ?? null,
+      (calls) => {
+        for (const call of calls) call.queue.waiting.add(call)
+        this.#advance()
+      },
+    )
     link.onChange = () => this.#linkChanged()
   }
 
@@ -119,6 +131,7 @@ export class Calls {
         place: null,
         attempt: null,
         isInDoubt: false,
+        refusal: null,
         waiterLink: null,
         cancel: (cancellation) => this.#cancel(call, cancellation),
         settle: (error, result) => {
@@ -166,10 +179,11 @@ export class Calls {
 
   #cancel(call: Call, cancellation: Cancellation): void {
     const { request, attempt, isInDoubt } = call
+    const refusal = cancellation.reason === 'timeout' ? call.refusal : null
     call.settle?.(
       isInDoubt || (request.type === 'command' && attempt !== null)
         ? unknownOutcomeError('The command was sent', cancellation)
-        : refusalError('The request was not completed', cancellation),
+        : (refusal ?? refusalError('The request was not completed', cancellation)),
     )
     if (attempt !== null) return this.#link.cancel(attempt)
     this.#remove(call)
@@ -178,12 +192,20 @@ export class Calls {
   }
 
   #remove(call: Call): void {
+    const { queue, value } = call
+    this.#deactivate(call)
+    queue.waiting.delete(call)
+    this.#migrationWaiters.delete(call)
+    queue.bytes -= value.length + callOverhead
+  }
+
+  /** Frees the call's share of the limits of the connection, and its sequence number. */
+  #deactivate(call: Call): void {
     const { queue, value, place } = call
     if (queue.active.delete(call)) queue.activeLength -= value.length
-    else queue.waiting.delete(call)
-    queue.bytes -= value.length + callOverhead
     this.#delayed.delete(call)
     place?.session.pending.delete(place.sequence)
+    call.place = null
   }
 
   #linkChanged(): void {
@@ -297,10 +319,15 @@ export class Calls {
       outcome === 'busy' ||
       isUnknown ||
       memberFailures.has(refusal) ||
+      (refusal === 'migrating' && call.isInDoubt) ||
       // A caller learns of an overload at once, unless a later attempt can remove a doubt, or the request is the client's own.
       (refusal === 'overloaded' && (call.isInDoubt || context.deadline === Infinity))
     if (isRepeated && call.settle !== null) this.#delay(call)
-    else {
+    else if (refusal === 'migrating' && call.settle !== null) {
+      call.refusal = error
+      this.#deactivate(call)
+      this.#migrationWaiters.add(call)
+    } else {
       this.#remove(call)
       if (error === null) call.settle?.(null, result)
       else this.#fail(call, error)

@@ -63,6 +63,8 @@ export interface MemberStatus {
   readonly maxRequestLength: number
   /** The number of results that the cluster keeps for a session. */
   readonly sessionWindow: number
+  /** The machine whose migration is in progress. */
+  readonly migration: string | null
 }
 
 /** The result of `poll`. */

@@ -1,7 +1,14 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
 import { argumentError, describeCause } from '../core/errors.ts'
-import { assertDefined, callMachine, findInstance, watchMachine } from '../machines/admin.ts'
+import {
+  assertDefined,
+  callMachine,
+  findInstance,
+  findMigration,
+  instancesOf,
+  watchMachine,
+} from '../machines/admin.ts'
 import type { MachineCall, MachineHandle } from '../machines/call.ts'
 import type { Watched, WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
@@ -9,6 +16,7 @@ import { RefusedError, ResultCodecError } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
+import { failIfMigrating } from '../node/requests/migration-waiters.ts'
 import { promiseTry } from '../node/util/async.ts'
 import {
   type Channel,
@@ -155,6 +163,8 @@ export class ClientConnection implements ChannelListener {
     assertDefined(machines, node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
     if (type === 'poll') return this.#poll(call[0], { ...(call[1] as WatchOptions), signal })
     if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency })
+    // The client waits for a migration itself. Here the command would use up the limits of the connection and of the session.
+    const commandOptions = { requestId, [failIfMigrating]: true }
     if (type === 'command')
       return callMachine(
         machines,
@@ -162,7 +172,8 @@ export class ClientConnection implements ChannelListener {
         call,
         { ...options, priority, idempotencyKey },
         {
-          propose: (command: MachineCall, given) => machines.propose(command, { ...given, requestId }),
+          propose: (command: MachineCall, given) =>
+            machines.propose(command, { ...given, ...commandOptions }),
           read: (query, given) => machines.read(query, given),
         },
       )
@@ -192,6 +203,7 @@ export class ClientConnection implements ChannelListener {
       addresses: node.members().flatMap(({ address }) => address ?? []),
       maxRequestLength: this.#maxRequestLength,
       sessionWindow: config.limits.maxResultsPerSession,
+      migration: findMigration(instancesOf(machines)),
     }
   }
 

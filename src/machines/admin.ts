@@ -43,6 +43,11 @@ export function listJobs(instances: Iterable<Instance>, now: number, version: nu
   })
 }
 
+/** Returns the name of the machine whose migration is in progress, as of the applied state. */
+export function findMigration(instances: Instances): string | null {
+  return [...instances.values()].find(({ rows }) => rows.staged !== null)?.name ?? null
+}
+
 /** Returns why migrations have failed, as of the node's applied state. */
 export function failedMigrations(node: object): string[] {
   return [...instancesOf(node).values()].flatMap(({ store }) => failureOf(store) ?? [])
@@ -99,6 +104,6 @@ export function findInstance(node: object, name: unknown): Instance {
   throw argumentError(`No machine is named ${describeValue(name)}; the machines are ${known}`, '', name)
 }
 
-function instancesOf(node: object): Instances {
+export function instancesOf(node: object): Instances {
   return (node as { readonly [instancesKey]?: Instances })[instancesKey] ?? new Map()
 }

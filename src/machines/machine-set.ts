@@ -9,7 +9,7 @@ import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '.
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { Effects, HasEffects } from '../node/state/effects.ts'
 import { systemClock } from '../node/util/clock.ts'
-import { exposeInstances, listJobs } from './admin.ts'
+import { exposeInstances, findMigration, listJobs } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import { defineMachine, type Machines } from './definition.ts'
@@ -34,6 +34,7 @@ export class MachineSet
   readonly 'quorate:effects': Effects = {
     draft: (limits) => new MachineDraft(this.instances, limits),
     apply: (effect, context) => this.#applyEffect(effect, context),
+    migration: () => findMigration(this.instances),
   }
   /** The machines of this release, in the order of their names. */
   protected readonly instances: Map<string, Instance> = new Map()

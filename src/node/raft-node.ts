@@ -30,6 +30,7 @@ import { type Session, SessionClient } from './operations/session.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
 import { metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
+import { failIfMigrating } from './requests/migration-waiters.ts'
 import type { ReadTarget } from './requests/reads.ts'
 import { type StopHooks, taskTimeoutFactor } from './requests/stop-hooks.ts'
 import { type Config, standalone } from './runtime/config.ts'
@@ -208,7 +209,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     // An async method would allocate a second promise and a frame for each command.
     try {
       const { config, proposals } = this.#node
-      const context = withPriority(this.#begin(options, proposeOptions), options)
+      const context = proposalContext(this.#begin(options, proposeOptions), options)
       const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
       const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
       const refusal = proposals.refusal(context)
@@ -582,7 +583,10 @@ const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId', 'p
 const consistencies = /* @__PURE__ */ new Set(['linearizable', 'lease', 'local'])
 const readOptions = ['signal', 'timeoutMs', 'consistency']
 
-function withPriority(context: RequestContext, { priority = 'normal' }: ProposeOptions): RequestContext {
+function proposalContext(request: RequestContext, options: ProposeOptions): RequestContext {
+  const { priority = 'normal' } = options
+  const context: RequestContext =
+    failIfMigrating in options ? { ...request, failsIfMigrating: true } : request
   if (priority === 'normal') return context
   if ((priority as unknown) === 'high') return { ...context, isHighPriority: true }
   throw new OptionsError('priority', '"normal" or "high"', priority)

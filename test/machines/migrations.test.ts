@@ -1,5 +1,6 @@
 import { defineMachine, type MachineNode, map, type Migration, type Table, table } from 'quorate/machines'
 import { expect } from 'vitest'
+import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { running, start } from './cluster.ts'
 
@@ -85,6 +86,38 @@ for (const [form, migration] of forms)
       expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
     },
   )
+
+for (const caller of ['member', 'client'])
+  clusterTest(`the commands of a ${caller} that wait for a migration delay no others`, async (cluster) => {
+    const on = await startBank(cluster)
+    // Checksums are forwarded like commands.
+    cluster.options = { ...cluster.options, checksumIntervalMs: 60_000 }
+    let isDone = false
+    const migration: Migration<State> = {
+      name: 'long',
+      step: (_context, cursor = '0') => (isDone ? undefined : String(Number(cursor) + 1)),
+    }
+    await rollOut(cluster, migration)
+    await cluster.until(() => cluster.node(2).status().version === 2)
+    cluster.latencyMs = 10
+    await cluster.elect(1)
+    const { bank, other } =
+      caller === 'member' ? on(2) : (await connectTo(cluster, release(migration))).machines
+    const waiting = Array.from({ length: 600 }, (_, i) =>
+      bank.with(i % 2 === 0 ? {} : { idempotencyKey: String(i) }).open(1000 + i, 1),
+    )
+    await cluster.sleep(1000)
+    let forwarded = 0
+    cluster.intercept = ({ type }, send) => {
+      if (type === 'propose') forwarded++
+      return send()
+    }
+    await expect(bank.with({ timeoutMs: 300 }).open(0, 1)).rejects.toMatchObject({ reason: 'migrating' })
+    await other.with({ timeoutMs: 100 }).set('a', 1)
+    expect(forwarded).toBe(2)
+    isDone = true
+    expect(new Set(await Promise.all(waiting))).toEqual(new Set([2]))
+  })
 
 clusterTest('a command that times out during a migration is refused', async (cluster) => {
   const on = await startBank(cluster)

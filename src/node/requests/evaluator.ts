@@ -107,6 +107,11 @@ export class Evaluator {
     parts.lifecycle.onShutOut(refuseAll)
   }
 
+  /** See {@link Effects.migration}. */
+  get migration(): string | null {
+    return this.#effects.migration()
+  }
+
   /** Appends the effects of a batch, or of as many of its commands as there is time for. It may respond at once. */
   add(batch: Batch): void {
     const queue = this.#queue

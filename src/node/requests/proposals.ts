@@ -45,13 +45,14 @@ import {
   type Operation,
   packEntries,
 } from '../state/envelope.ts'
-import { ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
+import { timeSliceMs } from '../util/clock.ts'
 import { IdTable } from '../util/id-table.ts'
 import { type Link, LinkedList } from '../util/linked-list.ts'
 import { Admission } from './admission.ts'
 import type { Appender } from './appender.ts'
 import type { Backlog } from './backlog.ts'
 import type { Evaluator } from './evaluator.ts'
+import { MigrationWaiters } from './migration-waiters.ts'
 import { type Lane, ProposalQueue, type Queued } from './proposal-queue.ts'
 import { type Amount, ProposalWindow } from './proposal-window.ts'
 import { Refusals } from './refusals.ts'
@@ -147,6 +148,7 @@ export class Proposals {
   readonly #share: WindowShare | null
   readonly #admission: Admission
   readonly #refusals: Refusals
+  readonly #migrationWaiters: MigrationWaiters<Proposal>
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases some. */
   #memoryError: RefusedError | null = null
@@ -168,6 +170,14 @@ export class Proposals {
     this.#window = new ProposalWindow(options, parts.backlog)
     this.#admission = new Admission(options)
     this.#refusals = new Refusals(options, parts.tasks)
+    this.#migrationWaiters = new MigrationWaiters(
+      options.clock,
+      () => parts.evaluator?.migration ?? null,
+      (proposals) => {
+        for (const proposal of proposals) this.#requeue(proposal)
+        parts.tasks.wake()
+      },
+    )
     this.#share = options.joinWindow(() => parts.tasks.wake())
     parts.lifecycle.onStopped(() => {
       for (const submission of this.#submitted) this.#leaveWindow(submission)
@@ -645,18 +655,14 @@ export class Proposals {
     }
     if (proposal.submission !== submission) return
     const refusal = new RefusedError(reason as RefusalReason, message, submission.leader)
-    if (reason !== 'migrating') return this.#refuse(proposal, refusal)
-    // The proposal waits outside the queue, where it would delay the commands of other machines.
+    // A refusal counts as throughput. Otherwise the estimate would fall to the rate of the other commands, and refuse them.
+    this.#admission.completed(proposal.work)
+    this.#share?.completed(proposal.work)
+    if (reason !== 'migrating' || proposal.context.failsIfMigrating === true)
+      return this.#refuse(proposal, refusal)
     proposal.lastRefusal = refusal
     proposal.submission = null
-    void this.#requeueLater(proposal)
-  }
-
-  async #requeueLater(proposal: Proposal): Promise<void> {
-    const { tasks } = this.#parts
-    await tasks.sleep(ticksPerHeartbeat * this.#options.tickMs)
-    if (this.#pending.get(proposal.id) === proposal) this.#requeue(proposal)
-    tasks.wake()
+    this.#migrationWaiters.add(proposal)
   }
 
   /** Records that the leader appended the submission at `index`. */
@@ -758,6 +764,7 @@ export class Proposals {
       this.#memoryError = null
     }
     this.#queue.delete(proposal)
+    this.#migrationWaiters.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
     if (!(outcome instanceof Error)) return proposal.resolve(outcome)
     if (outcome instanceof RefusedError && outcome.reason === 'overloaded') {

@@ -20,6 +20,8 @@ export interface Effects {
    * @throws CommandRejectedError if that is the result
    */
   apply(effect: Uint8Array, context: ApplyContext): unknown
+  /** Returns the name of the machine whose migration is in progress, as of the applied state. */
+  migration(): string | null
 }
 
 /** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */

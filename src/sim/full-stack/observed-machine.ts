@@ -178,6 +178,7 @@ export class ObservedMachine {
   #effects(machine: SimulatedMachines): Effects {
     const { evaluations } = this.#world
     return {
+      migration: () => machine['quorate:effects'].migration(),
       draft: (limits) => {
         this.#assertReadable('draft')
         const maxEffectBytes = limits.maxEffectBytes - 2 * prefixLength
