@@ -275,7 +275,8 @@ export function assertSameMigrations(name: string, { migrations }: Shape, store:
       applied === undefined ? 'without a migration' : `with the migration ${JSON.stringify(applied)}`
     throw new Error(
       `the data of ${name} has reached version ${version} ${had}, but this release has the migration ` +
-        `${JSON.stringify(migration.name)} for that version. The data is unchanged. Give the new migration the next unused version`,
+        `${JSON.stringify(migration.name)} for that version. The data is unchanged. ` +
+        'If the migration was only renamed, as by a minifier, restore its name. Give a new one the next unused version',
     )
   }
 }
