@@ -1333,8 +1333,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'C01',
     description: "a member proposes a client's command without its request id",
     file: 'src/client/service.ts',
-    find: '{ ...given, requestId }',
-    replace: '{ ...given }',
+    find: '{ requestId, [failIfMigrating]: true }',
+    replace: '{ [failIfMigrating]: true }',
   },
   {
     id: 'C02',

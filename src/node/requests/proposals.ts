@@ -763,8 +763,8 @@ export class Proposals {
       this.#pendingBytes -= proposal.data.length
       this.#memoryError = null
     }
-    this.#queue.delete(proposal)
     this.#migrationWaiters.delete(proposal)
+    this.#queue.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
     if (!(outcome instanceof Error)) return proposal.resolve(outcome)
     if (outcome instanceof RefusedError && outcome.reason === 'overloaded') {
