@@ -194,6 +194,10 @@ test.each<[string, (state: Loose) => unknown]>([
     ({ rows }) => rows.set('b', { home: new URL('http://a') }),
   ],
   [
+    '"b" in state.rows. The default codec cannot encode an iterator at `names`',
+    ({ rows }) => rows.set('b', { names: rows.keys() }),
+  ],
+  [
     '"a" in state.rows. The default codec cannot encode a function',
     ({ rows }) => Object.assign(rows.get('a') ?? {}, { call() {} }),
   ],

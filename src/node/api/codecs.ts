@@ -129,7 +129,7 @@ function tag(value: unknown, path: readonly (string | number)[]): unknown {
     case 'Buffer':
       return [className, toBase64(value as Uint8Array)]
     default: {
-      if (!Object.hasOwn(errorClasses, className)) throw unsupported(`an instance of ${className}`, path)
+      if (!Object.hasOwn(errorClasses, className)) throw unsupported(describeInstance(value), path)
       const { message, cause } = value as Error
       const options = 'cause' in value ? { cause } : {}
       return [className, [message, tagProperties(options), tagProperties(value)]]
@@ -192,6 +192,12 @@ function fromBase64(text: string): Uint8Array {
   const bytes = new Uint8Array(binary.length)
   for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i)
   return bytes
+}
+
+function describeInstance(value: object): string {
+  return 'next' in value && Symbol.iterator in value
+    ? 'an iterator'
+    : `an instance of ${classNameOf(value) || 'an anonymous class'}`
 }
 
 function unsupported(what: string, path: readonly (string | number)[]): Error {
