@@ -327,16 +327,17 @@ function ofJobs(views: readonly Reached[]): Finding[] {
       const subject = `The job ${name}${group === undefined ? '' : ` of group ${group}`}`
       const suffix = group === undefined ? '' : ` --group ${group}`
       const command = (verb: string): string => `\`quorate job ${verb} ${name}${suffix}\``
+      const ifDeleted = `If no member schedules the job any more, run ${command('remove')}.`
       findings.set(
         JSON.stringify([group, machine, name]),
         problem === 'failed'
           ? {
               problem: `${subject} has failed: ${error}`,
-              nextStep: `Correct the cause, which the members' logs show. The next successful run clears this report; ${command('trigger')} starts one.`,
+              nextStep: `Correct the cause, which the members' logs show. The next successful run clears this report; ${command('trigger')} starts one. ${ifDeleted}`,
             }
           : {
               problem: `${subject} is overdue.`,
-              nextStep: `${command('show')} shows whether a run is still in progress. If no member schedules the job any more, run ${command('remove')}.`,
+              nextStep: `${command('show')} shows whether a run is still in progress. ${ifDeleted}`,
             },
       )
     }

@@ -67,6 +67,7 @@ test('the status names a failed job until it succeeds, and the member stays read
     'The job invoices has failed: invalid recipient',
     "Correct the cause, which the members' logs show.",
     'The next successful run clears this report; `quorate job trigger invoices` starts one.',
+    'If no member schedules the job any more, run `quorate job remove invoices`.',
   )
   expect((await run('health')).code).toBe(0)
   isBroken = false
