@@ -1,6 +1,6 @@
 /** Reads the stored rows of machines for the `quorate` command. It needs none of the application's code. */
 
-import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { argumentError, OptionsError } from '../core/errors.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
 
@@ -36,7 +36,10 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageRows)
     throw new OptionsError('limit', `an integer from 1 to ${maxPageRows}`, limit)
   if (!store.tables.includes(table)) {
-    const summary = `No table with rows is named ${describeValue(table)}; those with rows are ${store.tables.join(', ') || 'none'}`
+    const summary =
+      store.tables.length === 0
+        ? 'The machine has no tables, because it stores nothing until its first command'
+        : `No table with rows is named ${JSON.stringify(table)}. The tables are ${store.tables.join(', ')}`
     throw argumentError(summary, '', table)
   }
   const stored = store.rows(table)

@@ -73,6 +73,7 @@ test('lists locks, and takes one from its holders after a confirmation', async (
 
 test('prints the same tables and rows from a running cluster and from its backup', async () => {
   const { bank, flags, run, json } = await openOne()
+  expect((await run('machine rows bank state.accounts')).error).toContain('nothing until its first command')
   await bank.open()
   await flags.update(['a', 'b1', 'b2', 'b3'].map((key, i) => ({ key, value: { i } })))
   const file = join(temporaryDirectory(), 'app.backup')
@@ -96,7 +97,10 @@ test('prints the same tables and rows from a running cluster and from its backup
     })
     for (const [args, problem] of [
       ['none fields', 'the machines are bank, flags'],
-      ['bank accounts', 'those with rows are fields, meta, state.accounts'],
+      [
+        'bank accounts',
+        'No table with rows is named "accounts". The tables are fields, meta, state.accounts',
+      ],
       ['bank fields --limit 10001', '--limit'],
     ])
       expect(await json(`machine rows ${args}${source}`)).toEqual({
