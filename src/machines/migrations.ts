@@ -12,6 +12,7 @@
 import { describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { withoutFix } from '../node/api/errors.ts'
 import { Store, type Write } from './store.ts'
 import type { Table } from './table.ts'
 import { isTable, Transaction } from './transaction.ts'
@@ -252,9 +253,15 @@ function convertRows(
     const table = `state.${field}`
     for (const [key, text] of store.rows(table).entries(field === firstField ? firstKey : '')) {
       if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
-      const row = parseValue(text)
-      const result = convert(row, key)
-      const converted = stringifyValue(result === undefined ? row : result)
+      let converted: string
+      try {
+        const row = parseValue(text)
+        const result = convert(row, key)
+        converted = stringifyValue(result === undefined ? row : result)
+      } catch (cause) {
+        const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${field}`
+        throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
+      }
       writes.push([table, key, converted])
       characters += table.length + key.length + converted.length
     }

@@ -141,7 +141,7 @@ clusterTest(
       return toCents(row)
     }
     await rollOut(cluster, { name: 'cents', rows: { accounts: faulty } })
-    const problem = 'The migration of bank to version 2 has failed: bad row'
+    const problem = 'The migration of bank to version 2 has failed: bad row (in the row "500" of accounts)'
     await cluster.until(() => cluster.ids.some((id) => cluster.host(id).warnings.join().includes(problem)))
     expect(await on(2).bank.open(1000, 1)).toBe(1)
     expect(await on(2).bank.shapes()).toEqual(before)
@@ -152,6 +152,39 @@ clusterTest(
     await rollOut(cluster, cents)
     await on(2).bank.audit()
     expect(await on(2).bank.shapes()).toEqual(after)
+  },
+)
+
+clusterTest(
+  'a machine with the highest version cannot be omitted, but a migration deletes its rows',
+  async (cluster) => {
+    const on = await startBank(cluster)
+    await rollOut(cluster, cents)
+    await cluster.until(() => cluster.node(3).status().version === 2)
+    await on(3).bank.audit()
+    await cluster.node(3).snapshot()
+    const { other } = release()
+    await expect(cluster.restart(3, running({ other }))).rejects.toThrow(
+      'With `machines`, the version is the highest number in `migrations` or `since`',
+    )
+    const bank = defineMachine({
+      state: () => ({ accounts: table() }),
+      commands: { size: ({ state }) => state.accounts.size },
+      migrations: {
+        3: {
+          name: 'drop',
+          step({ state }) {
+            const keys = [...state.accounts.keys({ limit: 100 })]
+            for (const key of keys) state.accounts.delete(key)
+            return keys.at(-1)
+          },
+        },
+      },
+    })
+    for (const id of [3, 2, 1]) await cluster.restart(id, running({ bank, other }))
+    await cluster.until(() => cluster.node(3).status().version === 3)
+    const { machines } = cluster.node(3) as unknown as MachineNode<{ bank: typeof bank }>
+    expect(await machines.bank.size()).toBe(0)
   },
 )
 

@@ -359,6 +359,7 @@ export function assertVersion(required: number, supported: number): void {
     throw new VersionError(
       required,
       `The cluster has activated version ${required} of the application, but this member runs version ${supported}`,
+      `Run version ${required} or later. With \`machines\`, the version is the highest number in \`migrations\` or \`since\`, so a release must keep that entry`,
     )
 }
 
