@@ -63,9 +63,13 @@ export async function retry<T>(
       if (!isTemporary(error)) throw error
       if (!signal.aborted && context.clock.now() >= warnAt) {
         const cause = error instanceof RefusedError ? error.reason : 'unknown outcome'
-        context.log('warn', `a lock or a job is waiting, because its request keeps failing (${cause})`, {
-          err: error,
-        })
+        context.log(
+          'warn',
+          `a lock, a job or follow() is waiting, because its request keeps failing (${cause})`,
+          {
+            err: error,
+          },
+        )
       }
     }
     await sleep(context, retryMs, signal)
