@@ -11,7 +11,7 @@ export const accountCount = 20
 export const openingBalance = 1000
 export const jobIntervalMs = 2000
 
-export interface Transfer {
+interface Transfer {
   readonly id: number
   readonly from: number
   readonly to: number
