@@ -21,8 +21,8 @@ type TreeClass = new (entries: undefined, compare: (a: string, b: string) => num
 /** The library is CommonJS. Its default import is the class in most bundlers, but the module object in Node.js. */
 const BTree: TreeClass = 'default' in library ? library.default : library
 
-/** The new encoding of a row, or `null` if it is deleted. */
-export type Write = readonly [table: string, key: string, text: string | null]
+/** The new encoding of a row, or `null` if it is deleted. A write without a key deletes all rows of the table. */
+export type Write = readonly [table: string, key: string, text: string | null] | readonly [table: string]
 
 function createTree(): Tree {
   return new BTree(undefined, (a, b) => (a < b ? -1 : a === b ? 0 : 1))
@@ -30,14 +30,18 @@ function createTree(): Tree {
 
 export const noRows: ReadonlyTree = /* @__PURE__ */ createTree()
 
+interface StoredTable {
+  readonly tree: Tree
+  /** The sum of the hashes of its rows. Each write updates it, because a scan would pause the commands. */
+  checksum: number
+}
+
 export class Store {
   /** Has no empty tables, so that equal states have equal snapshots. */
-  readonly #tables = new Map<string, Tree>()
-  #checksum = 0
+  readonly #tables = new Map<string, StoredTable>()
 
-  /** The sum of the hashes of all rows. Each write updates it, because a scan would pause the commands. */
   get checksum(): number {
-    return this.#checksum
+    return [...this.#tables.values()].reduce((sum, { checksum }) => (sum + checksum) | 0, 0)
   }
 
   /** The names of the tables that have rows, in order. */
@@ -47,32 +51,35 @@ export class Store {
 
   /** The result is valid until the next write. */
   rows(table: string): ReadonlyTree {
-    return this.#tables.get(table) ?? noRows
+    return this.#tables.get(table)?.tree ?? noRows
   }
 
   /** The only way to change a store. */
   apply(writes: readonly Write[]): void {
-    for (const [table, key, text] of writes) {
-      let tree = this.#tables.get(table)
-      if (tree === undefined && text === null) continue
-      if (tree === undefined) this.#tables.set(table, (tree = createTree()))
-      const previous = tree.get(key) ?? null
-      if (previous === text) continue
-      const seed = hash(key, hash(table, 0))
-      if (previous !== null) this.#checksum = (this.#checksum - hash(previous, seed)) | 0
-      if (text !== null) this.#checksum = (this.#checksum + hash(text, seed)) | 0
-      if (text === null) tree.delete(key)
-      else tree.set(key, text)
-      if (tree.size === 0) this.#tables.delete(table)
-    }
+    for (const [name, key, text = null] of writes)
+      if (key === undefined) this.#tables.delete(name)
+      else this.#write(name, key, text)
   }
 
   /** Later writes to either store do not affect the other. */
   clone(): Store {
     const copy = new Store()
-    for (const [table, tree] of this.#tables) copy.#tables.set(table, tree.clone())
-    copy.#checksum = this.#checksum
+    for (const [name, { tree, checksum }] of this.#tables)
+      copy.#tables.set(name, { tree: tree.clone(), checksum })
     return copy
+  }
+
+  #write(name: string, key: string, text: string | null): void {
+    let table = this.#tables.get(name)
+    const previous = table?.tree.get(key) ?? null
+    if (previous === text) return
+    if (table === undefined) this.#tables.set(name, (table = { tree: createTree(), checksum: 0 }))
+    const seed = hash(key, hash(name, 0))
+    if (previous !== null) table.checksum = (table.checksum - hash(previous, seed)) | 0
+    if (text !== null) table.checksum = (table.checksum + hash(text, seed)) | 0
+    if (text === null) table.tree.delete(key)
+    else table.tree.set(key, text)
+    if (table.tree.size === 0) this.#tables.delete(name)
   }
 }
 

@@ -8,7 +8,7 @@
 import { unexpectedArgumentError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { classNameOf, parseValue, stringifyValue } from '../node/api/codecs.ts'
-import type { Store, Write } from './store.ts'
+import { noRows, type Store, type Write } from './store.ts'
 import { BufferedTable, type Table } from './table.ts'
 
 const tableMarker = 'table'
@@ -68,7 +68,7 @@ export class Transaction {
   }
 
   /**
-   * Returns the write set, which has each row at most once.
+   * Returns the writes, in the order in which they must be applied.
    * @throws UsageError if a value that was changed in place can no longer be stored
    */
   writes(): Write[] {
@@ -79,20 +79,16 @@ export class Transaction {
       if (text !== tableMarker && !isTable(this.#store, field)) continue
       const name = `state.${field}`
       const source = text === tableMarker ? (this.#fields.get(field) as BufferedTable) : []
-      if (source !== tables.get(name)) tables = new Map(tables).set(name, this.#replacement(name, source))
+      if (source === tables.get(name)) continue
+      // The field was deleted, or was assigned another table.
+      const replacement = new BufferedTable(name, noRows, this.#onAccess)
+      for (const [key, value] of source) replacement.set(key, value)
+      tables = new Map(tables).set(name, replacement)
+      writes.push([name])
     }
     for (const [name, table] of tables)
       for (const [key, text] of table.changes()) writes.push([name, key, text])
     return writes
-  }
-
-  /** Handles a field that was deleted, or was assigned another table. */
-  #replacement(name: string, source: Iterable<[string, unknown]>): BufferedTable {
-    const stored = this.#store.rows(name)
-    const table = new BufferedTable(name, stored, this.#onAccess)
-    for (const [key] of stored.entries()) table.delete(key)
-    for (const [key, value] of source) table.set(key, value)
-    return table
   }
 }
 

@@ -250,3 +250,11 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
   await machines.tags.add('b')
   expect(await machines.tags.all()).toEqual([['counts'], ['a', 'b']])
 })
+
+clusterTest('a migration deletes a large table in one step', async (cluster) => {
+  const on = await startBank(cluster)
+  await rollOut(cluster, () => ({ accounts: table() }))
+  await cluster.until(() => cluster.node(1).status().version === 2)
+  await on(1).bank.audit()
+  expect(await on(2).bank.shapes()).toEqual([2])
+})

@@ -1130,7 +1130,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N306',
     description: 'a table that a migration replaces keeps its old rows',
     file: 'src/machines/transaction.ts',
-    find: 'for (const [key] of stored.entries()) table.delete(key)',
+    find: 'writes.push([name])',
     replace: '',
   },
   // The evaluation of commands on the leader, in the order of the rules in ADR 0033, and migrations.
@@ -2361,8 +2361,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N301',
     description: 'a snapshot shares its trees with the live store',
     file: 'src/machines/store.ts',
-    find: 'copy.#tables.set(table, tree.clone())',
-    replace: 'copy.#tables.set(table, tree)',
+    find: 'tree: tree.clone()',
+    replace: 'tree',
     suites: ['test/machines/tables.test.ts'],
   },
 ]
