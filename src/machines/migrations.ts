@@ -42,6 +42,7 @@ export type Migration<State> =
   /** Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. */
   | {
       readonly name: string
+      /** A function for each table to convert, by the name of the table. */
       readonly rows: {
         readonly [Name in TableNames<State>]?: (
           row: RowOf<State, Name>,
@@ -52,6 +53,7 @@ export type Migration<State> =
   /** Converts a part of the state at each call. It returns the cursor for the next call, or nothing when it is done. */
   | {
       readonly name: string
+      /** Converts the next part. `cursor` is `undefined` in the first call. */
       readonly step: (
         context: { readonly state: State },
         cursor: string | undefined,
