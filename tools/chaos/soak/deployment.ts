@@ -42,6 +42,7 @@ export class Deployment extends ProcessCluster {
   secret = [newSecret()]
   #release = 1
   #addresses: Readonly<Record<string, string>> = {}
+  readonly #pendingCalls = new Map<number, number>()
   readonly #settings: DeploymentOptions
 
   constructor(options: DeploymentOptions) {
@@ -120,15 +121,21 @@ export class Deployment extends ProcessCluster {
     return (await response.json()) as Result
   }
 
-  /** Calls a method of a machine through a random process. */
-  call<Result>(machine: string, method: string, ...args: unknown[]): Promise<Outcome<Result>> {
-    return this.request<Outcome<Result>>(pick(this.processes), '/', [machine, method, ...args]).catch(
-      (error: unknown) => {
-        const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
-        // A process that is down has not received the request.
-        return { type: code === 'ECONNREFUSED' ? 'refused' : 'unknown', message: code ?? String(error) }
-      },
-    )
+  /** Calls a method of a machine through a random process. It avoids one that hangs, which would soon block all callers. */
+  async call<Result>(machine: string, method: string, ...args: unknown[]): Promise<Outcome<Result>> {
+    const pending = (id: number): number => this.#pendingCalls.get(id) ?? 0
+    const fewest = Math.min(...this.processes.map(pending))
+    const id = pick(this.processes.filter((one) => pending(one) < fewest + 4))
+    this.#pendingCalls.set(id, pending(id) + 1)
+    try {
+      return await this.request<Outcome<Result>>(id, '/', [machine, method, ...args])
+    } catch (error) {
+      const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException
+      // A process that is down has not received the request.
+      return { type: code === 'ECONNREFUSED' ? 'refused' : 'unknown', message: code ?? String(error) }
+    } finally {
+      this.#pendingCalls.set(id, pending(id) - 1)
+    }
   }
 
   /** Repeats a call until it is acknowledged, so the method must be idempotent. */

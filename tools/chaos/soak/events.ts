@@ -3,6 +3,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { LockSnapshot } from 'quorate/machines'
 import { nodeName } from '../../../examples/kv/cli/local-node.ts'
 import { allLinks } from '../proxy.ts'
 import type { Auditor } from './auditor.ts'
@@ -14,9 +15,13 @@ type Event = (deployment: Deployment, auditor: Auditor) => Promise<void>
 const outage = ({ signal }: Deployment): Promise<void> =>
   sleep(pick([2000, 6000, 15_000]), undefined, { signal })
 
-/** Picks the leader half of the time. */
-const pickTarget = async (deployment: Deployment): Promise<number> =>
-  Math.random() < 0.5 ? deployment.leader() : pick(deployment.processes)
+/** Picks the leader, the holder of the lock or any process. */
+async function pickTarget(deployment: Deployment): Promise<number> {
+  const leader = await deployment.leader()
+  const { held } = await deployment.retry<LockSnapshot>('locks', 'query')
+  const holder = deployment.processes.find((id) => nodeName(id) === held[0]?.member)
+  return pick([leader, holder ?? leader, pick(deployment.processes)])
+}
 
 async function rollingRestart(deployment: Deployment): Promise<void> {
   for (const id of deployment.processes) {

@@ -6,7 +6,7 @@ import { Auditor } from './auditor.ts'
 import { type Deployment, randomInteger } from './deployment.ts'
 import { accountCount, followedPrefix, type Receipt, type Statement } from './machines.ts'
 
-/** Callers of each kind. It exceeds the number of processes, so that the load continues while one of them hangs. */
+/** The concurrent callers of the bank, and those of the map. */
 const callers = 16
 const pageSize = 1000
 

@@ -84,7 +84,7 @@ const member =
         ...options.member,
         members,
         // Small limits make snapshots, their transfer and the deletion of segments frequent at a modest load.
-        snapshots: { everyEntries: 1000, trailingEntries: 100 },
+        snapshots: { everyEntries: 500, trailingEntries: 100 },
         wal: { segmentSize: 2 ** 20 },
       })
 const node = 'health' in member ? member : null
@@ -115,7 +115,7 @@ async function competeForLock(): Promise<void> {
         for (let i = 0; i < 2; i++) {
           const isLatest = await resource.use(token)
           // After a pause of the process, this also lets the overdue timer of the lease abort the signal.
-          await sleep(100)
+          await sleep(400)
           assert(isLatest || signal.aborted, `the lock passed on while token ${token} was still held`)
         }
       })
