@@ -41,6 +41,18 @@ test('an upgrade may edit a command, which may use any source of randomness', as
   expect(calls.succeeded).toBeGreaterThan(0)
 })
 
+test('a rollout that crashes a leaving node is not taken for a failure of its handover', async () => {
+  const machines = { counter }
+  const run = simulate({
+    seed: 4,
+    shrink: false,
+    machines,
+    upgradeFrom: { machines },
+    workload: (client) => client.machines.counter.add(2),
+  })
+  await expect(run).resolves.toHaveProperty('calls')
+})
+
 test('a seed determines the values of Math.random() and Date.now() in a command', async () => {
   const run = async (): Promise<unknown[]> => {
     const dice = defineMachine({ state: () => ({}), commands: { roll: () => [Math.random(), Date.now()] } })

@@ -340,11 +340,13 @@ function resolvePrevious(
 
 function configFor(
   seed: number,
-  { faults, voters, groups, clients, machine, durationMs, stateMachine }: Resolved,
+  { faults, voters, groups, clients, machine, durationMs, stateMachine, previous }: Resolved,
 ): Config {
   const config = randomConfig(seed, faults, groups, stateMachine === null)
   return {
     ...config,
+    // A rollout crashes nodes, so the checks that assume a run without crashes must know of it.
+    faults: previous === null ? config.faults : { ...config.faults, upgrade: config.faults.upgrade || 3 },
     faultPhaseMs: durationMs,
     voters: voters ?? config.voters,
     clients: clients ?? config.clients,
