@@ -179,8 +179,8 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { jobs, slots } = machines as Member['machines']
   const schedule = { everyMs: slotMs, ...limits }
   const now = (): number => wallEpoch + time.now
-  // On a slow link a run takes longer than the interval, and the job then stays up to a minute behind, as documented.
-  const maxLateMs = world.config.minDelayMs >= 15 ? 60_000 : 0
+  // With slow links or disks, a run takes about as long as the interval. The job may then stay a minute behind, as documented.
+  const maxLateMs = 60_000
   const isCurrent = (slot: number): boolean =>
     clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
   let onSlot: ((slot: number) => void) | undefined
@@ -221,7 +221,8 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   cancel = jobs.schedule('new job', schedule, ({ slot, attempt }) => {
     if (onTime.has(slot) && attempt === 1)
       world.violated('JobAttempts', `the slot ${slot} ran on time, and again`)
-    if (slot <= now()) onTime.add(slot)
+    // Under clocks that are ahead, a slot may be claimed early and start when it is due. That takes less than half of the lease.
+    if (slot <= now() - (clocks.isCorrectAt(time.now) ? 0 : limits.ttlMs / 2)) onTime.add(slot)
     onSlot?.(slot)
   })
   const step = (offsetMs: number, matches: (slot: number) => boolean, problem: string): Promise<void> => {
