@@ -56,7 +56,10 @@ export class Orchestrator {
     this.#deployment = deployment
     this.#operator = operator
     this.#world = deployment.world
-    this.#settings = config.orchestrator
+    // The recipe requires a grace period of several catch-ups. At the lowest rate, a snapshot of machines alone takes six seconds.
+    const { snapshots } = config.node
+    const isSlow = config.machine === 'machines' && snapshots !== false && snapshots?.maxRate === 10_000
+    this.#settings = { ...config.orchestrator, graceMs: (isSlow ? 2 : 1) * config.orchestrator.graceMs }
     this.#rng = rng.fork('orchestrator')
     this.#isGuaranteed =
       config.node.autopilot !== false &&
