@@ -51,7 +51,9 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   const keepsLeader = target.some(({ id }) => id === leader)
   const next = keepsLeader ? idsOf(target) : [...idsOf(target), leader]
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
-  const needsVoters = (isChange || !keepsLeader) && !hasQuorum(voters)
+  // The next voters count too. If three voters become one, a leader that is stopping is one of two until it has been demoted.
+  const canCommit = hasQuorum(voters) && hasQuorum(members.filter(({ id }) => next.includes(id)))
+  const needsVoters = (isChange || !keepsLeader) && !canCommit
   const awaited = awaitedMembers(facts)
   return {
     next: isChange ? next : null,

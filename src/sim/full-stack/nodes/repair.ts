@@ -25,6 +25,8 @@ export function startCorruption(deployment: NodeDeployment): void {
       world.note(`node ${computer.number} cannot repair itself, and the operator restores its files`)
       computer.kill('crash')
       computer.disk.restoreFiles()
+      // The leader may have replaced the member already, and the restored files are then old data.
+      computer.wasWiped = true
     }
     world.after(1_000, restoreIfStuck)
   }
