@@ -160,3 +160,11 @@ describe('the members that may become ready', () => {
     )
   })
 })
+
+test('a leader may not stop while the next change makes it one of two voters', () => {
+  const members = [{ ...voter, departure: 'stopping' as const }, voter, voter].map((kind, i) =>
+    memberOf(kind, i + 1),
+  )
+  const { next, cleared } = planVoters({ leader: 1, voterCount: 1, suspectsExpire: true, members })
+  expect([next, cleared.stop]).toEqual([[2, 1], []])
+})
