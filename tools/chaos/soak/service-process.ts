@@ -59,7 +59,7 @@ const options = JSON.parse(process.argv[2] as string) as ServiceOptions
 const { name, members, secret, localAddress } = options
 
 // The proxy cannot read the dialer's name from an encrypted handshake.
-// oxlint-disable-next-line typescript/unbound-method
+// oxlint-disable-next-line typescript/unbound-method -- it is called with the socket as `this`
 const { connect: connectSocket } = Socket.prototype
 Socket.prototype.connect = function (this: Socket, ...args: unknown[]): Socket {
   Object.assign(args.flat()[0] as object, { localAddress })
