@@ -11,6 +11,7 @@ import { diagnose } from './diagnosis.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
 import { plural, style, table, wrap } from './terminal.ts'
+import { pendingUpgrade } from './upgrade.ts'
 
 export const clusterCommands: Commands = {
   status: {
@@ -238,22 +239,26 @@ export const clusterCommands: Commands = {
   activate: {
     args: [],
     options: ['yes', ...connectionOptions],
-    summary: 'Activate the application version that all members run',
+    summary: 'Activate the upgrade that all members run',
     details: 'This is needed only if the members have the option `holdVersion`.',
     example: 'activate',
     async run(invocation) {
       const { client, views } = await connect(invocation)
-      const [{ endpoint, version: current, members, blockedBy }] = views
-      const newest = Math.max(current, ...members.map((member) => member.version ?? 1))
+      const [{ endpoint, version: current, blockedBy }] = views
+      const upgrade = pendingUpgrade(views[0])
+      if (upgrade === null)
+        return {
+          json: { version: current },
+          lines: [`There is nothing to activate. Version ${current} is in effect.`],
+        }
       const condition =
-        blockedBy.length === 0 ? '' : ` First, these members must run it: ${blockedBy.join(', ')}.`
-      if (newest > current)
-        await invocation.terminal.confirm(
-          `Version ${newest} will take effect, and code of version ${current} will no longer start.${condition}`,
-          invocation.values.yes === true,
-        )
-      const version = newest > current ? await client.call(endpoint, { type: 'activateVersion' }) : current
-      return { json: { version }, lines: [`Version ${version} is in effect.`] }
+        blockedBy.length === 0 ? '' : ` First, these members must be upgraded: ${blockedBy.join(', ')}.`
+      await invocation.terminal.confirm(
+        `This activates ${upgrade}. The earlier release will no longer start.${condition}`,
+        invocation.values.yes === true,
+      )
+      const version = await client.call(endpoint, { type: 'activateVersion' })
+      return { json: { version }, lines: [`Activated ${upgrade}.`] }
     },
   },
 }
@@ -265,10 +270,19 @@ function votersOf({ members }: MemberView): string[] {
 async function status(client: Client): Promise<Outcome> {
   const survey = await client.confirmedSurvey()
   const diagnosis = diagnose(survey, survey.unconfirmed)
-  const [{ clusterId, leader, failureTolerance, version }] = survey.views
+  const [{ clusterId, leader, failureTolerance, version, formatLevel }] = survey.views
   const unreachable = survey.failures.map(({ endpoint, error }) => ({ endpoint, error: error.message }))
   return {
-    json: { clusterId, leader, failureTolerance, version, ...diagnosis, views: survey.views, unreachable },
+    json: {
+      clusterId,
+      leader,
+      failureTolerance,
+      version,
+      formatLevel,
+      ...diagnosis,
+      views: survey.views,
+      unreachable,
+    },
     lines: formatStatus(survey, diagnosis),
     isFailure: diagnosis.verdict !== 'healthy',
   }

@@ -6,6 +6,7 @@ import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Reached, Survey } from './client.ts'
 import { formatDuration, formatTime, plural } from './terminal.ts'
+import { pendingUpgrade } from './upgrade.ts'
 
 export interface Finding {
   readonly problem: string
@@ -346,19 +347,20 @@ function ofJobs(views: readonly Reached[]): Finding[] {
   return all.length > maxJobFindings ? [...all.slice(0, maxJobFindings), rest] : all
 }
 
-function ofVersions({ version, blockedBy, members }: Reached): Finding[] {
-  const newest = Math.max(version, ...members.map((member) => member.version ?? 1))
-  if (newest === version) return []
+function ofVersions(view: Reached): Finding[] {
+  const { blockedBy } = view
+  const upgrade = pendingUpgrade(view)
+  if (upgrade === null) return []
   if (blockedBy.length === 0)
     return [
       {
-        problem: `All members run version ${newest}, but version ${version} is in effect.`,
+        problem: `All members run ${upgrade}, but that upgrade is not in effect.`,
         nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
       },
     ]
   return [
     {
-      problem: `Version ${newest} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
+      problem: `The upgrade to ${upgrade} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
       nextStep: 'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
     },
   ]

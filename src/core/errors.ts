@@ -217,12 +217,24 @@ export class InvariantError extends RaftError {
   }
 }
 
-/** The advice for `ERR_UNSUPPORTED_FORMAT`. */
-export const unsupportedFormatFix = 'Run the version of quorate that wrote it'
+/** The advice for `ERR_UNSUPPORTED_FORMAT`, by the version of quorate that wrote the data. */
+export const unsupportedFormatFixes = {
+  later: 'Upgrade quorate to the version that wrote it, or to a later one',
+  earlier:
+    'Data from before quorate 1.0.0-rc.3 cannot be converted, and was not changed. Read it with the version that wrote it',
+} as const
 
 /** Returns the error for data in a format that this version of quorate cannot read. */
-export function unsupportedFormatError(problem: string, cause?: unknown): RaftError {
-  return new RaftError('ERR_UNSUPPORTED_FORMAT', problem, unsupportedFormatFix, undefined, cause)
+export function unsupportedFormatError(
+  problem: string,
+  writer: keyof typeof unsupportedFormatFixes = 'later',
+  cause?: unknown,
+): RaftError {
+  return new RaftError('ERR_UNSUPPORTED_FORMAT', problem, unsupportedFormatFixes[writer], undefined, cause)
+}
+
+export function isUnsupportedFormat(error: unknown): error is RaftError {
+  return isRaftError(error) && error.code === 'ERR_UNSUPPORTED_FORMAT'
 }
 
 /** Returns an `ERR_INVALID_ARGUMENT` error. */

@@ -6,6 +6,7 @@
  */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
+import { describeValue, unsupportedFormatError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { StateMachine } from '../node/api/state-machine.ts'
@@ -110,6 +111,19 @@ export type CatalogCommand =
   /** Records that leaving replicas are no longer members, so that their hosts may delete them. */
   | { readonly type: 'left'; readonly group: string; readonly replicas: readonly NodeId[] }
 
+const commandTypes: Readonly<Record<CatalogCommand['type'], true>> = {
+  create: true,
+  delete: true,
+  abandon: true,
+  place: true,
+  move: true,
+  replan: true,
+  reclaim: true,
+  joined: true,
+  failed: true,
+  left: true,
+}
+
 /** The arguments of a {@link GroupError}. */
 export type Refusal = readonly [reason: GroupError['reason'], problem: string, fix: string]
 
@@ -164,6 +178,9 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   }
 
   apply(command: CatalogCommand): Refusal | null {
+    // A host that skipped the command of a later release would keep or delete other replicas than its peers expect.
+    if (!Object.hasOwn(commandTypes, command.type))
+      throw unsupportedFormatError(`Cannot apply the unknown catalog command ${describeValue(command.type)}`)
     if (command.type === 'create') return this.#create(command)
     if (command.type === 'reclaim') return this.#checkHosts([command.host]) ?? this.#reclaim(command)
     const group = this.#groups.get(command.group)
@@ -219,6 +236,11 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       groups: Group[]
       deleted: string[]
     }
+    const unknown = Object.keys(state).find((key) => !['nextId', 'groups', 'deleted'].includes(key))
+    if (unknown !== undefined)
+      throw unsupportedFormatError(
+        `Cannot restore the catalog: its snapshot has the unknown field ${describeValue(unknown)}`,
+      )
     const names = [...this.#groups.keys(), ...state.groups.map(({ name }) => name), ...state.deleted]
     this.#groups = new Map(state.groups.map((group) => [group.name, group]))
     this.#deleted = new Set(state.deleted)

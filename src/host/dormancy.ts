@@ -8,6 +8,7 @@
 
 import { isJoint } from '../core/conf-state.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
+import { exceeds } from '../node/api/cluster-version.ts'
 import type { ReplicaNode } from '../node/embedding.ts'
 import type { Catalog } from './catalog.ts'
 import type { HostConfig } from './config.ts'
@@ -109,7 +110,7 @@ export class Dormancy {
       // A sole voter campaigns when it starts.
       role !== 'follower' ||
       !view.applied.isInitialized ||
-      view.applied.version < this.#options.agreedVersion() ||
+      exceeds(this.#options.agreedVersion(), view.applied) ||
       isJoint(confState) ||
       confState.learners.length > 0 ||
       this.#catalog.moving.has(group)

@@ -77,7 +77,7 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   const config = {
     ...resolved.replica,
     maxMessageBytes,
-    agreedVersion: () => member.view.applied.version,
+    agreedVersion: () => member.view.applied,
     agreedTime: member.agreedTime,
   }
   const client = new CatalogClient(member, catalog)

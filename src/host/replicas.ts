@@ -1,8 +1,9 @@
 /** The replicas on this host. Starts, stops and deletes them, to match the catalog and the operator's requests. */
 
 import { isMember } from '../core/conf-state.ts'
-import { describeCause, isRaftError, OptionsError } from '../core/errors.ts'
+import { describeCause, isRaftError, OptionsError, RaftError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
+import { exceeds } from '../node/api/cluster-version.ts'
 import { isCorruption, RefusedError, VersionError } from '../node/api/errors.ts'
 import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
@@ -113,7 +114,7 @@ export class Replicas {
   followVersion(): void {
     const { pacer, agreedVersion } = this.#options
     for (const { id, running } of this.#replicas.values())
-      if (running?.view.leader === id && running.view.applied.version < agreedVersion())
+      if (running?.view.leader === id && exceeds(agreedVersion(), running.view.applied))
         pacer.add(() => running.ticker.recordActivity())
       else this.dormancy.check(id)
   }
@@ -259,12 +260,25 @@ export class Replicas {
       // The replica has been waiting for a leader to add it, and has no log.
       await replica.running?.node.stop({ timeoutMs: 0 })
       const storage = this.#callbacks.storage.log(logName(replica))
-      const { version } = await restoreBackup(storage, { backup, id, name: host as string, clock, random })
+      const { version, formatLevel } = await restoreBackup(storage, {
+        backup,
+        id,
+        name: host as string,
+        clock,
+        random,
+      })
       // The group's other replicas may be on hosts that do not support it.
-      if (version > agreedVersion())
+      const agreed = agreedVersion()
+      if (formatLevel > agreed.formatLevel)
+        throw new RaftError(
+          'ERR_UNSUPPORTED_FORMAT',
+          `Cannot restore group ${name}: the backup has format level ${formatLevel}, but level ${agreed.formatLevel} is in effect`,
+          'Upgrade quorate on all hosts and activate that level first',
+        )
+      if (version > agreed.version)
         throw new VersionError(
           version,
-          `Cannot restore group ${name}: the backup has version ${version} of the application, but version ${agreedVersion()} is in effect`,
+          `Cannot restore group ${name}: the backup has version ${version} of the application, but version ${agreed.version} is in effect`,
           `Upgrade all hosts and activate version ${version} first`,
         )
       Object.assign(replica, { state: 'starting', error: null })

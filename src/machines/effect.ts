@@ -4,7 +4,7 @@
  */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
-import { describeCause } from '../core/errors.ts'
+import { describeCause, describeValue, unsupportedFormatError } from '../core/errors.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { CommandRejectedError } from '../node/api/errors.ts'
 import { createAllocator } from '../node/util/slab.ts'
@@ -39,7 +39,8 @@ export type Outcome = string | readonly [rejection: string]
 /** The draft of a leader and the state of every replica change only through this function, so they cannot differ. */
 export function applyChange(rows: MachineRows, [, type, writes]: Change): void {
   if (type === 'write' || type === 'discard') rows.store.apply(writes)
-  else (rows.staged ??= rows.store.clone()).apply(writes)
+  else if (type === 'stage' || type === 'publish') (rows.staged ??= rows.store.clone()).apply(writes)
+  else throw unsupportedFormatError(`Cannot apply an effect of the unknown type ${describeValue(type)}`)
   if (type === 'publish') rows.store = rows.staged as Store
   if (type === 'publish' || type === 'discard') rows.staged = null
 }

@@ -4,6 +4,7 @@
  */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
+import { describeValue, unsupportedFormatError } from '../core/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../node/util/chunks.ts'
 import type { MachineRows } from './effect.ts'
 import type { StoredEvent } from './history.ts'
@@ -83,9 +84,11 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Ma
     const bytes = length === null ? null : await reader.read(length)
     if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
     const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
-    if (isFirst && (record[0] !== 'format' || record[1] !== format))
-      throw new RangeError(
-        'the snapshot is from another version of quorate, whose machines have another format',
+    if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
+    if (record[0] === 'format' && record[1] !== format)
+      throw unsupportedFormatError(
+        `Cannot restore the machines: their snapshot has format version ${record[1]}, and this release reads version ${format}`,
+        record[1] > format ? 'later' : 'earlier',
       )
     if (record[0] === 'end') return machines
     if (record[0] === 'machine') {
@@ -96,7 +99,9 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Ma
       store.apply(record[2].map(([key, text]) => [record[1], key, text]))
     } else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
     else if (!isFirst)
-      throw new RangeError('the snapshot has a format that this version of `machines` cannot read')
+      throw unsupportedFormatError(
+        `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
+      )
     while (slice.isOver()) await slice.next()
   }
 }

@@ -194,7 +194,10 @@ class NodeView {
 
   /** The replicated state, as of the last applied entry. */
   get applied(): Readonly<
-    Pick<StartedNode['applier'], 'index' | 'membership' | 'version' | 'isInitialized' | 'hasBacklog'>
+    Pick<
+      StartedNode['applier'],
+      'index' | 'membership' | 'version' | 'formatLevel' | 'isInitialized' | 'hasBacklog'
+    >
   > {
     return this.#node.applier
   }

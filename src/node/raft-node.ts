@@ -379,8 +379,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Activates the latest version of the application that a member runs, regardless of `holdVersion`. Earlier code cannot start
-   * afterwards. For the groups of a host, call `RaftHost.activateVersion` instead.
+   * Activates the latest version of the application and the highest format level that a member runs, regardless of
+   * `holdVersion`. Earlier code cannot start afterwards. For the groups of a host, call `RaftHost.activateVersion` instead.
    * @returns the version in effect
    * @throws RefusedError (`version-blocked`) if a member is still down or runs an earlier version when the call times out
    */

@@ -134,7 +134,7 @@ test('activates a version that is held back', async () => {
   await (await member.open()).stop()
   const node = await member.open({ stateMachine: { ...counter(), version: 2 }, holdVersion: 1 })
   await untilStatus(at(member), 'quorate activate')
-  expect(await at(member)('activate --yes')).toMatchObject({ code: 0, out: 'Version 2 is in effect.\n' })
+  expect(await at(member)('activate --yes')).toMatchObject({ code: 0, out: 'Activated version 2.\n' })
   expect(node.status().version).toBe(2)
 })
 

@@ -21,6 +21,7 @@ const voter: MemberStatus = {
   lagEntries: 0,
   diskLatencyMs: 1,
   version: 1,
+  formatLevel: 1,
   clockOffsetMs: 0,
 }
 const silent: MemberStatus = {
@@ -45,6 +46,7 @@ const leader: Reached = {
   voterCount: 3,
   toleratesZoneLoss: null,
   version: 1,
+  formatLevel: 1,
   blockedBy: [],
   revoked: [],
   members: [voter, silent],

@@ -1,7 +1,7 @@
 /** The application that wrote the fixtures. Changing it invalidates them. */
 
 import { CommandRejectedError, type StateMachine } from 'quorate'
-import { defineMachine, map, table } from 'quorate/machines'
+import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 
 /** Appends each command to a list, and returns the length of the list. */
 export function list(): StateMachine<unknown, number, void, unknown[]> {
@@ -29,6 +29,8 @@ export const machines = {
     queries: { all: ({ state }) => [state.count, ...state.rows] },
   }),
   values: map<number>(),
+  locks: locks(),
+  jobs: scheduler(),
 }
 
 export const commonOptions = { logger: false, timeoutMs: 30_000, wal: { segmentSize: 16_384 } } as const

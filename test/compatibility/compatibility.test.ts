@@ -53,7 +53,10 @@ function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; 
 const unsupported = ['1.0.0-rc.2']
 
 describe.each(unsupported)('the data of version %s is refused, and left intact', (version) => {
-  const refusal = { code: 'ERR_UNSUPPORTED_FORMAT' }
+  const refusal = {
+    code: 'ERR_UNSUPPORTED_FORMAT',
+    message: expect.stringContaining('before quorate 1.0.0-rc.3') as string,
+  }
   const filesIn = (directory: string) =>
     readdirSync(directory, { recursive: true, encoding: 'utf8' })
       .filter((name) => statSync(join(directory, name)).isFile())
@@ -133,6 +136,15 @@ describe.each(readdirSync(fixtures).filter((version) => !unsupported.includes(ve
         { event: { type: 'expire', key: 'expiring' } },
       ])
       expect((await values.list()).entries).toEqual([['kept', 1]])
+    })
+
+    test('a backup of machines keeps their rows, locks and jobs', async () => {
+      const member = { name: 'restored', directory: temporaryDirectory() }
+      await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'machines.backup')) })
+      await using node = await openNode({ ...commonOptions, ...member, machines })
+      expect(await node.machines.values.get('kept')).toBe(1)
+      expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
+      expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
     })
 
     test('a backup is restored', async () => {

@@ -106,4 +106,11 @@ await typed.machines.values.set('kept', 1)
 await typed.machines.values.set('expiring', 2, { ttlMs: 1000 })
 await typed.snapshot()
 await typed.machines.notes.add('in the log')
+// The backup also has a paused job and a held lock.
+typed.machines.jobs.schedule('paused', { everyMs: 86_400_000 }, () => {})
+while ((await typed.machines.jobs.list()).length === 0);
+await typed.machines.jobs.pause('paused')
+await typed.machines.locks.request('held', () =>
+  pipeline(typed.backup(), createWriteStream(join(folder, 'machines.backup'))),
+)
 await typed.stop()

@@ -64,3 +64,8 @@ test('a snapshot carries the groups, the moves, the deleted names and the next i
   expect(follower.groups).toEqual(leader.groups)
   for (const { load } of [leader, follower]) expect(Object.fromEntries(load)).toEqual({ a: 2, b: 1 })
 })
+
+test('refuses a snapshot with a field of a later release', () => {
+  const snapshot = Buffer.from(JSON.stringify({ nextId: 1, groups: [], deleted: [], quotas: [] }))
+  expect(() => newCatalog().restore(snapshot)).toThrow(/unknown field "quotas".*Upgrade quorate/)
+})

@@ -24,7 +24,12 @@ const operation = fc.oneof(
   }),
   fc.record({ type: fc.constant('requestChecksums') }),
   fc.record({ type: fc.constant('reportChecksum'), node: id, index: id, checksum: fc.string(), version: id }),
-  fc.record({ type: fc.constant('activateVersion'), version: id, confIndex: fc.option(positive) }),
+  fc.record({
+    type: fc.constant('activateVersion'),
+    version: id,
+    formatLevel: id,
+    confIndex: fc.option(positive),
+  }),
   fc.record({ type: fc.constant('initialState'), state: fc.uint8Array() }),
   fc.record({ type: fc.constant('openSession') }),
   fc.record({ type: fc.constant('closeSession'), session: id }),

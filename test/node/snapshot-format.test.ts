@@ -42,10 +42,11 @@ test('a large header has several chunks, is point-in-time, and is read in steps'
   expect([chunks.length, pauses]).toEqual([4, 4 + records.length])
 })
 
-test('a truncated header or another version is a storage error', async () => {
+test('a truncated header is a storage error, and a later version needs an upgrade', async () => {
   const truncated = Array.from(header, (_, length) => header.subarray(0, length))
-  for (const bytes of [...truncated, header.with(2, 9)])
+  for (const bytes of truncated)
     await expect(readHeader(snapshot, split(bytes, 5), false)).rejects.toThrow(StorageError)
+  await expect(readHeader(snapshot, split(header.with(2, 9), 5), false)).rejects.toThrow('Upgrade quorate')
 })
 
 test('an empty header, which other implementations write, takes the membership from the snapshot', async () => {

@@ -28,6 +28,8 @@ export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
 type Machine = StateMachine<unknown, unknown, unknown, unknown>
 
 export interface NodeOptions extends Partial<RaftNodeOptions<unknown, unknown, unknown, unknown>> {
+  /** Another build of quorate. */
+  readonly release?: { readonly RaftNode: typeof RaftNode }
   /** The address of a named node. The default is `host-<id>`. */
   readonly address?: string
   /** Creates the state machine for each start. The default is a {@link ListMachine}. */
@@ -192,6 +194,7 @@ export class TestCluster {
     const {
       machine = () => new ListMachine(),
       address = `host-${id}`,
+      release = { RaftNode },
       ...options
     } = { ...this.options, ...overrides }
     const isNamed = options.name !== undefined
@@ -201,7 +204,7 @@ export class TestCluster {
     host.revoked = []
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
-    host.node = await RaftNode.start({
+    host.node = await release.RaftNode.start({
       ...(!isNamed && {
         id,
         bootstrap: this.initialMembers.includes(id) ? { voters: this.initialMembers } : undefined,

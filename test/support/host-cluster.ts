@@ -8,7 +8,10 @@ import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.
 import { ListMachine, type TestNode } from './driver-cluster.ts'
 
 export type TestHost = RaftHost<unknown, unknown, unknown, unknown>
-export type HostOptions = Partial<RaftHostOptions<unknown, unknown, unknown, unknown>>
+export type HostOptions = Partial<RaftHostOptions<unknown, unknown, unknown, unknown>> & {
+  /** Another build of quorate. */
+  readonly release?: { readonly RaftHost: typeof RaftHost } | undefined
+}
 
 /** The machine of one host. The storage and the logs outlive a process. */
 interface Machine {
@@ -56,7 +59,8 @@ export class HostCluster {
     return hosts
   }
 
-  async start(name: string, options: HostOptions = {}): Promise<TestHost> {
+  async start(name: string, overrides: HostOptions = {}): Promise<TestHost> {
+    const { release = { RaftHost }, ...options } = { ...this.options, ...overrides }
     const { storage = new MemSharedStorage(), logs = [] } = this.machines.get(name) ?? {}
     const clock = this.time.createClock()
     const transport = new MemTransport(this.network, { address: name })
@@ -65,7 +69,7 @@ export class HostCluster {
     const record: Logger['warn'] = ({ group }, message) => {
       logs.push(typeof group === 'string' ? `${group}: ${message}` : message)
     }
-    machine.host = await RaftHost.start({
+    machine.host = await release.RaftHost.start({
       name,
       members: { a: 'a', b: 'b', c: 'c' },
       storage,
@@ -75,7 +79,6 @@ export class HostCluster {
       logger: { info: () => {}, warn: record, error: record },
       raft: { invariants },
       stateMachine: () => new ListMachine(),
-      ...this.options,
       ...options,
     })
     return machine.host

@@ -3,7 +3,13 @@
  * safe to retry, and a request with an unknown outcome is not.
  */
 
-import { describeCause, isRaftError, LogLostError, RaftError } from '../../core/errors.ts'
+import {
+  describeCause,
+  isRaftError,
+  isUnsupportedFormat,
+  LogLostError,
+  RaftError,
+} from '../../core/errors.ts'
 import type { Status } from '../../core/status.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 
@@ -353,16 +359,6 @@ export class VersionError extends RaftError {
   }
 }
 
-/** @throws VersionError if the version in effect is later than the one that this node supports */
-export function assertVersion(required: number, supported: number): void {
-  if (required > supported)
-    throw new VersionError(
-      required,
-      `The cluster has activated version ${required} of the application, but this member runs version ${supported}`,
-      `Run version ${required} or later. With \`machines\`, the version is the highest number in \`migrations\` or \`since\`, so a release must keep that entry`,
-    )
-}
-
 /**
  * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
  * `snapshot`, which is retried, or `checksum`.
@@ -394,12 +390,18 @@ export class StateMachineError extends RaftError {
   }
 }
 
+/** Wraps the exception of a state machine, unless one of quorate's own has found a format that needs an upgrade. */
+export function toStateMachineError(...args: ConstructorParameters<typeof StateMachineError>): RaftError {
+  const [, cause] = args
+  return isUnsupportedFormat(cause) ? cause : new StateMachineError(...args)
+}
+
 /** Calls a method of the state machine, and wraps its exception. */
 export async function callStateMachine<T>(method: string, call: () => T | PromiseLike<T>): Promise<T> {
   try {
     return await call()
   } catch (cause) {
-    throw new StateMachineError(method, cause)
+    throw toStateMachineError(method, cause)
   }
 }
 

@@ -238,7 +238,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly checksumIntervalMs?: number | undefined
   /**
    * Keeps the cluster from activating a version of the application after this one, so that an upgrade can still be rolled back
-   * when all members run it. `activateVersion()` overrides it. See {@link StateMachine.version}.
+   * when all members run it. While it is set, the format level of quorate does not rise either.
+   * `activateVersion()` overrides it. See {@link StateMachine.version}.
    * @defaultValue Infinity
    */
   readonly holdVersion?: number | undefined

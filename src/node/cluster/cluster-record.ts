@@ -32,6 +32,8 @@ export interface Cluster {
   readonly initialState: string | null
   /** The version of the application that the initial members share, or a later one that has been activated. The default is 1. */
   readonly version?: number | undefined
+  /** The format level that has been activated. The default is 1. */
+  readonly formatLevel?: number | undefined
   /** The declared number of voters at bootstrap. The membership has the current one. */
   readonly voterCount: number
 }
@@ -105,11 +107,19 @@ export function formatInitialMembers(initialMembers: readonly InitialMember[]): 
 }
 
 export function isCluster(value: unknown): boolean {
-  const { id, initialMembers, initialState, version = 1, voterCount } = (value ?? {}) as Cluster
+  const {
+    id,
+    initialMembers,
+    initialState,
+    version = 1,
+    formatLevel = 1,
+    voterCount,
+  } = (value ?? {}) as Cluster
   return (
     isId(id) &&
     isUint((value as Cluster).createdAt ?? 0) &&
     isUint(version) &&
+    isUint(formatLevel) &&
     isVoterCount(voterCount) &&
     (initialState === null || typeof initialState === 'string') &&
     isInitialMembers(initialMembers) &&

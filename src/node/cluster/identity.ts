@@ -3,6 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import type { ClusterVersion } from '../api/cluster-version.ts'
 import { wipedError } from '../api/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
@@ -99,8 +100,12 @@ export class Identity {
     return this.cluster?.version ?? 1
   }
 
-  setVersion(version: number): Promise<void> {
-    return this.#write(() => this.cluster && { cluster: { ...this.cluster, version } })
+  get formatLevel(): number {
+    return this.cluster?.formatLevel ?? 1
+  }
+
+  setVersion({ version, formatLevel }: ClusterVersion): Promise<void> {
+    return this.#write(() => this.cluster && { cluster: { ...this.cluster, version, formatLevel } })
   }
 
   get createdAt(): number | null {
@@ -206,7 +211,7 @@ export class Identity {
   /** The latest version of the application with which this node would bootstrap a cluster. */
   get initialVersion(): number {
     const { version, holdVersion, agreedVersion } = this.#options
-    return Math.max(agreedVersion(), Math.min(version, holdVersion))
+    return Math.max(agreedVersion().version, Math.min(version, holdVersion))
   }
 
   markWiped(reportedBy: NodeId): Promise<void> {

@@ -31,6 +31,10 @@ export interface MemberReport {
   readonly version: number
   /** The same, limited by the member's `holdVersion`. */
   readonly allowedVersion: number
+  /** The highest format level that the member's version of quorate supports. */
+  readonly formatLevel: number
+  /** The same, or 1 if the member has `holdVersion`. */
+  readonly allowedFormatLevel: number
   /** The voters in its applied configuration, from which a lagging member learns of a new leader. */
   readonly voters: readonly Member[]
   /** The member's own wall clock. */
@@ -57,6 +61,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   isAwaitingVote: (value) => typeof value === 'boolean',
   version: isUint,
   allowedVersion: isUint,
+  formatLevel: isUint,
+  allowedFormatLevel: isUint,
   voters: isMemberList,
   wallTime: Number.isFinite,
   clockOffsetMs: (value) => value === null || Number.isFinite(value),

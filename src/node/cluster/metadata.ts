@@ -5,6 +5,7 @@ import { OptionsError, StorageError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import { assertFormatLevel } from '../api/cluster-version.ts'
 import { defaultVoterCount, type InitialMember } from '../api/members.ts'
 import { type Clock, randomId } from '../util/clock.ts'
 import { type Cluster, isCluster, isId } from './cluster-record.ts'
@@ -91,6 +92,7 @@ export async function renewIdentity(
     initialMembers,
     initialState: null,
     version: owner.cluster?.version,
+    formatLevel: owner.cluster?.formatLevel,
     // The log has the count that is in effect.
     voterCount: defaultVoterCount,
   }
@@ -120,7 +122,11 @@ export async function markCorrupt(storage: AsyncStorage): Promise<void> {
     await writeMetadata(storage, { ...metadata, wasCorrupt: true })
 }
 
-/** @throws OptionsError if the storage belongs to another node */
+/**
+ * @throws OptionsError if the storage belongs to another node
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has a later format level. A start, a repair and a recovery all read the
+ * metadata first, so none of them discards data that this release cannot read
+ */
 export function readMetadata(
   storage: Pick<AsyncStorage, 'metadata'>,
   owner: { readonly id?: NodeId | undefined; readonly name?: string },
@@ -135,6 +141,7 @@ export function readMetadata(
   } catch (cause) {
     throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
   }
+  assertFormatLevel('The stored data', metadata.cluster?.formatLevel ?? 1)
   const { id = metadata.node, name = metadata.name } = owner
   if (id === metadata.node && name === metadata.name) return metadata
   const [option, stored, value] =

@@ -9,7 +9,8 @@
 import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
 import { RaftError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { assertVersion, RefusedError, wipedError, withoutFix } from '../api/errors.ts'
+import { assertSupported } from '../api/cluster-version.ts'
+import { RefusedError, wipedError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, isSameCluster, replicatedState } from '../cluster/cluster-record.ts'
@@ -116,7 +117,7 @@ export class Formation {
   async open(): Promise<void> {
     const { name, clock, storage, initialMembers, expectedSize } = this.#options
     const { applier, identity, peers } = this.#parts
-    assertVersion(identity.version, this.#options.version)
+    assertSupported(identity, this.#options.version)
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#activate(null)
@@ -333,7 +334,7 @@ export class Formation {
   async #activate(cluster: Cluster | null): Promise<void> {
     const { lifecycle, tasks, core, applier, identity, peers, snapshots } = this.#parts
     this.#isWaiting = false
-    assertVersion(cluster?.version ?? 1, this.#options.version)
+    assertSupported(cluster ?? {}, this.#options.version)
     if (cluster !== null) await this.#handshake.join(cluster)
     const voters = identity.membersToBootstrap
     if (voters !== null) await this.#bootstrap(voters)

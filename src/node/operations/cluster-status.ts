@@ -27,6 +27,8 @@ export interface MemberStatus extends Member {
   readonly diskLatencyMs: number | null
   /** The latest version of the application that it supported when it last reported, or `null` if that is unknown. */
   readonly version: number | null
+  /** The highest format level that its version of quorate supported then, or `null` if that is unknown. */
+  readonly formatLevel: number | null
   /** How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority agrees. */
   readonly clockOffsetMs: number | null
 }
@@ -52,9 +54,11 @@ export interface ClusterStatus {
   readonly toleratesZoneLoss: boolean | null
   /** The version of the application in effect. */
   readonly version: number
+  /** The level of quorate's own formats in effect. It rises once all members run a version of quorate with a higher one. */
+  readonly formatLevel: number
   /**
-   * While a member supports a later version, the names of those that prevent its activation because they are down or run an
-   * earlier one. A member that only has `holdVersion` is not listed.
+   * While a member supports a later version or format level, the names of those that prevent its activation because they are
+   * down or run an earlier one. A member that only has `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
   /** The names that have been revoked. */
@@ -93,6 +97,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
       clockOffsetMs,
       version: report?.version ?? null,
+      formatLevel: report?.formatLevel ?? null,
     }
   })
   // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
@@ -128,6 +133,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       ? null
       : zones.every((lost) => tolerance(members.filter(({ zone }) => zone !== lost)) >= 0),
     version: applier.version,
+    formatLevel: applier.formatLevel,
     blockedBy: versions.blockedBy(),
     revoked: [...membership.revoked],
     members,

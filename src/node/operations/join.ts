@@ -14,7 +14,8 @@ import { OptionsError } from '../../core/errors.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState, NodeId } from '../../core/types.ts'
-import { assertVersion, JoinError, RefusedError, withoutFix } from '../api/errors.ts'
+import { assertSupported } from '../api/cluster-version.ts'
+import { JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import {
   type Cluster,
@@ -149,7 +150,7 @@ export async function joinCluster(
         'rejected',
         `${response?.address} and ${other.address} belong to different clusters`,
       )
-    for (const { cluster } of responses) assertVersion(cluster.version ?? 1, options.version)
+    for (const { cluster } of responses) assertSupported(cluster, options.version)
     const { id: self } = parts.config
     if (response?.leader === self) await tasks.spawn(formation.takeNewId(`id ${self} is that of the leader`))
     let problem = response === undefined ? problems : 'the cluster has no leader'

@@ -21,6 +21,8 @@ export interface NodeStatus extends Status {
   readonly isQuiesced: boolean
   /** The version of the application in effect, as of the last applied entry. */
   readonly version: number
+  /** The level of quorate's own formats in effect, as of the last applied entry. */
+  readonly formatLevel: number
 }
 
 export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
@@ -37,6 +39,7 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
     isQuiesced: ticker.isQuiesced,
     clusterId: identity.clusterId,
     version: applier.version,
+    formatLevel: applier.formatLevel,
     ...core.status(),
     id: config.id,
     confIndex: applier.membership.confIndex,

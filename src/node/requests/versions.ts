@@ -1,12 +1,22 @@
 /**
- * Raises the version of the application through the log (docs/internals/adr/0024-application-versions.md).
+ * Raises the version of the application and quorate's own format level through the log
+ * (docs/internals/adr/0024-application-versions.md).
  *
  * A new cluster first activates the version that its initial members share. After that, the leader activates a version once
  * every member has confirmed that it runs it. The replicas of a host exchange no reports, and follow `agreedVersion`.
+ * The format level starts at 1, and then rises in the same way.
  */
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
+import {
+  type ClusterVersion,
+  describeUpgrade,
+  exceeds,
+  firstClusterVersion,
+  highestOf,
+  supportedFormatLevel,
+} from '../api/cluster-version.ts'
 import { RefusedError, withoutFix } from '../api/errors.ts'
 import type { Identity } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
@@ -37,15 +47,14 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm'>
   readonly applier: Applier
-  readonly identity: Pick<Identity, 'version'>
+  readonly identity: Pick<Identity, 'version' | 'formatLevel'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly reports: Reports
   readonly proposals: Pick<Proposals, 'propose' | 'appendAsLeader'>
 }
 
 /** The leader's request that all members confirm a version. */
-interface Round {
-  readonly version: number
+interface Round extends ClusterVersion {
   readonly confIndex: LogIndex
   readonly startedAt: number
   readonly unconfirmed: Set<NodeId>
@@ -58,14 +67,14 @@ export class Versions {
   readonly #options: Options
   readonly #parts: Parts
   /** The version in effect at the latest update. */
-  #current = 1
+  #current = firstClusterVersion
   #round: Round | null = null
   /** The latest entry that this node has appended as the leader. */
   #appended: { readonly term: Term; readonly index: LogIndex } | null = null
   /** Whether an activation has been sent to the leader. */
   #isProposing = false
   #serializeAt = -Infinity
-  /** Called when the version in effect has risen, which includes loading it at startup. */
+  /** Called when the version or the format level has risen, which includes loading it at startup. */
   onActivated: (() => void) | null = null
 
   constructor(options: Options, parts: Parts) {
@@ -74,27 +83,31 @@ export class Versions {
     this.#parts = parts
     parts.reports.provide('version', () => version)
     parts.reports.provide('allowedVersion', () => Math.min(version, holdVersion))
+    parts.reports.provide('formatLevel', () => supportedFormatLevel)
+    // `holdVersion` promises that the previous release can be deployed again, and that release may have an earlier quorate.
+    parts.reports.provide('allowedFormatLevel', () => (holdVersion === Infinity ? supportedFormatLevel : 1))
     parts.reports.onReceived((peer, report, sentAt) => {
       const round = this.#round
       if (round === null || (sentAt ?? -Infinity) < round.startedAt) return
-      if (report.allowedVersion >= round.version) round.unconfirmed.delete(peer)
+      if (report.allowedVersion >= round.version && report.allowedFormatLevel >= round.formatLevel)
+        round.unconfirmed.delete(peer)
     })
   }
 
-  /** The highest version that any member is known to support. */
-  get newest(): number {
+  /** The highest version and format level that any member is known to support. */
+  get newest(): ClusterVersion {
     const { applier, reports } = this.#parts
     const members = memberIds(applier.membership.confState)
-    return Math.max(applier.version, ...members.map((id) => reports.latest(id)?.version ?? 1))
+    return highestOf(applier, ...members.flatMap((id) => reports.latest(id) ?? []))
   }
 
   /** Returns the names of the members that prevent the activation of the newest version, because they are older or silent. */
   blockedBy(): readonly string[] {
     const { applier, peers, reports } = this.#parts
     const { newest } = this
-    if (newest === applier.version) return []
+    if (!exceeds(newest, applier)) return []
     return memberIds(applier.membership.confState)
-      .filter((id) => !reports.isAlive(id) || (reports.latest(id)?.version ?? 1) < newest)
+      .filter((id) => !reports.isAlive(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
       .map((id) => peers.nameOf(id))
   }
 
@@ -102,20 +115,20 @@ export class Versions {
   async activate(context: RequestContext): Promise<number> {
     const { tasks, applier, reports, proposals } = this.#parts
     reports.refresh()
-    while (this.newest > applier.version) {
+    while (exceeds(this.newest, applier)) {
       await tasks.until(
         () => this.blockedBy().length === 0,
         context,
         ({ reason, message, cause }) =>
           new RefusedError(
             reason === 'timeout' ? 'version-blocked' : reason,
-            `Cannot activate version ${this.newest} while these members are down or run an earlier version: ${this.blockedBy().join(', ')} (${message})`,
+            `Cannot activate ${describeUpgrade(this.newest, applier)} while these members are down or run an earlier version: ${this.blockedBy().join(', ')} (${message})`,
             null,
             cause,
           ),
       )
       const { confIndex } = applier.membership
-      await proposals.propose({ type: 'activateVersion', version: this.newest, confIndex }, context)
+      await proposals.propose({ type: 'activateVersion', ...this.newest, confIndex }, context)
     }
     return applier.version
   }
@@ -133,10 +146,13 @@ export class Versions {
     const { id, log } = this.#options
     const { lifecycle, core, applier } = this.#parts
     if (!lifecycle.isActive || lifecycle.hasStopped()) return
-    const { version } = applier
-    if (version > this.#current) {
-      this.#current = version
-      log('info', `version ${version} of the application is in effect`, { version })
+    if (exceeds(applier, this.#current)) {
+      const { version, formatLevel } = applier
+      if (version > this.#current.version)
+        log('info', `version ${version} of the application is in effect`, { version })
+      if (formatLevel > this.#current.formatLevel)
+        log('info', `format level ${formatLevel} is in effect`, { formatLevel })
+      this.#current = { version, formatLevel }
       this.onActivated?.()
     }
     if (core.leader !== id) return
@@ -148,7 +164,7 @@ export class Versions {
     const { id, version } = this.#options
     const { core, applier } = this.#parts
     this.update()
-    if (version === applier.version || core.leader === null) return
+    if (!exceeds({ version, formatLevel: supportedFormatLevel }, applier) || core.leader === null) return
     if (core.leader === id) this.#confirm()
     // Initial members that bootstrapped with different majorities may have agreed on a later version than the leader.
     else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateAgreed()
@@ -165,28 +181,33 @@ export class Versions {
     const { applier, reports } = this.#parts
     const { confState, confIndex } = applier.membership
     const members = memberIds(confState)
-    const version = Math.min(...members.map((id) => reports.latest(id)?.allowedVersion ?? 1))
+    const latest = members.map((id) => reports.latest(id))
+    const allowed = {
+      version: Math.min(...latest.map((report) => report?.allowedVersion ?? 1)),
+      formatLevel: Math.min(...latest.map((report) => report?.allowedFormatLevel ?? 1)),
+    }
     const now = clock.now()
     const round = this.#round
-    if (version <= applier.version) this.#round = null
+    if (!exceeds(allowed, applier)) this.#round = null
     else if (
-      round?.version !== version ||
+      round?.version !== allowed.version ||
+      round.formatLevel !== allowed.formatLevel ||
       round.confIndex !== confIndex ||
       now > round.startedAt + roundTimeouts * electionTimeoutMs
     ) {
       const unconfirmed = new Set(members.filter((id) => id !== self))
-      this.#round = { version, confIndex, startedAt: now, unconfirmed }
+      this.#round = { ...allowed, confIndex, startedAt: now, unconfirmed }
       reports.refresh()
-    } else if (round.unconfirmed.size === 0) this.#append({ type: 'activateVersion', version, confIndex })
+    } else if (round.unconfirmed.size === 0) this.#append({ type: 'activateVersion', ...allowed, confIndex })
   }
 
   /** Activates the version that needs no confirmation: that of the initial members, or that of the environment. */
   #activateAgreed(): void {
     const { id, agreedVersion, electionTimeoutMs } = this.#options
     const { tasks, core, applier, identity, proposals } = this.#parts
-    const version = Math.max(identity.version, agreedVersion())
-    if (version <= applier.version) return
-    const activation = { type: 'activateVersion', version, confIndex: null } as const
+    const agreed = agreedVersion()
+    if (!exceeds(identity, applier) && !exceeds(agreed, applier)) return
+    const activation = { type: 'activateVersion', ...highestOf(identity, agreed), confIndex: null } as const
     if (core.leader === id) return applier.awaitsInitialState ? undefined : this.#append(activation)
     if (this.#isProposing) return
     this.#isProposing = true

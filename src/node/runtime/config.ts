@@ -1,5 +1,6 @@
 /** The configuration of a running node: the application's options, and what the code that embeds the node provides. */
 
+import { type ClusterVersion, firstClusterVersion } from '../api/cluster-version.ts'
 import type { RefusedError } from '../api/errors.ts'
 import type { Health } from '../api/health.ts'
 import type { Logger } from '../api/logger.ts'
@@ -31,8 +32,8 @@ interface Environment {
   }
   /** Returns this node's share of a window for all nodes in its process, or `null`. `wake` announces its turn. */
   readonly joinWindow: (wake: () => void) => WindowShare | null
-  /** Returns the version of the application that all present and future members are known to support. */
-  readonly agreedVersion: () => number
+  /** Returns the version and the format level that all present and future members are known to support. */
+  readonly agreedVersion: () => ClusterVersion
   /**
    * Whether the first leader's initial state replaces that of the other initial members. Otherwise they must have equal states,
    * because a difference may be data that only one of them has.
@@ -124,7 +125,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     snapshotSlots: createSnapshotSlots(options.clock, Infinity, Infinity),
     proposalQuota: { reserve() {}, release() {} },
     joinWindow: () => null,
-    agreedVersion: () => 1,
+    agreedVersion: () => firstClusterVersion,
     replicatesInitialState: false,
     agreedTime: null,
     addressOf: ({ address }) => address,

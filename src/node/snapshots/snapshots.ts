@@ -190,7 +190,7 @@ export class Snapshots {
   async *export(
     context: RequestContext,
     encode: (
-      contents: Pick<BackupInfo, 'index' | 'term' | 'version' | 'bytes'>,
+      contents: Pick<BackupInfo, 'index' | 'term' | 'version' | 'formatLevel' | 'bytes'>,
       data: AsyncIterable<Uint8Array>,
     ) => AsyncGenerator<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
@@ -214,7 +214,7 @@ export class Snapshots {
       return this.#canTake() && applier.index >= index
     }
     while (!isPossible()) await tasks.until(isPossible, context, incomplete)
-    const { version } = applier
+    const { version, formatLevel } = applier
     const copy = this.#exclusively(async () => ({
       ...(await this.#snapshotter.takeCopy()),
       bytes: this.#snapshotter.lastSize,
@@ -240,7 +240,13 @@ export class Snapshots {
     signal?.addEventListener('abort', abort)
     try {
       const snapshot = await tasks.race(copy, context, incomplete)
-      const contents = { index: snapshot.index, term: snapshot.term, version, bytes: snapshot.bytes }
+      const contents = {
+        index: snapshot.index,
+        term: snapshot.term,
+        version,
+        formatLevel,
+        bytes: snapshot.bytes,
+      }
       chunks = encode(contents, this.#snapshotter.store.read(snapshot.data))
       for await (const chunk of chunks) {
         assertNotAborted()

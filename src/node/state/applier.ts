@@ -13,13 +13,14 @@ import {
 } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
+import { assertSupported, type ClusterVersion, exceeds, highestOf } from '../api/cluster-version.ts'
 import {
-  assertVersion,
   callStateMachine,
   CommandRejectedError,
   OutcomeUnknownError,
   RefusedError,
   StateMachineError,
+  toStateMachineError,
 } from '../api/errors.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Codecs } from '../api/options.ts'
@@ -107,9 +108,10 @@ interface StoredIdentity {
   readonly stateId: number
   /** The version that the cluster is known to have reached, or that its initial members have agreed to start with. */
   readonly version: number
+  readonly formatLevel: number
   /** Whether the state machine's own contents are invalid until the next restore. */
   readonly isRestoring: boolean
-  setVersion(version: number): Promise<void>
+  setVersion(version: ClusterVersion): Promise<void>
   setRestoring(isRestoring: boolean): Promise<void>
 }
 
@@ -129,7 +131,7 @@ export class Applier {
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
   #published: Pick<
     SystemState,
-    'index' | 'term' | 'revision' | 'membership' | 'version' | 'awaitsInitialState'
+    'index' | 'term' | 'revision' | 'membership' | 'version' | 'formatLevel' | 'awaitsInitialState'
   > = SystemState.empty()
   #time: AppliedTime
   #hasUnpublishedTime = false
@@ -191,6 +193,11 @@ export class Applier {
   /** The version of the application in effect. */
   get version(): number {
     return this.#published.version
+  }
+
+  /** The format level in effect. */
+  get formatLevel(): number {
+    return this.#published.formatLevel
   }
 
   /** The last applied effect. */
@@ -413,7 +420,7 @@ export class Applier {
 
   /** Continues from the system state that an on-disk state machine has stored. */
   resume(state: SystemState): void {
-    assertVersion(state.version, this.#supportedVersion)
+    assertSupported(state, this.#supportedVersion)
     this.#publish(state)
   }
 
@@ -454,7 +461,7 @@ export class Applier {
         this.#limits,
         timeSlices(this.#clock),
       )
-      await this.#requireVersion(state.version)
+      await this.#requireVersion(state)
       await this.#restoreMachine(reader, state.version)
       return state
     }
@@ -477,13 +484,14 @@ export class Applier {
   }
 
   #publish(state: SystemState): void {
-    const { index, term, revision, membership, version, awaitsInitialState, timestamp, elapsed } = state
+    const { index, term, revision, membership, version, formatLevel, awaitsInitialState } = state
+    const { timestamp, elapsed } = state
     if (this.#hasUnpublishedTime || state !== this.#state)
       this.#time = { timestamp, elapsed, term, at: this.#clock.now() }
     this.#hasUnpublishedTime = false
     if (state !== this.#state) this.#observer?.loaded(state)
     this.#state = state
-    this.#published = { index, term, revision, membership, version, awaitsInitialState }
+    this.#published = { index, term, revision, membership, version, formatLevel, awaitsInitialState }
     this.#mode = 'idle'
   }
 
@@ -584,6 +592,7 @@ export class Applier {
     } catch (cause) {
       throw unsupportedFormatError(
         `This version of quorate cannot decode the entry at index ${state.index} (term ${state.term}): ${describeCause(cause)}`,
+        'later',
         cause,
       )
     }
@@ -627,7 +636,7 @@ export class Applier {
       case 'activateVersion':
         // A member that was added after the others had confirmed the version may not support it.
         if ((operation.confIndex ?? Infinity) >= state.membership.confIndex)
-          pending = this.#activateVersion(operation.version)
+          pending = this.#activateVersion(operation)
         break
       case 'initialState':
         if (state.awaitsInitialState) pending = this.#restoreInitialState(operation.state)
@@ -639,16 +648,18 @@ export class Applier {
   }
 
   /** Stores a version before the state reaches it, so that earlier code refuses to start without having to replay the log. */
-  async #requireVersion(version: number): Promise<void> {
-    if (version > this.#identity.version) await this.#identity.setVersion(version)
-    assertVersion(version, this.#supportedVersion)
+  async #requireVersion(required: ClusterVersion): Promise<void> {
+    const identity = this.#identity
+    if (exceeds(required, identity)) await identity.setVersion(highestOf(required, identity))
+    assertSupported(required, this.#supportedVersion)
   }
 
-  async #activateVersion(target: number): Promise<void> {
+  async #activateVersion(target: ClusterVersion): Promise<void> {
     await this.#requireVersion(target)
     const state = this.#state
     const { term, timestamp, elapsed } = state
-    while (state.version < target) {
+    state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
+    while (state.version < target.version) {
       const version = ++state.version
       const revision = ++state.revision
       await callStateMachine('migrate', () =>
@@ -761,7 +772,7 @@ export class Applier {
     proposal: number | null,
     batch: AppliedBatch,
   ): undefined {
-    if (!(error instanceof CommandRejectedError)) throw new StateMachineError('apply', error, this.#state)
+    if (!(error instanceof CommandRejectedError)) throw toStateMachineError('apply', error, this.#state)
     this.#complete(encodeRejection(error as CommandRejectedError), operation, proposal, batch)
   }
 

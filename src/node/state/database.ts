@@ -7,11 +7,8 @@ import type { AnyDurableStateMachine } from '../api/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { timeSlices } from '../util/clock.ts'
-import type { RecordChanges, StateRecord } from './records.ts'
+import { ownerKey, type RecordChanges, type StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
-
-/** The key of the record that binds a database to one log. */
-const ownerKey = 'owner'
 
 export class Database {
   readonly #machine: AnyDurableStateMachine

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
+import type { ClusterVersion } from '../api/cluster-version.ts'
 import type { ClusterTime } from '../api/state-machine.ts'
 import { createAllocator } from '../util/slab.ts'
 import type { Evaluation } from './effects.ts'
@@ -51,8 +52,8 @@ export type Operation =
   | { readonly type: 'skipTo'; readonly index: LogIndex }
   | { readonly type: 'requestChecksums' }
   | ChecksumReport
-  /** Raises the version in effect, unless the membership has changed since `confIndex`. */
-  | { readonly type: 'activateVersion'; readonly version: number; readonly confIndex: LogIndex | null }
+  /** Raises the version and the format level in effect, unless the membership has changed since `confIndex`. */
+  | ({ readonly type: 'activateVersion'; readonly confIndex: LogIndex | null } & ClusterVersion)
   /** The snapshot from which all state machines of a new group start. Only the first one counts. */
   | { readonly type: 'initialState'; readonly state: Uint8Array }
 
@@ -158,7 +159,7 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
       return header.uvarint(version).view().slice()
     }
     case 'activateVersion':
-      header.byte(kinds.activateVersion).uvarint(operation.version)
+      header.byte(kinds.activateVersion).uvarint(operation.version).uvarint(operation.formatLevel)
       return header
         .uvarint(operation.confIndex ?? 0)
         .view()
@@ -335,7 +336,12 @@ function readOperation(reader: ByteReader): Operation {
         version: reader.uvarint(),
       }
     case kinds.activateVersion:
-      return { type: 'activateVersion', version: reader.uvarint(), confIndex: reader.uvarint() || null }
+      return {
+        type: 'activateVersion',
+        version: reader.uvarint(),
+        formatLevel: reader.uvarint(),
+        confIndex: reader.uvarint() || null,
+      }
     case kinds.initialState:
       return { type: 'initialState', state: reader.bytes() }
     default:

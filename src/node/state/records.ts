@@ -1,9 +1,41 @@
 /** Records: the key-value form in which snapshots and on-disk state machines store the node's own replicated state. */
 
+import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
+
 export type StateRecord = readonly [key: string, value: Uint8Array]
 
 /** The records that changed since the last commit. A `null` value deletes the record. */
 export type RecordChanges = Map<string, Uint8Array | null>
+
+/** The key of the record that binds a database to one log. */
+export const ownerKey = 'owner'
+
+/** The part of each key before its first slash. */
+const recordTypes = /* @__PURE__ */ new Set([
+  ownerKey,
+  'applied',
+  'membership',
+  'version',
+  'formatLevel',
+  'awaitsInitialState',
+  'head',
+  'session',
+  'result',
+  'keys',
+])
+
+/**
+ * A node that skipped a record of a later release would continue with another state than its peers, and would omit the
+ * record from its own snapshots.
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if a record has an unknown type
+ */
+export function assertKnownRecords(records: readonly StateRecord[]): void {
+  for (const [key] of records)
+    if (!recordTypes.has(key.split('/', 1)[0] as string))
+      throw unsupportedFormatError(
+        `Cannot load the replicated state: it has the unknown record ${describeValue(key)}`,
+      )
+}
 
 /** Returns the records whose keys are `<type>/<number>/...`, with those numbers, sorted by the first. */
 export function recordsOfType(

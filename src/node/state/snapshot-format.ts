@@ -1,7 +1,7 @@
 /** The encoding of snapshot data: a header with the records of the system state, then the state machine's bytes. */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { StorageError } from '../../core/errors.ts'
+import { isUnsupportedFormat, StorageError, unsupportedFormatError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { ChunkReader } from '../util/chunks.ts'
@@ -9,8 +9,9 @@ import type { Pause } from '../util/clock.ts'
 import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
-/** The letters `qs` and the format version. */
-const magic = [0x71, 0x73, 4]
+/** The letters `qs`, which the format version follows. */
+const magic = [0x71, 0x73]
+const formatVersion = 4
 /** The records are divided into frames of about this size, so that no step of writing or reading them takes long. */
 const frameBytes = 64 * 1024
 
@@ -21,7 +22,7 @@ export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
 
 /** Each frame starts with its length as a big-endian uint32, and the last one is empty. */
 function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
-  const writer = new ByteWriter().raw(Uint8Array.from(magic))
+  const writer = new ByteWriter().raw(Uint8Array.of(...magic, formatVersion))
   let start = writer.reserve(4)
   for (const [i, [key, value]] of records.entries()) {
     writer.text(key).bytes(value)
@@ -38,6 +39,7 @@ function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
  * Reads the header, and leaves `data` at the state machine's bytes.
  * @param tracksChanges - see {@link SystemState.load}
  * @throws StorageError if the header is malformed
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has another format version or an unknown record
  */
 export async function readHeader(
   { index, term, confState }: Omit<Snapshot, 'data'>,
@@ -46,9 +48,15 @@ export async function readHeader(
   limits: Limits = defaultLimits,
   pause: Pause = () => undefined,
 ): Promise<SystemState> {
-  const problem = `The snapshot at index ${index} was not written by this version of RaftNode, or is in a snapshot store that is not in use`
-  const prefix = await data.read(magic.length)
+  const problem = `The snapshot at index ${index} was not written by RaftNode, or is in a snapshot store that is not in use`
+  const prefix = await data.read(magic.length + 1)
   if (!magic.every((byte, i) => prefix?.[i] === byte)) throw new StorageError(problem, index)
+  const version = prefix?.at(-1) as number
+  if (version !== formatVersion)
+    throw unsupportedFormatError(
+      `Cannot read the snapshot at index ${index}: it has format version ${version}, and this release reads version ${formatVersion}`,
+      version > formatVersion ? 'later' : 'earlier',
+    )
   const frames: Uint8Array[] = []
   for (let length; (length = await data.readUint32()) !== 0; await pause()) {
     const frame = length === null ? null : await data.read(length)
@@ -62,7 +70,7 @@ export async function readHeader(
       while (!reader.isAtEnd) records.push([reader.text(), reader.bytes()])
     state = await SystemState.load(records, tracksChanges, limits, pause)
   } catch (cause) {
-    throw new StorageError(problem, index, cause)
+    throw isUnsupportedFormat(cause) ? cause : new StorageError(problem, index, cause)
   }
   // Other implementations write an empty header.
   if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }

@@ -8,7 +8,7 @@ import type { Pause } from '../util/clock.ts'
 import { type EffectId, noEffect } from './effects.ts'
 import { IdempotencyKeys } from './idempotency-keys.ts'
 import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
-import type { RecordChanges, StateRecord } from './records.ts'
+import { assertKnownRecords, type RecordChanges, type StateRecord } from './records.ts'
 import { SessionTable } from './session-table.ts'
 
 /** The distance to skip from a revision that is not in the past, which shows that a clock was wrong. */
@@ -26,6 +26,7 @@ export class SystemState {
   membership: Membership = emptyMembership
   /** The version of the application in effect. */
   version = 1
+  formatLevel = 1
   /** Whether the state machine still has this node's own initial state, which an `initialState` entry will replace. */
   awaitsInitialState = false
   /** The last applied effect. A state machine with effects is never on disk, so `takeChanges` omits it. */
@@ -35,11 +36,12 @@ export class SystemState {
   readonly #changes: RecordChanges | null
   #storedMembership: Membership
   #storedVersion: number
+  #storedFormatLevel: number
 
   /**
    * @param records - the output of {@link SystemState.records}
    * @param tracksChanges - enables {@link SystemState.takeChanges}
-   * @throws if a record is malformed
+   * @throws if a record is malformed or unknown
    */
   static async load(
     records: readonly StateRecord[],
@@ -47,6 +49,7 @@ export class SystemState {
     limits: Limits,
     pause: Pause,
   ): Promise<SystemState> {
+    assertKnownRecords(records)
     const state = new SystemState(records, tracksChanges, limits)
     await state.keys.load(records, pause)
     return state
@@ -63,6 +66,7 @@ export class SystemState {
     for (const [key, value] of records) {
       if (key === 'membership') this.membership = decodeMembership(decodeText(value))
       if (key === 'version') this.version = Number(decodeText(value))
+      if (key === 'formatLevel') this.formatLevel = Number(decodeText(value))
       if (key === 'awaitsInitialState') this.awaitsInitialState = true
       if (key === 'head') this.head = JSON.parse(decodeText(value)) as EffectId
       if (key !== 'applied') continue
@@ -75,6 +79,7 @@ export class SystemState {
     }
     this.#storedMembership = this.membership
     this.#storedVersion = this.version
+    this.#storedFormatLevel = this.formatLevel
   }
 
   /** Later changes of the state do not modify the values. */
@@ -82,6 +87,7 @@ export class SystemState {
     yield ['applied', this.#encodeApplied()]
     yield ['membership', encodeText(encodeMembership(this.membership))]
     if (this.version > 1) yield ['version', encodeText(String(this.version))]
+    if (this.formatLevel > 1) yield ['formatLevel', encodeText(String(this.formatLevel))]
     if (this.awaitsInitialState) yield ['awaitsInitialState', encodeText('1')]
     if (this.head !== noEffect) yield ['head', encodeText(JSON.stringify(this.head))]
     yield* this.sessions.records()
@@ -103,6 +109,9 @@ export class SystemState {
     this.#storedMembership = this.membership
     if (this.version !== this.#storedVersion) changes.set('version', encodeText(String(this.version)))
     this.#storedVersion = this.version
+    if (this.formatLevel !== this.#storedFormatLevel)
+      changes.set('formatLevel', encodeText(String(this.formatLevel)))
+    this.#storedFormatLevel = this.formatLevel
     return changes
   }
 

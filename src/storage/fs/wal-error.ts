@@ -1,4 +1,4 @@
-import { describeCause, RaftError, type RaftErrorCode, unsupportedFormatFix } from '../../core/errors.ts'
+import { describeCause, RaftError, type RaftErrorCode, unsupportedFormatFixes } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 
 /** The codes of a {@link WalError}. */
@@ -18,7 +18,7 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
   ERR_WAL_CORRUPT:
     'No files were changed. Examine the log with `npx quorate inspect DIR`, then replace this member with one that has a new id. `openNode` and `openHost` do that at the next start',
   ERR_WAL_ID_MISMATCH: 'Check the `directory`, `cluster` and `node` options',
-  ERR_UNSUPPORTED_FORMAT: unsupportedFormatFix,
+  ERR_UNSUPPORTED_FORMAT: unsupportedFormatFixes.later,
   ERR_WAL_LOCKED: 'Stop the process that holds the lock, or use another directory',
   ERR_WAL_FULL: 'Nothing was written. Free some disk space and retry',
   ERR_WAL_FAILED:

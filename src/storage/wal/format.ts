@@ -20,6 +20,7 @@
 import { crc32 } from 'node:zlib'
 import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { unsupportedFormatFixes } from '../../core/errors.ts'
 import { type ChecksummedRange, combinedChecksum } from './checksum.ts'
 import { WalError } from '../fs/wal-error.ts'
 
@@ -314,9 +315,13 @@ function readHeader<Content>(
     })
   const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
   if (version !== formatVersion)
-    throw new WalError('ERR_UNSUPPORTED_FORMAT', `Expected format version ${formatVersion}, got ${version}`, {
-      file,
-    })
+    throw new WalError(
+      'ERR_UNSUPPORTED_FORMAT',
+      `Expected format version ${formatVersion}, got ${version}`,
+      { file },
+      undefined,
+      unsupportedFormatFixes[version > formatVersion ? 'later' : 'earlier'],
+    )
   return read(new ByteReader(bytes.subarray(12)))
 }
 

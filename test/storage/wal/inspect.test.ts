@@ -89,9 +89,7 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   writeFileSync(join(directory, 'MANIFEST'), bytes)
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
-  expect(error).toMatch(
-    /^quorate: Expected format version 2, got 3 .*Run the version of quorate that wrote it/,
-  )
+  expect(error).toMatch(/^quorate: Expected format version 2, got 3 .*Upgrade quorate/)
 })
 
 test('summarizes the largest logs of a host, and selects one by its name or group', async () => {

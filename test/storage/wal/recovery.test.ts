@@ -366,7 +366,7 @@ test.each(['MANIFEST', '.wal'])(
 
     const opened = WalStorage.open(options)
     await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
-    await expect(opened).rejects.toThrow(/version 2, got 3 .*Run the version of quorate that wrote it/)
+    await expect(opened).rejects.toThrow(/version 2, got 3 .*Upgrade quorate/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)
 

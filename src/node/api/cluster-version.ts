@@ -1,0 +1,70 @@
+/** The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md). */
+
+import { unsupportedFormatError } from '../../core/errors.ts'
+import { VersionError } from './errors.ts'
+
+/** Both numbers start at 1 and never decrease. Either may rise without the other. */
+export interface ClusterVersion {
+  /** The version of the application. */
+  readonly version: number
+  /** The level of quorate's own log entries, catalog commands and snapshot records. */
+  readonly formatLevel: number
+}
+
+export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 }
+
+/**
+ * The highest format level that this release reads.
+ *
+ * Raise it with any change to the replicated formats or to the way in which an entry is applied, and use that change only
+ * once `Applier.formatLevel` has reached the new level. Otherwise, the first upgraded leader would write entries at which
+ * the other members stop, or from which they compute another state.
+ */
+export const supportedFormatLevel = 1
+
+/** Returns whether either number of `a` is higher than that of `b`. */
+export function exceeds(a: ClusterVersion, b: ClusterVersion): boolean {
+  return a.version > b.version || a.formatLevel > b.formatLevel
+}
+
+/** Returns the highest value of each number. */
+export function highestOf(...all: readonly ClusterVersion[]): ClusterVersion {
+  return {
+    version: Math.max(...all.map(({ version }) => version)),
+    formatLevel: Math.max(...all.map(({ formatLevel }) => formatLevel)),
+  }
+}
+
+/** Names the numbers of `next` that exceed those of `current`, as in "version 2 and format level 3". */
+export function describeUpgrade(next: ClusterVersion, current: ClusterVersion): string {
+  return [
+    ...(next.version > current.version ? [`version ${next.version}`] : []),
+    ...(next.formatLevel > current.formatLevel ? [`format level ${next.formatLevel}`] : []),
+  ].join(' and ')
+}
+
+/** @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if this release does not read the level */
+export function assertFormatLevel(subject: string, formatLevel: number): void {
+  if (formatLevel > supportedFormatLevel)
+    throw unsupportedFormatError(
+      `${subject} has format level ${formatLevel}, but this version of quorate supports only level ${supportedFormatLevel}`,
+    )
+}
+
+/**
+ * Checks that this member can take part in a cluster.
+ * @throws VersionError if the cluster has a later version of the application than `supportedVersion`
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has a later format level than this release
+ */
+export function assertSupported(
+  { version = 1, formatLevel = 1 }: { readonly [Name in keyof ClusterVersion]?: number | undefined },
+  supportedVersion: number,
+): void {
+  assertFormatLevel('The cluster', formatLevel)
+  if (version > supportedVersion)
+    throw new VersionError(
+      version,
+      `The cluster has activated version ${version} of the application, but this member runs version ${supportedVersion}`,
+      `Run version ${version} or later. With \`machines\`, the version is the highest number in \`migrations\` or \`since\`, so a release must keep that entry`,
+    )
+}

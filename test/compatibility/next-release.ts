@@ -1,0 +1,84 @@
+/** Builds an artificial next release of quorate from the current source. */
+
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
+import type { RaftNode } from 'quorate'
+import type { RaftHost } from 'quorate/host'
+import type { openNode } from 'quorate/node'
+import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
+
+export interface Release {
+  readonly RaftNode: typeof RaftNode
+  readonly RaftHost: typeof RaftHost
+  readonly openNode: typeof openNode
+}
+
+export const nextLevel = supportedFormatLevel + 1
+
+const source = fileURLToPath(new URL('../../src', import.meta.url))
+
+/**
+ * Returns a release with the next format level. From the level `usedFrom` on, it writes commands with a new entry kind,
+ * adds a new record to snapshots, and deletes groups with a new catalog command. A lower value than the default models a
+ * release that fails to wait for its level.
+ */
+export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
+  const edits = new Set<readonly [file: string, find: string, replace: string]>([
+    ['node/api/cluster-version.ts', 'supportedFormatLevel = ', '$& 1 + '],
+    ['node/raft-node.ts', "type: 'command',", `$& isNext: this.#node.applier.formatLevel >= ${usedFrom},`],
+    [
+      'node/state/envelope.ts',
+      'header.byte(kinds.command)',
+      'header.byte(operation.isNext ? 99 : kinds.command)',
+    ],
+    ['node/state/envelope.ts', 'case kinds.command:', '$& case 99:'],
+    ['node/state/records.ts', "'applied',", "$& 'next',"],
+    [
+      'node/state/system-state.ts',
+      'yield* this.keys.records()',
+      `$&; if (this.index > 1 && this.formatLevel >= ${usedFrom}) yield ['next', encodeText('1')]`,
+    ],
+    ['host/catalog.ts', 'delete: true,', '$& next: true,'],
+    ['host/catalog.ts', "case 'delete':", "$& case 'next':"],
+    [
+      'host/group-admin.ts',
+      "type: 'delete'",
+      `type: this.#client.member.view.applied.formatLevel >= ${usedFrom} ? 'next' : 'delete'`,
+    ],
+  ])
+  function load({ path }: { path: string }) {
+    let contents = readFileSync(path, 'utf8')
+    for (const edit of edits) {
+      const [file, find, replace] = edit
+      if (path !== join(source, file) || !contents.includes(find)) continue
+      contents = contents.replace(find, replace)
+      edits.delete(edit)
+    }
+    return { contents, loader: 'ts' } as const
+  }
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-next-'))
+  const outfile = join(directory, 'index.cjs')
+  try {
+    const contents = `
+      export { RaftNode } from './index.ts'
+      export { RaftHost } from './host/index.ts'
+      export { openNode } from './server/index.ts'`
+    await build({
+      stdin: { contents, resolveDir: source },
+      outfile,
+      bundle: true,
+      platform: 'node',
+      target: 'node20',
+      plugins: [{ name: 'next-release', setup: (plugin) => plugin.onLoad({ filter: /\.ts$/ }, load) }],
+    })
+    if (edits.size > 0)
+      throw new Error(`These edits no longer match the source: ${JSON.stringify([...edits])}`)
+    return createRequire(import.meta.url)(outfile) as Release
+  } finally {
+    rmSync(directory, { recursive: true })
+  }
+}

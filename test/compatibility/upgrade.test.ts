@@ -1,0 +1,182 @@
+/** Runs this release of quorate together with an artificial next one. */
+
+import { openNode, verifyBackup } from 'quorate/node'
+import { describe, expect, test } from 'vitest'
+import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
+import { DiskMachine } from '../support/disk-machine.ts'
+import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { type HostOptions, hostTest } from '../support/host-cluster.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+import { VersionedMachine } from '../support/versioned-machine.ts'
+import { commonOptions, list } from './application.ts'
+import { buildNextRelease, nextLevel } from './next-release.ts'
+
+const next = { release: await buildNextRelease() }
+const ungated = { release: await buildNextRelease(supportedFormatLevel) }
+
+const refusal = (cause: string) => ({
+  code: 'ERR_UNSUPPORTED_FORMAT',
+  message: expect.stringMatching(`${cause}.*Upgrade quorate`) as string,
+})
+const tooOld = refusal(`format level ${nextLevel}`)
+
+/** Restarts members one by one. Each then leads, writes a command and takes a snapshot. */
+async function deploy(cluster: TestCluster, ids: readonly number[], options: NodeOptions): Promise<void> {
+  for (const id of ids) {
+    const node = await cluster.restart(id, options)
+    await node.barrier()
+    await node.transferLeadership(id)
+    await cluster.sleep(1000)
+    await node.propose(id)
+    await node.snapshot()
+  }
+}
+
+describe('an upgrade of quorate on nodes', () => {
+  clusterTest('can be rolled back until the last member has it, and then takes effect', async (cluster) => {
+    await cluster.bootstrap(3)
+    await deploy(cluster, [1, 2], next)
+    expect(cluster.node(3).clusterStatus()).toMatchObject({
+      formatLevel: supportedFormatLevel,
+      blockedBy: ['3'],
+      members: [nextLevel, nextLevel, supportedFormatLevel].map((formatLevel) => ({ formatLevel })),
+    })
+    await deploy(cluster, [2, 1], {})
+    await deploy(cluster, [1, 2, 3], next)
+    expect(cluster.node(1).clusterStatus()).toMatchObject({
+      version: 1,
+      formatLevel: nextLevel,
+      blockedBy: [],
+    })
+
+    await expect(cluster.restart(3, {})).rejects.toMatchObject(tooOld)
+    expect((await cluster.start(3, next)).status().formatLevel).toBe(nextLevel)
+    expect(await cluster.converged()).toEqual([1, 2, 2, 1, 1, 2, 3])
+  })
+
+  clusterTest('waits for a member that was stopped for a rollback', async (cluster) => {
+    await cluster.bootstrap(5)
+    await deploy(cluster, [1, 2, 3, 4], next)
+    await cluster.stop(1)
+    await deploy(cluster, [5], next)
+    await cluster.start(1)
+    expect(await cluster.converged()).toEqual([1, 2, 3, 4, 5])
+  })
+
+  clusterTest('can be rolled back on all members with `holdVersion`', async (cluster) => {
+    await cluster.bootstrap(3)
+    const held = { ...next, holdVersion: 1 }
+    for (const options of [held, {}, held]) await deploy(cluster, [1, 2, 3], options)
+    await cluster.node(1).activateVersion()
+    expect(cluster.node(1).status().formatLevel).toBe(nextLevel)
+  })
+
+  clusterTest('does not delay a version of the application that all members run', async (cluster) => {
+    await cluster.bootstrap(3, { machine: () => new VersionedMachine(1) })
+    const machine = () => new VersionedMachine(2)
+    await deploy(cluster, [1], { machine })
+    await deploy(cluster, [2, 3], { ...next, machine })
+    expect(cluster.node(1).status()).toMatchObject({ version: 2, formatLevel: supportedFormatLevel })
+  })
+
+  clusterTest('is stored by an on-disk state machine', async (cluster) => {
+    const disk = { synced: { items: [], records: new Map<string, Uint8Array>() } }
+    const node = await cluster.bootstrap(1, { ...next, machine: () => new DiskMachine(disk) })
+    await node.activateVersion()
+    await node.snapshot()
+    expect((await cluster.restart(1)).status().formatLevel).toBe(nextLevel)
+  })
+
+  clusterTest('keeps the earlier release from joining, and from reading a backup', async (cluster) => {
+    const node = await cluster.start(1, { ...next, name: 'a' })
+    await node.activateVersion()
+    await expect(cluster.start(2, { name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
+    expect(node.members()).toHaveLength(1)
+    await expect(verifyBackup(node.backup())).rejects.toMatchObject(tooOld)
+  })
+
+  test('is not mistaken for corrupt data by `openNode` of the earlier release', async () => {
+    const directory = temporaryDirectory()
+    const options = () => ({ ...commonOptions, name: 'a', directory, stateMachine: list() })
+    const node = await next.release.openNode(options())
+    await node.activateVersion()
+    await node.propose('kept')
+    await node.stop()
+    await expect(openNode(options())).rejects.toMatchObject(tooOld)
+    await using upgraded = await next.release.openNode(options())
+    expect(await upgraded.read()).toEqual(['kept'])
+  })
+})
+
+describe('a member stops, and continues once it is upgraded, if it receives', () => {
+  for (const [cause, trailingEntries] of [
+    ['unknown entry kind', 100],
+    ['unknown record', 0],
+  ] as const)
+    clusterTest(`an ${cause}`, async (cluster) => {
+      await cluster.bootstrap(3, { snapshots: { trailingEntries } })
+      await cluster.converged()
+      await cluster.stop(3)
+      await cluster.restart(2, ungated)
+      await deploy(cluster, [1], ungated)
+      await cluster.start(3)
+      expect(await cluster.failure(3)).toMatchObject(refusal(cause))
+      await cluster.restart(3, ungated)
+      expect(await cluster.converged()).toEqual([1])
+    })
+})
+
+describe('an upgrade of quorate on hosts', () => {
+  hostTest('can be rolled back until the last host has it, and then reaches all groups', async (cluster) => {
+    async function deployHosts(names: readonly string[], options: HostOptions): Promise<void> {
+      for (const name of names) {
+        cluster.crash(name)
+        const host = await cluster.start(name, options)
+        await cluster.until(() => host.health() === 'ready')
+        await cluster.sleep(5000)
+        await (await host.group('used')).propose(name)
+      }
+    }
+    const [first] = await cluster.bootstrap(['idle', 'used'])
+    // This group has no replica on the last host, but one could move there.
+    await first.createGroup('pair', { hosts: ['a', 'b'] })
+    const levels = () =>
+      ['idle', 'used', 'pair', 'new'].flatMap((group) =>
+        cluster.replicas(group).map((node) => node.status().formatLevel),
+      )
+    await deployHosts(['a', 'b'], next)
+    expect(new Set(levels())).toEqual(new Set([supportedFormatLevel]))
+    await deployHosts(['b', 'a'], {})
+    await deployHosts(['a', 'b', 'c'], next)
+    await cluster.hosts[0]?.createGroup('new')
+    await cluster.until(() => levels().filter((level) => level === nextLevel).length === 11)
+    await cluster.quiesced()
+    for (const node of cluster.replicas('used')) expect(await node.read(null)).toEqual(Array.from('abbaabc'))
+    await expect(deployHosts(['c'], {})).rejects.toMatchObject(tooOld)
+  })
+
+  hostTest("must take effect before a group is restored from the next release's backup", async (cluster) => {
+    cluster.options = { ...next, members: undefined }
+    const other = await cluster.start('other')
+    await other.createGroup('g')
+    const group = await other.group('g')
+    await cluster.until(() => group.status().formatLevel === nextLevel)
+    const host = await cluster.start('a', { holdVersion: 1 })
+    await expect(host.createGroup('g', { backup: group.backup() })).rejects.toMatchObject(tooOld)
+    await host.activateVersion()
+    await host.createGroup('g', { backup: group.backup() })
+  })
+
+  hostTest('stops a host that receives an unknown catalog command', async (cluster) => {
+    cluster.options = ungated
+    const [a, , c] = await Promise.all([
+      cluster.start('a'),
+      cluster.start('b'),
+      cluster.start('c', { release: undefined }),
+    ])
+    const failure = c.stopped.catch((error: unknown) => error)
+    await a.createGroup('g')
+    await a.deleteGroup('g')
+    expect(await failure).toMatchObject(refusal('unknown catalog command'))
+  })
+})
