@@ -449,6 +449,7 @@ export class Replicas {
       stateMachine,
       transport,
       assertCanLead: this.#assertCanLead,
+      isHostStopping: this.#isHostStopping,
       onStopped: () => this.#stopped(replica, started, release),
     }
     let started: ReplicaNode
@@ -529,6 +530,8 @@ export class Replicas {
     if (this.isDraining)
       throw new RefusedError('transferee-not-ready', `Host ${this.#options.name} is draining`)
   }
+
+  readonly #isHostStopping = (): boolean => this.#isClosed || this.#member.lifecycle.departure !== null
 
   async #createStateMachine({ group, id }: LocalReplica): Promise<AnyStateMachine> {
     const problem = `Cannot start the replica of group ${group}, because the \`stateMachine\` function`

@@ -13,7 +13,7 @@ import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
+import { hostTest, type TestHost } from '../support/host-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -21,6 +21,8 @@ const hour = 3_600_000
 const never = () => new Promise(() => {})
 const seconds = (time: number) => (time - wallEpoch) / 1000
 const at = (second: number) => wallEpoch + 1000 * second
+const jobsOf = async (host: TestHost, group: string) =>
+  ((await host.group(group)) as MachineNode<typeof machines>).machines.jobs
 /** A calendar with the given slots, in seconds since the start of the test. */
 const calendar = (...slots: number[]) => ({
   nextRun: (after: Date) => slots.map((slot) => new Date(at(slot))).find((slot) => slot > after) ?? null,
@@ -329,6 +331,42 @@ describe('a deployment', () => {
     expect(await ((await b.group('g')) as MachineNode<typeof machines>).machines.jobs.list()).toMatchObject([
       { current: null },
     ])
+  })
+
+  for (const method of ['stop', 'leave', 'evacuate'] as const)
+    hostTest(`a host finishes its runs during ${method}(), and starts none`, async (cluster) => {
+      cluster.options = { stateMachine: () => combineMachines(machines) }
+      const [a, b] = await cluster.bootstrap(['g', 'h'])
+      await cluster.start('d')
+      cluster.latencyMs = 10
+      let starts = 0
+      for (const group of ['g', 'h'])
+        (await jobsOf(a, group)).schedule('frequent', { everyMs: 1 }, () => starts++)
+      const jobs = await jobsOf(a, 'g')
+      await new Promise<void>((resolve) =>
+        jobs.schedule('long', { everyMs: 1000, ttlMs: 500 }, async ({ signal }) => {
+          resolve()
+          await cluster.sleep(800)
+          signal.throwIfAborted()
+        }),
+      )
+      const before = starts
+      await a[method]()
+      expect([before > 0, starts - before]).toEqual([true, 0])
+      expect(await (await jobsOf(b, 'g')).list()).toMatchObject([{}, { completed: 1, current: null }])
+    })
+
+  hostTest('a host starts runs again after it has failed to leave', async (cluster) => {
+    cluster.options = { stateMachine: () => combineMachines(machines) }
+    const [a, b, c] = await cluster.bootstrap(['g'])
+    for (const host of [b, c]) await host.leave()
+    let starts = 0
+    const jobs = await jobsOf(a, 'g')
+    jobs.schedule('a', { everyMs: 100 }, () => starts++)
+    await expect(a.leave({ timeoutMs: 5000 })).rejects.toMatchObject({ reason: 'no-spare-host' })
+    expect(starts).toBe(0)
+    await cluster.sleep(1500)
+    expect(starts).toBeGreaterThan(0)
   })
 })
 

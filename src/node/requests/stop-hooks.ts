@@ -10,6 +10,7 @@ import { promiseTry, settlesWithin } from '../util/async.ts'
 
 /** `signal` is aborted once the node no longer waits for the result. */
 type Hook = (signal: AbortSignal) => unknown
+type Options = Config<'clock' | 'isHostStopping'>
 
 /** Unless the application has chosen a timeout, tasks get this many times as long as hooks. */
 export const taskTimeoutFactor = 5
@@ -17,14 +18,14 @@ export const taskTimeoutFactor = 5
 const cleanupMs = 1000
 
 export class StopHooks {
-  readonly #options: Config<'clock'>
+  readonly #options: Options
   readonly #lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>
   readonly #hooks = new Set<Hook>()
   readonly #tasks = new Map<AbortController, Promise<unknown>>()
   #isStopping = false
   #run: { readonly signal: AbortSignal; readonly results: Promise<unknown>[] } | null = null
 
-  constructor(options: Config<'clock'>, lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>) {
+  constructor(options: Options, lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>) {
     this.#options = options
     this.#lifecycle = lifecycle
   }
@@ -36,9 +37,9 @@ export class StopHooks {
     return () => void this.#hooks.delete(hook)
   }
 
-  /** Whether the node is about to stop or has announced that it leaves, so that no new task should start. */
+  /** Whether the node or its host is about to stop or has announced that it leaves, so that no new task should start. */
   get isStopping(): boolean {
-    return this.#isStopping || this.#lifecycle.departure !== null
+    return this.#isStopping || this.#lifecycle.departure !== null || this.#options.isHostStopping()
   }
 
   /** Calls `task`, and makes a stop wait for it. Its signal is aborted once the time for tasks is over. */

@@ -47,6 +47,8 @@ interface Environment {
   readonly addressOf: (member: Omit<Member, 'role'>) => string | null
   /** Throws RefusedError to refuse a leadership transfer to this node. */
   readonly assertCanLead: () => void
+  /** Returns whether the host of this replica is stopping or leaving, which it may be long before it stops the replica. */
+  readonly isHostStopping: () => boolean
   /** Throws to refuse a call of `clusterStatus`. */
   readonly assertCanDescribeCluster: () => void
   /** Throws to refuse a membership change that the application has requested. */
@@ -130,6 +132,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     agreedTime: null,
     addressOf: ({ address }) => address,
     assertCanLead() {},
+    isHostStopping: () => false,
     assertCanDescribeCluster() {},
     assertCanChangeMembership() {},
     assertCanRemove: null,
