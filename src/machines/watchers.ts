@@ -6,10 +6,10 @@
 import { describeValue, OptionsError } from '../core/errors.ts'
 import { assertKnownOptions } from '../node/api/options.ts'
 import { checkSignal } from '../node/operations/call-options.ts'
-import { type Deferred, deferred } from '../node/util/async.ts'
 import { PositionError } from './errors.ts'
 import { eventOf, type History, sequenceOf } from './history.ts'
 import type { TimeSlice } from './time-slice.ts'
+import { WatchStream } from './watch-stream.ts'
 
 /** Options of `watch`. */
 export interface WatchOptions {
@@ -115,24 +115,18 @@ interface Feed {
   readonly waiting: WaitingWatchers
 }
 
-/** It is not a generator, whose `return` would not interrupt a pending `next`. */
-export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
+export class Watcher extends WatchStream<Watched<unknown>> {
   readonly selector: string
   readonly isPrefix: boolean
   readonly #feed: Feed
   readonly #source: WatchSource
-  readonly #cleanUp: () => void
   /** The sequence number from which to read, or `null` while the watcher is starting or waiting. */
   #next: number | null = null
   readonly #failsIfStale: boolean
-  /** Cancels the barrier that the watcher may need in order to find its start. */
-  readonly #catchUp = new AbortController()
-  #changed: Deferred<void> | null = null
   #hasStarted = false
-  #isEnded = false
-  #error: unknown = null
 
   constructor(feed: Feed, source: WatchSource, options: WatchOptions) {
+    super()
     checkWatchOptions(options)
     const { after, key, prefix, signal, failIfStale = false } = options
     this.selector = key ?? prefix ?? ''
@@ -141,39 +135,40 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     this.#source = source
     this.#failsIfStale = failIfStale
 
-    const abort = (): void => this.#end(null)
-    const unsubscribe = source.onEnd((error) => this.#end(error))
-    const ignoreHealth = failIfStale ? source.onHealthChanged(() => this.#notify()) : null
+    const abort = (): void => this.end(null)
+    const unsubscribe = source.onEnd((error) => this.end(error))
+    const ignoreHealth = failIfStale ? source.onHealthChanged(() => this.notify()) : null
     signal?.addEventListener('abort', abort)
-    this.#cleanUp = () => {
+    this.ended.addEventListener('abort', () => {
+      feed.waiting.delete(this)
       unsubscribe()
       ignoreHealth?.()
       signal?.removeEventListener('abort', abort)
-    }
+    })
     if (signal?.aborted === true) abort()
     else
       (after === undefined ? this.#startNow() : this.#startAfter(after)).catch((error: unknown) =>
-        this.#end(error),
+        this.end(error),
       )
   }
 
   /** The position of the machine's latest event while the watcher waits for a later one, and otherwise `null`. */
   get idlePosition(): string | null {
     const { history } = this.#feed
-    const isWaiting = this.#hasStarted && this.#next === null && !this.#isEnded
+    const isWaiting = this.#hasStarted && this.#next === null && !this.ended.aborted
     return isWaiting ? history.positionOf(history.last) : null
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     const { name, history } = this.#feed
     const { slice } = this.#source
-    while (!this.#isEnded) {
+    while (!this.ended.aborted) {
       const sequence = this.#next
       const stored = sequence === null ? undefined : history.at(sequence)
       if (sequence === null) await this.#wait()
       else if (stored === undefined) {
         const summary = `Cannot continue to watch ${name}: the watcher needs event ${sequence}, but the history starts at ${history.first}`
-        this.#end(new PositionError('expired', summary))
+        this.end(new PositionError('expired', summary))
       } else if (slice.isOver()) await slice.next()
       else {
         this.#seek(sequence + 1)
@@ -183,46 +178,33 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
         }
       }
     }
-    const error = this.#error
-    this.#error = null
-    if (error !== null) throw error as Error
-    return { done: true, value: undefined }
-  }
-
-  return(): Promise<IteratorResult<Watched<unknown>>> {
-    this.#end(null)
-    return Promise.resolve({ done: true, value: undefined })
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this
+    return this.finalResult()
   }
 
   /** Continues with the first selected event from `sequence` on. */
   resume(sequence: number): void {
     this.#seek(sequence)
-    if (this.#next !== null) this.#notify()
+    if (this.#next !== null) this.notify()
   }
 
   #wait(): Promise<void> | void {
     const error = this.#failsIfStale ? this.#source.staleness() : null
-    return error === null ? (this.#changed ??= deferred()).promise : this.#end(error)
+    return error === null ? this.changed() : this.end(error)
   }
 
   async #startNow(): Promise<void> {
     const { history } = this.#feed
-    const present = this.#source.findPresent(this.#catchUp.signal)
+    const present = this.#source.findPresent(this.ended)
     const sequence = present === null ? history.last + 1 : history.firstAfter(await present)
-    if (!this.#isEnded) this.resume(sequence)
+    if (!this.ended.aborted) this.resume(sequence)
   }
 
   async #startAfter(position: string): Promise<void> {
     const { name, history } = this.#feed
     const sequence = sequenceOf(position)
     // The position may come from a member that is ahead of this one.
-    if (sequence !== null && sequence > history.last)
-      await this.#source.barrier({ signal: this.#catchUp.signal })
-    if (this.#isEnded) return
+    if (sequence !== null && sequence > history.last) await this.#source.barrier({ signal: this.ended })
+    if (this.ended.aborted) return
     const summary = `Cannot watch ${name} after the position ${describeValue(position)}`
     if (sequence !== null && sequence > 0 && sequence < history.first)
       throw new PositionError('expired', `${summary}: the history starts at event ${history.first}`, position)
@@ -244,20 +226,5 @@ export class Watcher implements AsyncIterableIterator<Watched<unknown>> {
     }
     if (this.#next === null) waiting.add(this)
     else if (wasWaiting) waiting.delete(this)
-  }
-
-  #end(error: unknown): void {
-    if (this.#isEnded) return
-    this.#isEnded = true
-    this.#error = error
-    this.#feed.waiting.delete(this)
-    this.#catchUp.abort()
-    this.#cleanUp()
-    this.#notify()
-  }
-
-  #notify(): void {
-    this.#changed?.resolve()
-    this.#changed = null
   }
 }

@@ -1037,7 +1037,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N121',
     description: 'a watcher that has fallen behind skips to the oldest retained event',
     file: 'src/machines/watchers.ts',
-    find: "this.#end(new PositionError('expired', summary))",
+    find: "this.end(new PositionError('expired', summary))",
     replace: 'this.#seek(history.first)',
   },
   {
