@@ -26,9 +26,6 @@ if (process.argv[1]?.endsWith('.ts'))
     .command('soak', 'run a service on the packed tarball through deployments and faults', {
       executableFile: '../../tools/chaos/soak/main.ts',
     })
-    .command('replace', 'replace every machine and upgrade under load, and check linearizability', {
-      executableFile: '../../tools/chaos/replace/main.ts',
-    })
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../tools/chaos/main.ts',
     })

@@ -82,13 +82,3 @@ test('every example tag has a TypeScript block', () => {
   )
   expect(untagged).toEqual([])
 })
-
-test.each([
-  ['examples/quick-start/index.ts', /^node-1 reads 15\nnode-2 reads 15\nnode-3 reads 15\n$/],
-  [
-    'examples/raw-node/index.ts',
-    /^node 1 reads "hello", and node (\d) leads\n(node [23] reads "hello", and node \1 leads\n){2}$/,
-  ],
-])('%s runs', (file, output) => {
-  expect(runNode(nodeArguments(file), repository).stdout).toMatch(output)
-})

@@ -35,13 +35,6 @@ test('passes a short run on the sharded service', async () => {
   expectExit({ code, output }, 0, /^PASS: the history of all \d+ keys is linearizable$/m)
 })
 
-test.for([0, 4])('replaces every machine and upgrades, with %i groups', async (groups) => {
-  const result = await runFromSource(
-    `replace --rounds=1 --groups=${groups} --election-ms=300 --port=${randomBasePort()}`,
-  )
-  expectExit(result, 0, /^PASS: the history of \d+ keys is linearizable/m)
-})
-
 test('detects stale reads on the sharded service', async () => {
   const result = await runFromSource(
     `chaos --sharded --stale-reads --minutes=0.25 --seed=1 --port=${randomBasePort()}`,

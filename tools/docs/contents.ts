@@ -30,10 +30,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
   },
   Examples: {
-    Services: under(
-      'examples',
-      'README sqlite/README locks/README kv/README kv/deploy/README sharded-kv/README',
-    ),
+    Services: under('examples', 'README sqlite/README kv/README kv/deploy/README sharded-kv/README'),
     Integrations: under('examples', 'metrics/README custom-storage/README custom-transport/README'),
     Applications: under('examples', 'scenarios/README console/README visualizer/README'),
   },

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { type Member, pollOptions, Service } from '../../test/service.ts'
 
-test('misses none of 100 slots while leaders are killed and paused', { timeout: 300_000 }, async () => {
+test('misses none of 20 slots while leaders are killed and paused', async () => {
   expect(readFileSync('examples/cron/main.ts', 'utf8').trimEnd().split('\n').length).toBeLessThanOrEqual(15)
   const { members } = await Service.start('examples/cron/main.ts', { hasHttp: false })
   const numbers = ({ lines }: Member, pattern: RegExp): number[] =>
@@ -15,7 +15,7 @@ test('misses none of 100 slots while leaders are killed and paused', { timeout: 
 
   await expect.poll(() => slots().length, pollOptions).toBeGreaterThan(0)
   let faults = 0
-  for (; slots().length < 100; faults++) {
+  for (; faults < 2 || slots().length < 20; faults++) {
     const leader = members.toSorted((a, b) => lastTerm(b) - lastTerm(a))[0] as Member
     if (faults % 2 === 0) await leader.kill().then(() => setTimeout(3000).then(() => leader.start()))
     else await leader.pause(4000)

@@ -44,7 +44,6 @@ export class Inflights {
 
   /** Frees the messages whose last entry is at or before `index`. */
   freeTo(index: LogIndex): void {
-    // The cast stands on the right because Stryker drops its parentheses, and `as LogIndex < index` does not parse.
     while (this.#start < this.#end && index >= (this.#indexes[this.#start] as LogIndex))
       this.#bytes -= this.#sizes[this.#start++] as ByteCount
     const { count } = this
