@@ -8,7 +8,7 @@ const under = (folder: string, names: string): string[] =>
 /** Each of these has a link in the header. A file that a page links to becomes a page too, without an entry here. */
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
-    Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development')],
+    Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development concepts')],
     'The core': under(
       'docs/guide',
       'raw-node core-reads core-membership core-testing storage-and-transport coming-from-go',
@@ -18,13 +18,13 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
     'In depth': under(
       'docs/guide',
-      'concepts guarantees retries reads tutorial state-machine on-disk-state sharding',
+      'guarantees retries reads tutorial state-machine on-disk-state sharding',
     ),
   },
   Reference: {
     Reference: under(
       'docs/reference',
-      'errors events command requests cluster hosts machines simulate transport storage-format wire-format compatibility',
+      'errors events command requests cluster hosts machines simulate core contracts transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
