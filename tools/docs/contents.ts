@@ -16,10 +16,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
-    'In depth': under(
-      'docs/guide',
-      'guarantees retries reads tutorial state-machine on-disk-state sharding',
-    ),
+    'In depth': under('docs/guide', 'guarantees retries reads tutorial state-machine on-disk-state sharding'),
   },
   Reference: {
     Reference: under(
