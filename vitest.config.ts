@@ -26,6 +26,7 @@ const extended = [
   'test/testing/runner.test.ts',
 
   // Each of these takes more than about 3 s.
+  'test/compatibility/upgrade.test.ts',
   'test/host/{lost-messages,operations,overload,placement,plan,quiescence,unattended}.test.ts',
   'test/machines/{built-in,leases,scheduler}.test.ts',
   'test/node/{admission,autopilot,clones,expected-size,health,identity,join,lost-messages}.test.ts',

@@ -2180,6 +2180,22 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: tcpSuites,
   },
   {
+    id: 'N700',
+    description: 'a member confirms a format level that it does not support',
+    file: 'src/node/requests/versions.ts',
+    find: '() => (holdVersion === Infinity ? supportedFormatLevel : 1)',
+    replace: '() => 2',
+    suites: ['test/compatibility/upgrade.test.ts'],
+  },
+  {
+    id: 'N701',
+    description: 'an unknown snapshot record is skipped',
+    file: 'src/node/state/system-state.ts',
+    find: 'assertKnownRecords(records)',
+    replace: 'assertKnownRecords([])',
+    suites: ['test/compatibility/upgrade.test.ts'],
+  },
+  {
     id: 'N87',
     description: 'a version is activated on the strength of old reports',
     file: 'src/node/requests/versions.ts',
