@@ -14,7 +14,7 @@ export function formatStatus(
   { views, failures }: Survey,
   { verdict, members, groupsWithoutQuorum, findings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, createdAt, leader, version, groups }] = views
+  const [{ clusterId, createdAt, leader, version, formatLevel, groups }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
@@ -31,6 +31,7 @@ export function formatStatus(
       `Cluster ${clusterId}`,
       `created ${formatTime(createdAt ?? 0)}`,
       `application version ${version}`,
+      ...(formatLevel > 1 ? [`format level ${formatLevel}`] : []),
       ...(groups === null ? [] : [plural(groups.count, 'group')]),
     ]
     const hasZones = members.some(({ zone }) => zone !== null)

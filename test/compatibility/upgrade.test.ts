@@ -1,8 +1,10 @@
 /** Runs this release of quorate together with an artificial next one. */
 
+import { MemStorage } from 'quorate'
 import { openNode, verifyBackup } from 'quorate/node'
 import { describe, expect, test } from 'vitest'
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { DiskMachine } from '../support/disk-machine.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
 import { type HostOptions, hostTest } from '../support/host-cluster.ts'
@@ -87,12 +89,14 @@ describe('an upgrade of quorate on nodes', () => {
     expect((await cluster.restart(1)).status().formatLevel).toBe(nextLevel)
   })
 
-  clusterTest('keeps the earlier release from joining, and from reading a backup', async (cluster) => {
+  clusterTest('keeps the earlier release from joining, and from restoring a backup', async (cluster) => {
     const node = await cluster.start(1, { ...next, name: 'a' })
     await node.activateVersion()
     await expect(cluster.start(2, { name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
     expect(node.members()).toHaveLength(1)
-    await expect(verifyBackup(node.backup())).rejects.toMatchObject(tooOld)
+    await expect(restoreBackup(new MemStorage(), { backup: node.backup() })).rejects.toMatchObject(tooOld)
+    // A scheduled `quorate backup` verifies its file, and may be upgraded later than the members.
+    expect(await verifyBackup(node.backup())).toMatchObject({ formatLevel: nextLevel })
   })
 
   test('is not mistaken for corrupt data by `openNode` of the earlier release', async () => {
@@ -106,6 +110,19 @@ describe('an upgrade of quorate on nodes', () => {
     await using upgraded = await next.release.openNode(options())
     expect(await upgraded.read()).toEqual(['kept'])
   })
+})
+
+describe('a new cluster starts at the level that its running members share', () => {
+  for (const [second, level] of [
+    [next, nextLevel],
+    [{}, supportedFormatLevel],
+  ] as const)
+    clusterTest(`level ${level}`, async (cluster) => {
+      cluster.initialMembers = [1, 2, 3]
+      const [node] = await Promise.all([cluster.start(1, next), cluster.start(2, second)])
+      await node.barrier()
+      expect(node.status().formatLevel).toBe(level)
+    })
 })
 
 describe('a member stops, and continues once it is upgraded, if it receives', () => {
@@ -168,7 +185,7 @@ describe('an upgrade of quorate on hosts', () => {
   })
 
   hostTest('stops a host that receives an unknown catalog command', async (cluster) => {
-    cluster.options = ungated
+    cluster.options = { ...ungated, holdVersion: 1 }
     const [a, , c] = await Promise.all([
       cluster.start('a'),
       cluster.start('b'),

@@ -90,6 +90,18 @@ describe('an upgrade', () => {
     expect(await cluster.converged()).toEqual(['migrated to 2'])
   })
 
+  for (const end of ['stop', 'crash'] as const)
+    clusterTest(
+      `is not activated by \`activateVersion\` just after the ${end} of a member`,
+      async (cluster) => {
+        const node = await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+        await cluster.sleep(1000)
+        await cluster[end](3)
+        await cluster.sleep(10)
+        await expect(node.activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
+      },
+    )
+
   clusterTest('is not activated by an entry that follows the addition of a member', async (cluster) => {
     await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
     await cluster.start(4, at(1))

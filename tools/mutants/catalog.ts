@@ -2183,7 +2183,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N700',
     description: 'a member confirms a format level that it does not support',
     file: 'src/node/requests/versions.ts',
-    find: '() => (holdVersion === Infinity ? supportedFormatLevel : 1)',
+    find: '() => allowed.formatLevel',
     replace: '() => 2',
     suites: ['test/compatibility/upgrade.test.ts'],
   },

@@ -35,6 +35,31 @@ export function highestOf(...all: readonly ClusterVersion[]): ClusterVersion {
   }
 }
 
+/** Returns the lowest value of each number. */
+export function lowestOf(...all: readonly ClusterVersion[]): ClusterVersion {
+  return {
+    version: Math.min(...all.map(({ version }) => version)),
+    formatLevel: Math.min(...all.map(({ formatLevel }) => formatLevel)),
+  }
+}
+
+/**
+ * Returns what a member lets its cluster activate without an operator. `holdVersion` promises that the previous release of the
+ * application can be deployed again. That release may contain an earlier quorate, so the option holds the format level too.
+ */
+export function allowedBy({
+  version,
+  holdVersion,
+}: {
+  readonly version: number
+  readonly holdVersion: number
+}): ClusterVersion {
+  return {
+    version: Math.min(version, holdVersion),
+    formatLevel: holdVersion === Infinity ? supportedFormatLevel : 1,
+  }
+}
+
 /** Names the numbers of `next` that exceed those of `current`, as in "version 2 and format level 3". */
 export function describeUpgrade(next: ClusterVersion, current: ClusterVersion): string {
   return [

@@ -11,6 +11,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
+import type { ClusterVersion } from '../api/cluster-version.ts'
 import { type InitialMember, isMemberName, isVoterCount } from '../api/members.ts'
 import { idRange } from '../util/clock.ts'
 
@@ -32,7 +33,7 @@ export interface Cluster {
   readonly initialState: string | null
   /** The version of the application that the initial members share, or a later one that has been activated. The default is 1. */
   readonly version?: number | undefined
-  /** The format level that has been activated. The default is 1. */
+  /** The same for the format level. The default is 1. */
   readonly formatLevel?: number | undefined
   /** The declared number of voters at bootstrap. The membership has the current one. */
   readonly voterCount: number
@@ -44,10 +45,10 @@ export const replicatedState = 'replicated'
 export function newCluster(
   initialMembers: Cluster['initialMembers'],
   initialState: string | null,
-  version: number,
+  version: ClusterVersion,
   voterCount: number,
 ): Cluster {
-  return { id: digest(0, initialMembers), initialMembers, initialState, version, voterCount }
+  return { id: digest(0, initialMembers), initialMembers, initialState, ...version, voterCount }
 }
 
 export function formatClusterId({ id }: Cluster): string {

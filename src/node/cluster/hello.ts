@@ -17,6 +17,8 @@ export interface Hello {
   readonly initialState: string | null
   /** The latest version of the application with which the sender would bootstrap a cluster. The default is 1. */
   readonly version?: number | undefined
+  /** The same for the format level. */
+  readonly formatLevel?: number | undefined
   /** The number of voters with which the sender would bootstrap a cluster. */
   readonly voterCount: number
   /** Whether the sender knows of an initial member that disagrees, so that it must not count toward a majority. */
@@ -42,6 +44,7 @@ export function isHello(value: unknown): value is Hello {
     bootstrap,
     initialState,
     version = 1,
+    formatLevel = 1,
     voterCount,
     lastTerm,
     incarnations,
@@ -51,6 +54,7 @@ export function isHello(value: unknown): value is Hello {
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
     isIncarnationReport(incarnations) &&
+    isUint(formatLevel) &&
     isUint(voterCount) &&
     (cluster === null || isCluster(cluster)) &&
     (bootstrap === null || isInitialMembers(bootstrap)) &&

@@ -3,7 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import type { ClusterVersion } from '../api/cluster-version.ts'
+import { allowedBy, type ClusterVersion, highestOf } from '../api/cluster-version.ts'
 import { wipedError } from '../api/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
@@ -208,10 +208,9 @@ export class Identity {
     if (wipeReportedBy !== undefined) throw wipedError(node, wipeReportedBy)
   }
 
-  /** The latest version of the application with which this node would bootstrap a cluster. */
-  get initialVersion(): number {
-    const { version, holdVersion, agreedVersion } = this.#options
-    return Math.max(agreedVersion().version, Math.min(version, holdVersion))
+  /** The latest version of the application and format level with which this node would bootstrap a cluster. */
+  get initialVersion(): ClusterVersion {
+    return highestOf(this.#options.agreedVersion(), allowedBy(this.#options))
   }
 
   markWiped(reportedBy: NodeId): Promise<void> {

@@ -16,6 +16,7 @@
  * of the initial members withdraw, and so never prepare, it cannot have bootstrapped.
  */
 
+import { lowestOf } from '../api/cluster-version.ts'
 import { withoutFix } from '../api/errors.ts'
 import { type Cluster, newCluster } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'
@@ -74,7 +75,7 @@ export class Candidacy {
   /** This node's description, for as long as it may bootstrap a cluster. */
   get self(): Candidate | null {
     const { id, name, kind, transport } = this.#options
-    const { ballot, storageId, initialVersion: version, hasSeenCluster } = this.#parts.identity
+    const { ballot, storageId, initialVersion, hasSeenCluster } = this.#parts.identity
     const { initialState } = this.#parts.formation
     if (hasSeenCluster || name === null) return null
     const address = transport.advertisedAddress ?? null
@@ -85,7 +86,7 @@ export class Candidacy {
       storageId,
       kind,
       initialState,
-      version,
+      ...initialVersion,
       voterCount: this.#options.voterCount,
       sees: this.#sees,
       ...ballot,
@@ -150,12 +151,7 @@ export class Candidacy {
     const members = all
       .slice(0, this.#options.expectedSize as number)
       .map(({ id, name, address, storageId }) => ({ id, name, address, storageId }))
-    const cluster = newCluster(
-      members,
-      self.initialState,
-      Math.min(...all.map(({ version }) => version)),
-      self.voterCount,
-    )
+    const cluster = newCluster(members, self.initialState, lowestOf(...all), self.voterCount)
     const rounds = all.map(({ storageId, round }) => [storageId, round] as const)
     return { round: self.round, vote: { cluster, rounds, phase: 'voted' } }
   }

@@ -12,6 +12,7 @@ export interface Candidate extends Nominee, Ballot {
   readonly initialState: string | null
   /** The latest version of the application with which it would bootstrap the cluster. */
   readonly version: number
+  readonly formatLevel: number
   readonly voterCount: number
   /** The sorted storage ids of the nodes that it has found, if those are enough candidates. */
   readonly sees: readonly number[] | null
@@ -20,13 +21,15 @@ export interface Candidate extends Nominee, Ballot {
 const isRound = (value: unknown): boolean => Array.isArray(value) && isUint(value[0]) && isUint(value[1])
 
 export function isCandidate(value: unknown): boolean {
-  const { storageId, round, vote, kind, initialState, version, voterCount, sees } = (value ?? {}) as Fields
+  const { storageId, round, vote, kind, initialState, version, formatLevel, voterCount, sees } = (value ??
+    {}) as Fields
   const { cluster, rounds } = (vote ?? {}) as Fields
   return (
     isMemberList([value]) &&
     isUint(storageId) &&
     isUint(round) &&
     isUint(version) &&
+    isUint(formatLevel) &&
     isUint(voterCount) &&
     typeof kind === 'string' &&
     (initialState === null || typeof initialState === 'string') &&

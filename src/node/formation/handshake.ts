@@ -3,6 +3,7 @@
 import { isMember } from '../../core/conf-state.ts'
 import { invariant } from '../../core/errors.ts'
 import type { NodeId, Term } from '../../core/types.ts'
+import { lowestOf } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
 import {
   type Cluster,
@@ -75,7 +76,7 @@ export class Handshake {
       cluster: this.#identity.cluster,
       bootstrap: this.#options.initialMembers,
       initialState: this.#initialState,
-      version: this.#identity.initialVersion,
+      ...this.#identity.initialVersion,
       voterCount: this.#options.voterCount,
       ...(this.#mismatches().length > 0 && { hasMismatch: true }),
       lastTerm: this.#lastTerm(),
@@ -275,11 +276,13 @@ export class Handshake {
         initialMembers.push({ storageId: bootstrap === null || hasMismatch ? null : storageId, ...initial })
     }
     const started = initialMembers.filter(({ storageId }) => storageId !== null)
-    const versions = started.map(({ id }) =>
-      id === self ? this.#identity.initialVersion : (this.#hellos.get(id)?.version ?? 1),
-    )
+    const versions = started.map(({ id }) => {
+      const { version = 1, formatLevel = 1 } =
+        id === self ? this.#identity.initialVersion : (this.#hellos.get(id) ?? {})
+      return { version, formatLevel }
+    })
     return 2 * started.length > initialMembers.length
-      ? newCluster(initialMembers, this.#initialState, Math.min(...versions), this.#options.voterCount)
+      ? newCluster(initialMembers, this.#initialState, lowestOf(...versions), this.#options.voterCount)
       : null
   }
 

@@ -3,6 +3,7 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertNodeId, isBytes, isObject, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+import { assertFormatLevel } from '../api/cluster-version.ts'
 import { defaultLimits } from '../api/internals.ts'
 import { isMemberName } from '../api/members.ts'
 import { toAsyncStorage } from '../api/options.ts'
@@ -46,6 +47,7 @@ export interface RestoreOptions {
  *
  * @returns a description of the backup
  * @throws BackupError if the backup is truncated or corrupt
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if this version of quorate cannot read its format
  * @throws UsageError if the storage already has a log
  */
 export async function restoreBackup(
@@ -73,6 +75,7 @@ export async function restoreBackup(
   // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock)
   const { info, data } = await decodeBackup(chunks)
+  assertFormatLevel('The backup', info.formatLevel)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const position = { ...(await skipAhead(info, clock)), confState: membership.confState }
   const reader = new ChunkReader(data)

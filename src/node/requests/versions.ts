@@ -4,12 +4,13 @@
  *
  * A new cluster first activates the version that its initial members share. After that, the leader activates a version once
  * every member has confirmed that it runs it. The replicas of a host exchange no reports, and follow `agreedVersion`.
- * The format level starts at 1, and then rises in the same way.
+ * The format level rises in the same way.
  */
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import {
+  allowedBy,
   type ClusterVersion,
   describeUpgrade,
   exceeds,
@@ -78,14 +79,13 @@ export class Versions {
   onActivated: (() => void) | null = null
 
   constructor(options: Options, parts: Parts) {
-    const { version, holdVersion } = options
+    const allowed = allowedBy(options)
     this.#options = options
     this.#parts = parts
-    parts.reports.provide('version', () => version)
-    parts.reports.provide('allowedVersion', () => Math.min(version, holdVersion))
+    parts.reports.provide('version', () => options.version)
+    parts.reports.provide('allowedVersion', () => allowed.version)
     parts.reports.provide('formatLevel', () => supportedFormatLevel)
-    // `holdVersion` promises that the previous release can be deployed again, and that release may have an earlier quorate.
-    parts.reports.provide('allowedFormatLevel', () => (holdVersion === Infinity ? supportedFormatLevel : 1))
+    parts.reports.provide('allowedFormatLevel', () => allowed.formatLevel)
     parts.reports.onReceived((peer, report, sentAt) => {
       const round = this.#round
       if (round === null || (sentAt ?? -Infinity) < round.startedAt) return
@@ -101,28 +101,37 @@ export class Versions {
     return highestOf(applier, ...members.flatMap((id) => reports.latest(id) ?? []))
   }
 
-  /** Returns the names of the members that prevent the activation of the newest version, because they are older or silent. */
-  blockedBy(): readonly string[] {
+  /**
+   * Returns the names of the members that prevent the activation of the newest version, because they are older or down.
+   * @param maxSilenceMs - a member whose latest report is older counts as down
+   */
+  blockedBy(maxSilenceMs = Infinity): readonly string[] {
     const { applier, peers, reports } = this.#parts
     const { newest } = this
     if (!exceeds(newest, applier)) return []
+    const isDown = (id: NodeId): boolean =>
+      !reports.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
     return memberIds(applier.membership.confState)
-      .filter((id) => !reports.isAlive(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
+      .filter((id) => isDown(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
       .map((id) => peers.nameOf(id))
   }
 
   /** Activates the newest version regardless of `holdVersion`. See {@link RaftNode.activateVersion}. */
   async activate(context: RequestContext): Promise<number> {
     const { tasks, applier, reports, proposals } = this.#parts
+    const { clock } = this.#options
+    const startedAt = clock.now()
+    // Only reports from after the call count, because a member may just have been killed in order to be rolled back.
+    const blockedBy = (): readonly string[] => this.blockedBy(clock.now() - startedAt)
     reports.refresh()
     while (exceeds(this.newest, applier)) {
       await tasks.until(
-        () => this.blockedBy().length === 0,
+        () => blockedBy().length === 0,
         context,
         ({ reason, message, cause }) =>
           new RefusedError(
             reason === 'timeout' ? 'version-blocked' : reason,
-            `Cannot activate ${describeUpgrade(this.newest, applier)} while these members are down or run an earlier version: ${this.blockedBy().join(', ')} (${message})`,
+            `Cannot activate ${describeUpgrade(this.newest, applier)} while these members are down or run an earlier version: ${blockedBy().join(', ')} (${message})`,
             null,
             cause,
           ),

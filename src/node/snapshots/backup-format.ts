@@ -12,7 +12,6 @@ import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { unsupportedFormatError } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { assertFormatLevel } from '../api/cluster-version.ts'
 import { BackupError } from '../api/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../util/chunks.ts'
 
@@ -25,7 +24,7 @@ export interface BackupInfo {
   readonly term: Term
   /** The version of the application that was in effect. Only code that supports it can start from the backup. */
   readonly version: number
-  /** The format level that was in effect. Only a version of quorate that supports it can read the backup. */
+  /** The format level that was in effect. Only a version of quorate that supports it can restore the backup. */
   readonly formatLevel: number
   /** The size of the state in bytes. */
   readonly bytes: number
@@ -62,7 +61,7 @@ export async function* encodeBackup(
 /**
  * Reads the start of a backup. `data` yields the snapshot data, each chunk after it has been verified.
  * @throws BackupError, also from `data`, if the backup is truncated or corrupt
- * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has another format version, or a later format level
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has another format version
  */
 export async function decodeBackup(
   backup: Chunks,
@@ -79,9 +78,7 @@ export async function decodeBackup(
   const data = readFrames(reader, prefix.length)
   const first = await data.next()
   if (first.done === true) throw new BackupError('it has no contents')
-  const info = JSON.parse(decodeText(first.value)) as BackupInfo
-  assertFormatLevel('The backup', info.formatLevel)
-  return { info, data }
+  return { info: JSON.parse(decodeText(first.value)) as BackupInfo, data }
 }
 
 async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<Uint8Array> {

@@ -223,7 +223,7 @@ export class Applier {
 
   /** Whether the entries that start a cluster are applied: its initial state and its first version. Requests wait for that. */
   get isInitialized(): boolean {
-    return !this.awaitsInitialState && this.version >= this.#identity.version
+    return !this.awaitsInitialState && !exceeds(this.#identity, this.#published)
   }
 
   /** It is a new object whenever a command has been applied or the state has been replaced. */
