@@ -98,9 +98,9 @@ export class VirtualClock {
     return this.#blockedFor > 0
   }
 
-  /** Whether the local time has ever been slowed down. */
-  get hasBeenSlow(): boolean {
-    return this.#slowUntil > 0
+  /** Returns whether the local time has been slowed down during the last `ms` milliseconds of virtual time. */
+  wasSlowWithin(ms: number): boolean {
+    return this.#slowUntil > 0 && this.#slowUntil >= this.#scheduler.now - 1000 * ms
   }
 
   /** Returns the local time in milliseconds. It never decreases. */
@@ -122,7 +122,7 @@ export class VirtualClock {
       const delay = Math.min(Math.ceil((remainingMs * 1000) / this.#rate), slowFor > 0 ? slowFor : Infinity)
       this.schedule(Math.max(1, delay), () => {
         // A slowdown may have begun or ended since.
-        if (pending !== null && this.hasBeenSlow && this.now() < dueAt) wait(dueAt - this.now())
+        if (pending !== null && this.#slowUntil > 0 && this.now() < dueAt) wait(dueAt - this.now())
         else pending?.()
       })
     }
@@ -171,7 +171,7 @@ export class VirtualClock {
    * the local time, and the wall clock is corrected at the end. Has no effect during another slowdown.
    */
   slowDown(factor: number, ms: number): void {
-    if (this.hasBeenSlow && this.#slowUntil >= this.#scheduler.now) return
+    if (this.wasSlowWithin(0)) return
     const rate = this.#rate
     const delay = Math.round(ms * 1000)
     const since = this.#time

@@ -12,13 +12,22 @@ import { CommandRejectedError } from '../../../node/api/errors.ts'
 import type { AnyStateMachine } from '../../../node/api/state-machine.ts'
 import { type VirtualClock, wallEpoch } from '../../env/virtual-clock.ts'
 import type { CommandLog } from '../command-log.ts'
-import type { MachineProcess, SimulatedMachines, SimulatedMember } from './simulated-machines.ts'
+import { isLeaseReliable } from './leases.ts'
+import type {
+  MachineProcess,
+  MemberProcess,
+  SimulatedMachines,
+  SimulatedMember,
+} from './simulated-machines.ts'
 
 const slotMs = 700
 const otherSlotMs = 1100
 const limits = { ttlMs: 1000, timeoutMs: 1500, maxAttempts: 2 }
 /** As documented, a job waits out a backward step of up to this size. */
 const maxSkewMs = 5000
+/** As documented, a job runs all slots that are at most this late, unless its `missed` is `latest`. */
+const maxBacklogMs = 60_000
+const runKinds = ['short', 'short', 'short', 'long', 'hung', 'hung', 'cut off'] as const
 const maxHistory = 20
 const monthMs = 30 * 86_400_000
 const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
@@ -87,8 +96,8 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
         'JobAttempts',
         `attempt ${attempt} at the slot ${slot} followed attempt ${other.attempt}`,
       )
-    // A lease assumes that clocks run at about the same speed. A paused member must notice as soon as it resumes.
-    if (!other.isAborted && other.token < token && world.config.faults.skew <= 5 && !other.clock.hasBeenSlow)
+    // A paused member must notice the end of its lease as soon as it resumes.
+    if (!other.isAborted && other.token < token && isLeaseReliable(world, other.clock, limits.ttlMs))
       other.clock.defer(() => {
         if (!other.isAborted)
           world.violated('MutualExclusion', `the slot ${slot} started while ${other.slot} was running`)
@@ -127,26 +136,37 @@ function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: nu
 /** Each member keeps cancelling the job and scheduling it again, sometimes with another interval, as during a rollout. */
 export async function runJob(
   { machines: { jobs, slots }, signal, sleep, random }: Member,
-  process: MachineProcess,
+  process: MemberProcess,
 ): Promise<void> {
-  const { world } = process
+  const { world, clock, stall, client } = process
+  /** The fault phase has only a few runs, so most of them provoke a timeout, the loss of their lease or a stop. */
+  const work = async (run: JobRun): Promise<void> => {
+    const kind = client !== undefined && random.between(0, 2) === 0 ? 'closing' : random.pick(runKinds)
+    if (kind === 'short') return sleep(random.pick([1, 1, 200]))
+    if (kind === 'closing') client?.close()
+    if (kind === 'cut off') stall(1.2 * limits.ttlMs)
+    const until = clock.now() + (kind === 'hung' ? 2000 : 1200)
+    const isOver = (): boolean => (kind === 'hung' ? run.signal.aborted : slots.isStopping())
+    while (clock.now() < until && !isOver()) await sleep(50)
+  }
   const job = async (run: JobRun, everyMs: number): Promise<void> => {
     checkAttempt(process, run)
     if (slots.isStopping()) world.violated('JobAttempts', `a stopping member started the slot ${run.slot}`)
     const check = ([info]: JobInfo[]): void => info && checkRecords(process, info, run.slot, everyMs)
     world.spawn(jobs.list().then(check, ignoreTemporary))
-    await sleep(random.pick([1, 1, 1, 200, 200, 1200, 2000]))
+    await work(run)
     if (run.signal.reason instanceof LockLostError && random.between(0, 1) === 0) throw run.signal.reason
     // The result of a run that a timeout or a stop has ended must not count.
     if (run.signal.aborted && !(run.signal.reason instanceof LockLostError)) return
     if (random.between(0, 9) === 0) throw new Error('the job fails')
     await slots.record(run.slot)
-    if (slots.isStopping()) world.cover('run finished during a stop')
+    if (slots.isStopping() && !run.signal.aborted) world.cover('run finished during a stop')
   }
   while (!signal.aborted) {
     const everyMs = random.between(0, 5) === 0 ? otherSlotMs : slotMs
     const missed = random.pick(['recent', 'recent', 'latest'] as const)
-    const cancel = jobs.schedule('job', { everyMs, missed, ...limits }, (run) => job(run, everyMs))
+    const timeoutMs = random.pick([500, limits.timeoutMs])
+    const cancel = jobs.schedule('job', { everyMs, missed, ...limits, timeoutMs }, (run) => job(run, everyMs))
     signal.addEventListener('abort', cancel)
     await sleep(random.between(500, 5000))
     const operation = (['pause', 'resume', 'resume', 'resume', 'trigger'] as const)[random.between(0, 14)]
@@ -177,13 +197,23 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { time, clocks } = world
   if (world.config.faults.skew > 0) return
   const { jobs, slots } = machines as Member['machines']
-  const schedule = { everyMs: slotMs, ...limits }
   const now = (): number => wallEpoch + time.now
-  // With slow links or disks, a run takes about as long as the interval. The job may then stay a minute behind, as documented.
-  const maxLateMs = 60_000
-  const isCurrent = (slot: number): boolean =>
+  let previous = { slot: -Infinity, endedAt: -Infinity }
+  const isOnTime = (slot: number, maxLateMs = 0): boolean =>
     clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
+  // With slow links or disks, a run takes about as long as the interval, and the job may never clear its backlog. A slot may
+  // therefore be late if it directly follows the previous one. Two commands separate them, of up to half a lease each.
+  const isCurrent = (slot: number): boolean => {
+    const isBacklog = slot === previous.slot + slotMs && time.now - previous.endedAt < limits.ttlMs
+    return isOnTime(slot, isBacklog ? maxBacklogMs : 0)
+  }
   let onSlot: ((slot: number) => void) | undefined
+  const schedule = (name: string, missed: 'recent' | 'latest', job: (run: JobRun) => unknown) =>
+    jobs.schedule(name, { everyMs: slotMs, missed, ...limits }, async (run) => {
+      onSlot?.(run.slot)
+      await job(run)
+      previous = { slot: run.slot, endedAt: time.now }
+    })
   const expectSlot = async (
     matches: (slot: number) => boolean,
     problem: string,
@@ -199,32 +229,37 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
     if (!(await world.retry(poll))) world.violated('Liveness', `the job ${problem}`)
   }
 
-  let cancel = jobs.schedule('job', schedule, async (run) => {
+  const record = (run: JobRun): Promise<void> => {
     checkAttempt(attached, run)
-    onSlot?.(run.slot)
-    await slots.record(run.slot)
-  })
-  await expectSlot(isCurrent, 'does not resume at the true time after the faults', async () => {
+    return slots.record(run.slot)
+  }
+  const resume = async (): Promise<boolean> => {
     const [job] = await jobs.list()
     if (job?.isPaused === true) await jobs.resume('job')
     // As documented, a slot that ran early is not repeated if the jump may have been an outage.
     const next = job?.nextSlot ?? 0
     const isPassed = ({ slot, isDue }: Attempt): boolean => !isDue && Math.abs(slot - now()) < 2 * otherSlotMs
     return next > now() + maxSkewMs && attemptsOf.get(cluster())?.some(isPassed) === true
-  })
+  }
+  let cancel = schedule('job', 'recent', record)
+  await expectSlot(isCurrent, 'does not resume after the faults', resume)
+  cancel()
+  // A job that skips its backlog has no reason to be late, however slow its runs are.
+  cancel = schedule('job', 'latest', record)
+  await expectSlot(isOnTime, 'does not reach the true time after the faults', resume)
   cancel()
 
   const point = 'job followed wrong clocks and their correction'
   // One group of a run is enough.
   if (world.config.faults.clockJump === 0 || world.coverage.has(point)) return
   const onTime = new Set<number>()
-  cancel = jobs.schedule('new job', schedule, ({ slot, attempt }) => {
+  const checkRepetition = ({ slot, attempt }: JobRun): void => {
     if (onTime.has(slot) && attempt === 1)
       world.violated('JobAttempts', `the slot ${slot} ran on time, and again`)
     // Under clocks that are ahead, a slot may be claimed early and start when it is due. That takes less than half of the lease.
     if (slot <= now() - (clocks.isCorrectAt(time.now) ? 0 : limits.ttlMs / 2)) onTime.add(slot)
-    onSlot?.(slot)
-  })
+  }
+  cancel = schedule('new job', 'recent', checkRepetition)
   const step = (offsetMs: number, matches: (slot: number) => boolean, problem: string): Promise<void> => {
     clocks.setAll(offsetMs)
     return expectSlot(matches, problem)
@@ -237,6 +272,9 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   await step(-monthMs, (slot) => slot < wallEpoch, 'does not follow clocks that are behind')
   const isRepeated = (slot: number): boolean => isCurrent(slot) && slot < earlyUntil
   await step(0, isRepeated, 'does not repeat the slots that ran early when they are due')
+  cancel()
+  cancel = schedule('new job', 'latest', checkRepetition)
+  await expectSlot(isOnTime, 'does not reach the true time after the clocks were corrected')
   cancel()
   world.cover(point)
 }

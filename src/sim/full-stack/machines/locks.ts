@@ -7,6 +7,7 @@ import { isTemporary } from '../../../machines/built-in/waiting.ts'
 import type { Machine } from '../../../machines/definition.ts'
 import { LockLostError } from '../../../machines/errors.ts'
 import type { VirtualClock } from '../../env/virtual-clock.ts'
+import { isLeaseReliable } from './leases.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 export const lockCoverage: readonly string[] = [
@@ -46,7 +47,7 @@ export async function takeLocks(member: Member, process: MemberProcess): Promise
   const ignoreFaults = (error: unknown): void => {
     if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
   }
-  for (await sleep(random.between(0, 2000)); !signal.aborted; await sleep(random.between(500, 4000))) {
+  for (await sleep(random.between(0, 1000)); !signal.aborted; await sleep(random.between(500, 4000))) {
     if (random.between(0, 3) === 0) await forceRelease(member, process).catch(ignoreFaults)
     const highestToken = Math.max(0, ...grantsOf(process).holders.map(({ token }) => token))
     let lastGranted = -1
@@ -77,12 +78,13 @@ function checkGrant({ token, mode, signal }: Lock, highestToken: number, process
       `the token ${token} was granted after ${holders.map((one) => one.token).join()}`,
     )
   const holder = { token, mode, clock, isAborted: signal.aborted }
-  // A lease assumes that clocks run at about the same speed. A paused holder must notice as soon as it resumes.
-  for (const other of world.config.faults.skew > 5 || holder.isAborted ? [] : holders) {
-    if (other.isAborted || other.clock.hasBeenSlow) continue
+  // A paused holder must notice the end of its lease as soon as it resumes.
+  for (const other of holder.isAborted ? [] : holders) {
+    // The earlier of two grants may become known last.
+    const earlier = token < other.token ? holder : other
+    if (other.isAborted || !isLeaseReliable(world, earlier.clock, ttlMs)) continue
     if (mode === 'shared' && other.mode === 'shared') world.cover('lock shared')
-    // The earlier of two grants may become known last. Only its forced release justifies that both are held.
-    else if (!forced.has(Math.min(token, other.token))) {
+    else if (!forced.has(earlier.token)) {
       world.cover('lock granted after a holder was lost')
       other.clock.defer(() => {
         if (!other.isAborted)
@@ -100,12 +102,13 @@ function checkGrant({ token, mode, signal }: Lock, highestToken: number, process
 async function hold(
   lock: Lock,
   { signal, sleep, random }: Member,
-  { clock, stall }: MemberProcess,
+  { clock, stall, client }: MemberProcess,
 ): Promise<void> {
-  const holdMs = random.pick([10, 300, 3 * ttlMs])
+  const holdMs = random.pick([10, 300, 2 * ttlMs])
   const until = clock.now() + holdMs
   // Few faults outlast a lease.
-  if (random.between(0, 1) === 0) stall(holdMs)
+  if (client !== undefined && random.between(0, 1) === 0) client.pause(2 * ttlMs)
+  else if (random.between(0, 1) === 0) stall(holdMs)
   while (clock.now() < until && !signal.aborted && !lock.signal.aborted) await sleep(50)
 }
 

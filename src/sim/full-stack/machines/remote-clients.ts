@@ -19,6 +19,7 @@ import type { MemberProcess, ServingProcess, SimulatedMember } from './simulated
 export const clientCoverage: readonly string[] = [
   'client continued on another member',
   'client repeated a command whose response was lost',
+  'run finished during a stop',
 ]
 
 interface Marks {
@@ -126,7 +127,12 @@ async function runClient<M extends WithMarks>(
   const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
   const member = { machines: client.machines, signal, sleep, random: rng }
   const stall = (ms: number): void => void (stalledUntil = time.now + ms)
-  const process = { world, clock, rng, cluster: () => commands, stall }
+  let endsAt = time.now + rng.between(1000, 30_000)
+  const pause = (ms: number): void => {
+    if (!signal.aborted) clock.pause(ms)
+  }
+  const close = (): void => void (endsAt = time.now)
+  const process = { world, clock, rng, cluster: () => commands, stall, client: { pause, close } }
   const run = (task: Promise<unknown>): void =>
     world.spawn(
       task.catch((error: unknown) => {
@@ -136,7 +142,6 @@ async function runClient<M extends WithMarks>(
   if (faults.isActive)
     for (const task of [code(member, process), mark(member, world), mark(member, world)]) run(task)
 
-  const endsAt = time.now + rng.between(1000, 30_000)
   for (let previous = client.member; faults.isActive && time.now < endsAt; await world.sleep(50)) {
     if (rng.below(200) === 0) clock.pause(rng.pick([100, 1500, 3000]))
     if (client.member !== null && client.member !== previous)
@@ -147,7 +152,7 @@ async function runClient<M extends WithMarks>(
   if (rng.below(3) === 0 || clock.isBlocked) return clock.crash()
   controller.abort()
   let isClosed = false
-  world.spawn(client.close({ timeoutMs: 200 }).then(() => (isClosed = true)))
+  world.spawn(client.close({ timeoutMs: faults.isActive ? 500 : 200 }).then(() => (isClosed = true)))
   if (!(await world.waitFor(() => isClosed))) world.violated('RequestCompletion', 'a client did not close')
   clock.crash()
 }

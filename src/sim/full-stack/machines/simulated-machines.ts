@@ -58,6 +58,8 @@ export interface MachineProcess {
 export interface MemberProcess extends MachineProcess {
   /** Delays the member's commands of the next `ms` milliseconds until then, as a partition would. */
   readonly stall: (ms: number) => void
+  /** Lets a client suffer a fault while it holds a lease. Members lack this, because the nemesis accounts for their faults. */
+  readonly client?: { pause(ms: number): void; close(): void }
 }
 
 /** The process of a member, as opposed to that of a client. */
