@@ -123,6 +123,8 @@ function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: nu
       )
   // A later attempt may run under another schedule than the first.
   if (current?.slot !== slot || current.attempts > 1 || triggers.has(slot) || slot % everyMs !== 0) return
+  // So may a first attempt, if another member has claimed the slot and returned it without a run.
+  if (slot % slotMs === 0 && slot % otherSlotMs === 0) return
   const previous = slot - everyMs
   const isRecorded = history.some(({ from, to }) => from <= previous && previous <= to)
   const isFirst = starts.some((time) => previous <= time && time < slot)
@@ -245,7 +247,10 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   await expectSlot(isCurrent, 'does not resume after the faults', resume)
   cancel()
   // A job that skips its backlog has no reason to be late, however slow its runs are.
-  cancel = schedule('job', 'latest', record)
+  cancel = schedule('job', 'latest', async (run) => {
+    const [[job]] = await Promise.all([jobs.list(), record(run)])
+    if (job !== undefined && !factsIn(cluster()).hasJumped) checkRecords(attached, job, run.slot, slotMs)
+  })
   await expectSlot(isOnTime, 'does not reach the true time after the faults', resume)
   cancel()
 
