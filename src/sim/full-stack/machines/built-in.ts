@@ -1,4 +1,4 @@
-/** The built-in application of machines. Every member watches, takes a lock and runs a job, and checks what it observes. */
+/** The built-in application of machines. Members and clients watch, take a lock and run a job, and check what they observe. */
 
 import { locks } from '../../../machines/built-in/locks.ts'
 import { map } from '../../../machines/built-in/map.ts'
@@ -92,9 +92,11 @@ export function machinesApplication(seed: number): Application {
 
 /** The code of each member and each client. */
 function run(member: Member, process: MemberProcess): Promise<unknown> {
-  return Promise.all(
-    [watchFromStart, watch, followMap, takeLocks, runJob].map((task) => task(member, process)),
-  )
+  const { config, rng } = process.world
+  // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a lease.
+  const isLeftToClients = config.groups === 0 && rng.fork('leases of clients').below(2) === 0
+  const leases = isLeftToClients && process.client === undefined ? [] : [takeLocks, runJob]
+  return Promise.all([watchFromStart, watch, followMap, ...leases].map((task) => task(member, process)))
 }
 
 interface Cursor {

@@ -143,7 +143,7 @@ export async function runJob(
   const { world, clock, stall, client } = process
   /** The fault phase has only a few runs, so most of them provoke a timeout, the loss of their lease or a stop. */
   const work = async (run: JobRun): Promise<void> => {
-    const kind = client !== undefined && random.between(0, 2) === 0 ? 'closing' : random.pick(runKinds)
+    const kind = client !== undefined && random.between(0, 1) === 0 ? 'closing' : random.pick(runKinds)
     if (kind === 'short') return sleep(random.pick([1, 1, 200]))
     if (kind === 'closing') client?.close()
     if (kind === 'cut off') stall(1.2 * limits.ttlMs)

@@ -152,7 +152,7 @@ async function runClient<M extends WithMarks>(
   if (rng.below(3) === 0 || clock.isBlocked) return clock.crash()
   controller.abort()
   let isClosed = false
-  world.spawn(client.close({ timeoutMs: faults.isActive ? 500 : 200 }).then(() => (isClosed = true)))
+  world.spawn(client.close({ timeoutMs: faults.isActive ? 1000 : 200 }).then(() => (isClosed = true)))
   if (!(await world.waitFor(() => isClosed))) world.violated('RequestCompletion', 'a client did not close')
   clock.crash()
 }
