@@ -424,7 +424,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * captured when the first chunk is read, and staged in the snapshot store, so a slow reader does not delay the node. By
    * default there is no timeout for that; without a quorum, pass `consistency: 'local'`. A local backup has everything that
    * this node knows to be committed, and also works on a node that has been removed or shut out.
-   * @throws RefusedError, from the stream, if no leader confirms the read within the node's `timeoutMs`
+   * @throws RefusedError, from the stream, if no leader confirms the read within the node's `timeoutMs`, or if the node stops
    * @example
    * ```ts
    * import { createWriteStream } from 'node:fs'

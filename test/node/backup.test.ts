@@ -46,6 +46,14 @@ clusterTest("a follower's backup becomes a new cluster with other members", asyn
   expect(node.status().clusterId).not.toBe(old.clusterId)
 })
 
+clusterTest('a backup is refused if its node stops before it has been read', async (cluster) => {
+  const node = await cluster.bootstrap(1)
+  const stream = node.backup()
+  await stream.next()
+  await cluster.stop(1)
+  expect(await rejectionOf(concatChunks(stream))).toMatchObject({ name: 'RefusedError', reason: 'stopped' })
+})
+
 clusterTest('a slow or abandoned backup neither delays the node nor leaves a file', async (cluster) => {
   const node = await cluster.bootstrap(1)
   await fill(node, 2)

@@ -253,6 +253,10 @@ export class Snapshots {
         yield chunk
       }
       assertNotAborted()
+    } catch (error) {
+      // A node does not wait for a slow reader when it stops, so its storage may have been closed since the last chunk.
+      if (isRaftError(error) && error.code === 'ERR_WAL_CLOSED') lifecycle.assertServing()
+      throw error
     } finally {
       signal?.removeEventListener('abort', abort)
       discard()
