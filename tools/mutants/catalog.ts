@@ -1557,6 +1557,27 @@ export const fullStackMutants: readonly Mutant[] = [
     find: 'this.#copyFailures = 0\n    return { index, term,',
     replace: 'this.#copyFailures = 0\n    return { index: this.#applier.index, term: this.#applier.term,',
   },
+  {
+    id: 'N600',
+    description: 'a node prunes the store after its own snapshot, although it is receiving another',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: '      await this.#snapshotter.deleteObsolete()\n      return result',
+    replace: '      await this.#snapshotter.prune()\n      return result',
+  },
+  {
+    id: 'N601',
+    description: 'a copy for a follower starts during another snapshot',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'this.#canTake() && applier.index >= snapshot.index',
+    replace: '!applier.isBusy && applier.index >= snapshot.index',
+  },
+  {
+    id: 'N605',
+    description: 'a snapshot gets the configuration that is applied when it is complete',
+    file: 'src/node/snapshots/snapshotter.ts',
+    find: 'writeSnapshot(index, membership.confState,',
+    replace: 'writeSnapshot(index, this.#applier.membership.confState,',
+  },
   // A deposed leader's clock is slow.
   {
     id: 'N200',
@@ -1571,6 +1592,43 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/requests/reads.ts',
     find: 'round.context, round.requireQuorum)',
     replace: 'round.context, round.requireQuorum && leader !== id)',
+  },
+  {
+    id: 'N610',
+    description: 'barrier() relies on the lease',
+    file: 'src/node/raft-node.ts',
+    find: "barrier('linearizable', this.#begin(options))",
+    replace: "barrier('lease', this.#begin(options))",
+  },
+  {
+    id: 'N611',
+    description: 'a linearizable backup relies on the lease',
+    file: 'src/node/raft-node.ts',
+    find: 'reads.barrier(target, this',
+    replace: "reads.barrier('lease', this",
+  },
+  {
+    id: 'N612',
+    description: 'a follower forwards a linearizable read as a lease read',
+    file: 'src/core/raft/follower.ts',
+    find: '        ...(m.requireQuorum === true && { requireQuorum: true }),\n',
+    replace: '',
+  },
+  {
+    id: 'N613',
+    description: 'the leader serves a lease read without checking its lease',
+    file: 'src/node/requests/reads.ts',
+    find: '        raw.readIndex(',
+    replace:
+      '        if (leader === id && !round.requireQuorum) this.confirm(round.context, this.#applied)\n        else raw.readIndex(',
+  },
+  {
+    id: 'N614',
+    description: 'a read is confirmed by a round of the last heartbeat intervals',
+    file: 'src/core/raft/read-index.ts',
+    find: '  leader.reads.add(request, committed)\n',
+    replace:
+      '  const sentAt = leader.reads.leaseStart(confirmedRound(raft, leader)) ?? -Infinity\n  if (!leader.timeoutNowSent && raft.ticks - sentAt < 2 * raft.options.heartbeatTick) return respond(raft, request, committed)\n  leader.reads.add(request, committed)\n',
   },
 ]
 

@@ -4,7 +4,7 @@ import { describeCause } from '../../core/errors.ts'
 import type { RequestId } from '../../node/state/envelope.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
 import type { CallOptions } from '../../node/api/options.ts'
-import type { ProposeOptions, RaftNode } from '../../node/raft-node.ts'
+import type { ProposeOptions, RaftNode, ReadOptions } from '../../node/raft-node.ts'
 import type { Session } from '../../node/operations/session.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Application } from './application.ts'
@@ -369,9 +369,20 @@ export class Clients {
   probeAllNodes(rng: Rng): void {
     for (const target of this.#service.running) {
       if (target.history === null) continue
-      const consistency = rng.below(4) === 0 ? 'local' : this.#mayUseLease ? 'lease' : 'linearizable'
-      const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
-      this.#callInBackground(target, 'read()', () => target.node.read(query, { consistency }))
+      const floors = this.#floors()
+      const read = (consistency: ReadOptions['consistency'], required = floors): void =>
+        this.#callInBackground(target, 'read()', () =>
+          target.node.read({ query: probe, floors: required }, { consistency }),
+        )
+      const choice = rng.below(4)
+      if (choice === 0) read('local', new Map())
+      else if (choice === 1)
+        this.#callInBackground(target, 'barrier()', async () => {
+          await target.node.barrier()
+          this.#world.cover('local read after a barrier')
+          read('local')
+        })
+      else read(this.#mayUseLease ? 'lease' : 'linearizable')
     }
   }
 

@@ -33,6 +33,9 @@ interface Progress {
   readonly latest: Map<Term, { readonly elapsed: number; readonly endedAt: number }>
 }
 
+/** The speed of a clock that is 500 ppm slow, which is the most that NTP corrects. Leases must tolerate it. */
+export const leaseSafeSpeed = 0.9995
+
 const maxSkewMs = 2_000
 const yearMs = 365 * 86_400_000
 
@@ -43,7 +46,7 @@ export class Clocks {
   /** A clock counts as wrong even after its correction, because peers keep its reading for a while. */
   readonly #everWrong = new Set<number>()
   readonly #progress = new WeakMap<object, Progress>()
-  /** The total duration of the slowdowns so far, and the end of the last one. */
+  /** The total duration of the slowdowns so far, and the end of the last one that leases do not tolerate. */
   #slow = { totalMs: 0, until: -Infinity }
   #smallestQuorum = Infinity
   #hasUncheckedStart = false
@@ -75,7 +78,8 @@ export class Clocks {
     ms: number,
   ): void {
     const { totalMs, until } = this.#slow
-    this.#slow = { totalMs: totalMs + ms, until: Math.max(until, this.#world.time.now + ms) }
+    const end = factor < leaseSafeSpeed ? this.#world.time.now + ms : -Infinity
+    this.#slow = { totalMs: totalMs + ms, until: Math.max(until, end) }
     this.#everWrong.add(number)
     clock.slowDown(factor, ms)
   }

@@ -260,7 +260,8 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['lateRequest', 'transfer', 'stalledApply', 'snapshot'],
   ['failedSync', 'powerLoss', 'wipe'],
   ['snapshotOverlap', 'slowSnapshot', 'snapshot', 'backup'],
-  ['slowLeader', 'readProbe', 'membership'],
+  // `membership` would often leave fewer than three voters, who cannot replace a leader that is disconnected.
+  ['slowLeader', 'backup'],
 ]
 
 /** All fault kinds. */
@@ -362,7 +363,7 @@ export function randomConfig(
   for (const kind of kinds === null ? [] : groups === 0 ? nodeFaultKinds : hostFaultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
-  const leases = rng.below(2) === 0 && faults.skew === 0
+  const leases = (rng.below(2) === 0 || combination?.includes('slowLeader') === true) && faults.skew === 0
   // The replicas are in different regions.
   const isDistant = isOrchestrated && service.below(2) === 0
   const heartbeatIntervalMs = rng.pick(isDistant ? [100] : [50, 100, 100, 100, 100])

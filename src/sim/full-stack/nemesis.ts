@@ -4,10 +4,13 @@ import type { Injector } from '../env/faults.ts'
 import { partition, partitionStyles } from '../env/partitions.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Clients } from './clients.ts'
+import { leaseSafeSpeed } from './clocks.ts'
 import type { FaultKind } from './config.ts'
 import type { Computer, Deployment } from './computer.ts'
 import type { PacketType } from './transport.ts'
 import type { World } from './world.ts'
+
+type Callers = Pick<Clients, 'burst' | 'probeAllNodes'>
 
 const filteredTypes: readonly PacketType[] = [
   'MsgApp',
@@ -31,6 +34,9 @@ const overlappingKinds: readonly FaultKind[] = [
   'stopGroup',
 ]
 
+/** The faults that strike either end of a snapshot transfer, as far as the run enables them. */
+const interruptingKinds: readonly FaultKind[] = ['crash', 'powerLoss', 'restart', 'stalledApply']
+
 /** Calls each function at the random intervals of its fault kind, until the fault phase ends. */
 export function injectRepeatedly(
   world: World,
@@ -40,38 +46,44 @@ export function injectRepeatedly(
     world.faults.repeat(kind as FaultKind, world.time.scheduler, world.rng.fork(kind), inject)
 }
 
-export function startNemesis(
-  deployment: Deployment,
-  clients: Pick<Clients, 'burst' | 'probeAllNodes'>,
-): void {
+export function startNemesis(deployment: Deployment, clients: Callers): void {
   const { world } = deployment
   const { network, filters } = deployment.wire
   const { electionTimeoutMs } = world.config.node
-  const pickComputer = (rng: Rng): Computer => {
+  const pickComputer = (rng: Rng, target?: number): Computer => {
+    const chosen = deployment.all.find(({ number }) => number === target)
+    if (chosen !== undefined) return chosen
     const leaders = rng.below(3) === 0 ? deployment.leaders : []
     return leaders.length > 0 ? rng.pick(leaders).computer : rng.pick(deployment.all)
   }
   /** Returns an injector for a fault that affects one computer for a random time. */
   const lasting =
     (what: string, meanMs: number, inject: (computer: Computer, ms: number, rng: Rng) => void) =>
-    (rng: Rng): void => {
-      const [computer, ms] = [pickComputer(rng), rng.exponential(meanMs)]
+    (rng: Rng, target?: number): void => {
+      const [computer, ms] = [pickComputer(rng, target), rng.exponential(meanMs)]
       world.note(`node ${computer.number} ${what} for ${ms} ms`)
       inject(computer, ms, rng)
     }
-  const kill = (how: 'crash' | 'powerLoss', what: string) => (rng: Rng) => {
+  const kill = (how: 'crash' | 'powerLoss', what: string) => (rng: Rng, target?: number) => {
     const choice = rng.below(8)
     for (const computer of choice === 0
       ? deployment.all
       : choice === 1
         ? rng.subset(deployment.all)
-        : [pickComputer(rng)]) {
+        : [pickComputer(rng, target)]) {
       if (computer.isOff) continue
       world.note(`node ${computer.number} ${what}`)
       computer.kill(how)
     }
   }
   let partitions = 0
+  const cutFor = (ms: number, links: Parameters<typeof network.cut>[0]): void => {
+    const current = ++partitions
+    network.cut(links)
+    world.after(ms, () => {
+      if (current === partitions) network.cut([])
+    })
+  }
 
   if (world.faults.rate('snapshotOverlap') > 0) overlapTransfers(deployment, clients)
   injectRepeatedly(world, {
@@ -80,12 +92,8 @@ export function startNemesis(
       const numbers = deployment.all.map(({ number }) => number)
       const cut = partition(style, numbers, deployment.leaders[0]?.computer.number ?? 1, rng)
       const ms = rng.exponential(5 * electionTimeoutMs)
-      const current = ++partitions
       world.note(`partition (${style}) for ${ms} ms: ${cut.map((link) => link.join('→')).join(' ')}`)
-      network.cut(cut)
-      world.after(ms, () => {
-        if (current === partitions) network.cut([])
-      })
+      cutFor(ms, cut)
     },
     filter(rng) {
       const [{ number }, type, ms] = [
@@ -107,8 +115,8 @@ export function startNemesis(
     }),
     powerLoss: kill('powerLoss', 'loses power'),
     crash: kill('crash', 'crashes'),
-    restart(rng) {
-      const { process } = pickComputer(rng)
+    restart(rng, target) {
+      const { process } = pickComputer(rng, target)
       if (!process?.service) return
       world.note(`node ${process.number} stops and restarts`)
       world.spawn(process.stop(rng.below(3) > 0))
@@ -131,20 +139,18 @@ export function startNemesis(
       const leader = deployment.leaders[0]?.computer.process
       const ms = rng.between(3, 6) * electionTimeoutMs
       if (!leader || world.time.now + ms >= world.config.faultPhaseMs) return
-      const factor = rng.pick([0.02, 0.1, 0.2])
-      world.note(
-        `leader ${leader.number} is disconnected, and its clock runs at ${factor} of its speed, for ${ms} ms`,
-      )
-      world.clocks.slowDown(leader, factor, ms)
-      network.isolate(leader.number, true)
-      world.after(0.7 * ms, () => clients.burst(6, rng))
-      world.after(0.85 * ms, () => {
-        const leaders = new Set(deployment.leaders.map(({ computer }) => computer.process))
-        if (leaders.has(leader) && leaders.size > 1) world.cover('deposed leader with a slow clock called')
-        clients.probeAllNodes(rng)
-        world.faults.injectNow('membership', rng, leader.number)
-      })
-      world.after(rng.pick([0.85, 1]) * ms, () => network.isolate(leader.number, false))
+      const factor = rng.pick([0.02, 0.02, 0.1, 0.2, leaseSafeSpeed])
+      const others = deployment.all.filter(({ number }) => number !== leader.number)
+      // A follower that stays with the leader forwards reads to it. With a correct clock, it would soon start an election.
+      const follower = others.length >= 4 ? rng.pick(others).process : null
+      const minority = follower === null ? [leader] : [leader, follower]
+      const majority = others.filter(({ number }) => number !== follower?.number)
+      const who = `leader ${leader.number}${follower === null ? '' : `, together with node ${follower.number},`}`
+      world.note(`${who} is disconnected, and its clock runs at ${factor} of its speed, for ${ms} ms`)
+      for (const process of minority) world.clocks.slowDown(process, factor, ms)
+      const links = minority.flatMap((one) => majority.map((other) => [one.number, other.number] as const))
+      cutFor(rng.pick([0.85, 1]) * ms, [...links, ...links.map(([from, to]) => [to, from] as const)])
+      world.spawn(callDeposedLeader(deployment, clients, ms, rng))
     },
     // The node falls behind the compacted log. `overlapTransfers` then disturbs its catch-up.
     snapshotOverlap(rng) {
@@ -187,10 +193,33 @@ export function startNemesis(
   })
 }
 
+/** Waits up to `ms` for the leader's successor, and then writes while it keeps reading from all nodes. */
+async function callDeposedLeader(
+  deployment: Deployment,
+  clients: Callers,
+  ms: number,
+  rng: Rng,
+): Promise<void> {
+  const { world } = deployment
+  const before = deployment.leaders
+  const [leader] = before
+  const hasSuccessor = (): boolean => deployment.leaders.some((one) => !before.includes(one))
+  if (leader === undefined || !(await world.waitFor(hasSuccessor, ms))) return
+  for (let round = 0; round < 3 && world.faults.isActive && deployment.leaders.includes(leader); round++) {
+    world.cover(`deposed leader with a ${world.clocks.areLeasesSafe ? 'drifting' : 'slow'} clock called`)
+    if (round === 0) clients.burst(6, rng)
+    else clients.probeAllNodes(rng)
+    if (round === 2)
+      for (const kind of ['membership', 'backup'] as const)
+        world.faults.injectNow(kind, rng, leader.computer.number)
+    await world.sleep(world.config.node.electionTimeoutMs / 4)
+  }
+}
+
 /** Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too short to meet any. */
-function overlapTransfers({ world, wire, all }: Deployment, clients: Pick<Clients, 'burst'>): void {
+function overlapTransfers({ world, wire, all }: Deployment, clients: Callers): void {
   const { electionTimeoutMs } = world.config.node
-  const { minDelayMs, meanDelayMs } = world.config
+  const { minDelayMs, meanDelayMs, syncMs } = world.config
   const random = world.rng.fork('overlap')
   const overlap = (from: number, to: number, rng: Rng): void => {
     if (!world.faults.isActive) return
@@ -214,14 +243,17 @@ function overlapTransfers({ world, wire, all }: Deployment, clients: Pick<Client
         () => world.faults.isActive && wire.network.isolate(from, true),
       )
       world.after(ms, () => wire.network.isolate(from, false))
-    }
+    } else if (choice <= 5) world.faults.injectNow(rng.pick(interruptingKinds), rng, rng.pick([from, to]))
+    else if (choice <= 8) clients.probeAllNodes(rng)
   }
   wire.onSnapshotPart = (from, to) => {
     const name = random.next()
     if (!world.faults.tryInject('snapshotOverlap', from, to, name)) return 0
     const rng = random.fork('part', name)
     const ms = rng.exponential(electionTimeoutMs / 8)
-    world.after(ms, () => overlap(from, to, rng))
+    // Work that starts after the last part has arrived overlaps the installation.
+    const lagMs = rng.pick([0, minDelayMs + meanDelayMs + rng.exponential(5 * syncMs)])
+    world.after(ms + lagMs, () => overlap(from, to, rng))
     return ms
   }
 }
