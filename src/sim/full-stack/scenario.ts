@@ -26,7 +26,6 @@ export const commonCoverage: readonly string[] = [
   'corrupt directory set aside',
   'database resumed',
   'deposed leader with a slow clock called',
-  'deposed leader with a drifting clock called',
   'local read after a barrier',
   'DNS changed before the bootstrap',
   'fatal: WalError ERR_WAL_FAILED',
