@@ -200,7 +200,7 @@ export class Link {
     if (this.status !== null && clusterId !== this.status.clusterId)
       throw new RefusedError(
         'unreachable',
-        `${name} belongs to the cluster ${clusterId}, but this client has used ${this.status.clusterId}`,
+        `${name} belongs to the cluster ${clusterId}, but this client has used ${this.status.clusterId} (restart the client if the cluster was restored)`,
       )
     this.#adopt(status)
     this.#isOpen = true

@@ -207,7 +207,10 @@ export class JobRunner {
     // A grant that took long to arrive leaves too little time for the first renewal.
     const isLate = clock.now() >= sentAt + ttlMs / 2
     if (isLate)
-      context.log('warn', `the job ${name} did not start, because that took over half of its \`ttlMs\``)
+      context.log(
+        'warn',
+        `the job ${name} did not start, because the cluster took over half of its \`ttlMs\` (${ttlMs}) to grant the run; retrying`,
+      )
     if (isLate || this.isCancelled || context.isStopping()) return finish('not-started', '')
 
     const renewal = this.#renew(grant, ttlMs, sentAt)
