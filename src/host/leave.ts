@@ -49,6 +49,8 @@ async function vacate(
   finish: () => Promise<boolean>,
 ): Promise<() => void> {
   const { member, replicas } = parts
+  // The announcement starts the moves. A move waits only a few election timeouts for a job, so a longer run would be aborted.
+  await replicas.finishTasks(context)
   const endAnnouncement = member.lifecycle.announceLeave()
   const withdraw = (): void => {
     endAnnouncement()

@@ -15,7 +15,9 @@ import {
   markDeleted,
   type Metadata,
   readMetadata,
+  refusalError,
   type ReplicaNode,
+  type RequestContext,
   restoreBackup,
   type RestoreOptions,
   Slots,
@@ -79,6 +81,8 @@ export class Replicas {
   /** The ids of the corrupt replicas that have been replaced, by group. Their data is kept until the group is deleted. */
   readonly #setAside = new Map<string, readonly NodeId[]>()
   #isClosed = false
+  /** The calls of `finishTasks` in progress. */
+  #taskWaiters = 0
   /** Whether the host has been removed or shut out. It then creates and deletes nothing, and starts replicas only for backups. */
   #isRetired = false
 
@@ -108,6 +112,23 @@ export class Replicas {
   /** Whether the catalog has everything that was committed before this host started. */
   get isCatalogCurrent(): boolean {
     return this.#hostId !== null
+  }
+
+  /** Starts no new task, such as the run of a job, and waits for those in progress for up to half of the remaining time. */
+  async finishTasks(context: RequestContext): Promise<void> {
+    const { clock } = this.#options
+    const endsAt = (clock.now() + context.deadline) / 2
+    const busy = [...this.#replicas.values()].flatMap(({ running }) => (running?.hasTasks() ? running : []))
+    this.#taskWaiters++
+    try {
+      await this.#member.tasks.until(
+        () => clock.now() >= endsAt || !busy.some((node) => node.hasTasks()),
+        context,
+        (cancellation) => refusalError('Cannot wait for the running jobs', cancellation),
+      )
+    } finally {
+      this.#taskWaiters--
+    }
   }
 
   /** Has the groups that this host leads, and the dormant ones, activate the catalog's version, although they may be quiesced. */
@@ -531,7 +552,8 @@ export class Replicas {
       throw new RefusedError('transferee-not-ready', `Host ${this.#options.name} is draining`)
   }
 
-  readonly #isHostStopping = (): boolean => this.#isClosed || this.#member.lifecycle.departure !== null
+  readonly #isHostStopping = (): boolean =>
+    this.#isClosed || this.#taskWaiters > 0 || this.#member.lifecycle.departure !== null
 
   async #createStateMachine({ group, id }: LocalReplica): Promise<AnyStateMachine> {
     const problem = `Cannot start the replica of group ${group}, because the \`stateMachine\` function`

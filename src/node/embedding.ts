@@ -133,6 +133,8 @@ export interface ReplicaNode extends EmbeddedNode {
   findTransferee(candidates: readonly NodeId[]): Promise<NodeId | null>
   /** Resolves once a peer has applied the entry at `index`. */
   awaitApplied(peer: NodeId, index: LogIndex, timeoutMs: number): Promise<unknown>
+  /** Returns whether work that a graceful stop waits for is in progress, such as the run of a job. */
+  hasTasks(): boolean
   /** Has this replica or a peer do the work that precedes a graceful stop, such as releasing locks. */
   prepareToStop(id: NodeId, timeoutMs: number): Promise<unknown>
 }
@@ -334,6 +336,7 @@ export async function startReplicaNode(
     },
     findTransferee: (candidates) => node.succession.findTransferee(candidates),
     awaitApplied: (peer, index, timeoutMs) => rpc.request(peer, { type: 'applied', index }, timeoutMs),
+    hasTasks: () => node.stopHooks.hasTasks,
     prepareToStop: (id, timeoutMs) =>
       id === config.id
         ? node.stopHooks.run(timeoutMs, taskTimeoutFactor * timeoutMs)

@@ -346,12 +346,12 @@ describe('a deployment', () => {
       await new Promise<void>((resolve) =>
         jobs.schedule('long', { everyMs: 1000, ttlMs: 500 }, async ({ signal }) => {
           resolve()
-          await cluster.sleep(800)
+          await cluster.sleep(20_000)
           signal.throwIfAborted()
         }),
       )
       const before = starts
-      await a[method]()
+      await a[method]({ timeoutMs: 60_000 })
       expect([before > 0, starts - before]).toEqual([true, 0])
       expect(await (await jobsOf(b, 'g')).list()).toMatchObject([{}, { completed: 1, current: null }])
     })

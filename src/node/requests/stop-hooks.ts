@@ -42,6 +42,10 @@ export class StopHooks {
     return this.#isStopping || this.#lifecycle.departure !== null || this.#options.isHostStopping()
   }
 
+  get hasTasks(): boolean {
+    return this.#tasks.size > 0
+  }
+
   /** Calls `task`, and makes a stop wait for it. Its signal is aborted once the time for tasks is over. */
   async runTask<T>(task: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const controller = new AbortController()

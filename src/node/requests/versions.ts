@@ -105,7 +105,7 @@ export class Versions {
    * Returns the names of the members that prevent the activation of the newest version, because they are older or down.
    * @param maxSilenceMs - a member whose latest report is older counts as down
    */
-  blockedBy(maxSilenceMs = Infinity): readonly string[] {
+  blockedBy(maxSilenceMs: number = Infinity): readonly string[] {
     const { applier, peers, reports } = this.#parts
     const { newest } = this
     if (!exceeds(newest, applier)) return []
