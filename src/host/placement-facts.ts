@@ -53,12 +53,14 @@ export class HostObserver {
       const id = ids.get(name) ?? null
       const report = id === null ? null : reports.latest(id)
       const silenceMs = id === null ? 0 : reports.silenceMs(id)
-      const isServing =
+      const isWorking =
         id !== null &&
         (reports.isAlive(id) || silenceMs < firstReportTimeouts * config.electionTimeoutMs) &&
-        !unfitHealth.has(report?.health) &&
-        report?.departure !== 'stopping'
-      if (!isServing) failingSince.set(name, this.#failingSince.get(name) ?? now)
+        !unfitHealth.has(report?.health)
+      // A stopping host gets no new replicas. The time for which it waits for a long job is not downtime, though. Otherwise its
+      // replicas would move away during an ordinary restart, which would abort that job.
+      const isServing = isWorking && report?.departure !== 'stopping'
+      if (!isWorking) failingSince.set(name, this.#failingSince.get(name) ?? now)
       const downMs = Math.max(silenceMs, now - (failingSince.get(name) ?? now))
       const isDead = downMs >= this.timeoutMs || (config.autopilot !== null && membership.revoked.has(name))
       return {
