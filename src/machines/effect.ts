@@ -24,11 +24,11 @@ export interface MachineRows {
  * - `publish`: like `stage`, and then replaces the store with the copy.
  * - `discard`: drops the staged copy, and changes the store.
  */
-type ChangeType = 'write' | 'stage' | 'publish' | 'discard'
+const changeTypes = ['write', 'stage', 'publish', 'discard'] as const
 
 export type Change = readonly [
   machine: string,
-  type: ChangeType,
+  type: (typeof changeTypes)[number],
   writes: readonly Write[],
   events: readonly EncodedEvent[],
 ]
@@ -38,9 +38,10 @@ export type Outcome = string | readonly [rejection: string]
 
 /** The draft of a leader and the state of every replica change only through this function, so they cannot differ. */
 export function applyChange(rows: MachineRows, [, type, writes]: Change): void {
+  if (!changeTypes.includes(type))
+    throw unsupportedFormatError(`Cannot apply an effect of the unknown type ${describeValue(type)}`)
   if (type === 'write' || type === 'discard') rows.store.apply(writes)
-  else if (type === 'stage' || type === 'publish') (rows.staged ??= rows.store.clone()).apply(writes)
-  else throw unsupportedFormatError(`Cannot apply an effect of the unknown type ${describeValue(type)}`)
+  else (rows.staged ??= rows.store.clone()).apply(writes)
   if (type === 'publish') rows.store = rows.staged as Store
   if (type === 'publish' || type === 'discard') rows.staged = null
 }

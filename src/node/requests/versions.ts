@@ -105,12 +105,12 @@ export class Versions {
    * Returns the names of the members that prevent the activation of the newest version, because they are older or down.
    * @param maxSilenceMs - a member whose latest report is older counts as down
    */
-  blockedBy(maxSilenceMs: number = Infinity): readonly string[] {
+  blockedBy(maxSilenceMs?: number): readonly string[] {
     const { applier, peers, reports } = this.#parts
     const { newest } = this
     if (!exceeds(newest, applier)) return []
     const isDown = (id: NodeId): boolean =>
-      !reports.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
+      !reports.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > (maxSilenceMs ?? Infinity)
     return memberIds(applier.membership.confState)
       .filter((id) => isDown(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
       .map((id) => peers.nameOf(id))
