@@ -67,7 +67,7 @@ export class StopHooks {
     const { clock } = this.#options
     const deadline = clock.now() + timeoutMs
     this.#isStopping = true
-    if (this.#run === null && this.#tasks.size > 0)
+    if (this.#run === null && this.hasTasks)
       await settlesWithin(clock, taskTimeoutMs, Promise.all(this.#tasks.values()))
     const controller = new AbortController()
     const { signal } = controller
