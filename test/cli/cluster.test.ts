@@ -143,7 +143,10 @@ test('names the members that block an activation before it asks for confirmation
   await nodes[2].stop()
   await members[2].open({ stateMachine: { ...counter(), version: 2 } })
   const run = at(members[0])
-  await vi.waitFor(async () => expect(flat((await run('activate')).error)).toContain('run it: a, b.'), 30_000)
+  await vi.waitFor(
+    async () => expect(flat((await run('activate')).error)).toContain('upgraded: a, b.'),
+    30_000,
+  )
 })
 
 async function withLargeState(): Promise<{ member: Member; node: Node; folder: string }> {

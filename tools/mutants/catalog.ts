@@ -1572,6 +1572,13 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '!applier.isBusy && applier.index >= snapshot.index',
   },
   {
+    id: 'N602',
+    description: "the leader's snapshot is restored while a query is running",
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'applier.isWritable && !applier.hasBacklog',
+    replace: '!applier.isBusy && !applier.hasBacklog',
+  },
+  {
     id: 'N605',
     description: 'a snapshot gets the configuration that is applied when it is complete',
     file: 'src/node/snapshots/snapshotter.ts',

@@ -96,7 +96,7 @@ export class ObservedMachine {
   readonly #busy = { step: 0, ms: 0 }
   /** The number of commands that the state includes. Snapshots and databases store it. */
   #position = 0
-  /** The number of `slowSnapshot` delays in progress. */
+  /** The number of injected delays in progress. */
   #delays = 0
   /** The number of snapshot views that have not been released. */
   openViews = 0
@@ -281,13 +281,20 @@ export class ObservedMachine {
       )
     return this.#read(
       'query',
-      () => (query === probe ? undefined : this.#machine.query?.(query, context)),
+      () => (query === probe ? this.#probe() : this.#machine.query?.(query, context)),
       (result) => {
         commands.reading(this.#source.node, position, floors.get(commands) ?? 0)
         if (query !== probe) commands.queried(this.#source, position, query, result)
         return result
       },
     )
+  }
+
+  /** Some probes are slow, so that a snapshot arrives while a query is running. The queries of machines are synchronous. */
+  #probe(): Promise<void> | undefined {
+    const { faults, config } = this.#world
+    if (this.hasEffects || faults.rate('snapshotOverlap') === 0 || this.#rng.below(2) === 0) return undefined
+    return this.#delay(config.node.electionTimeoutMs / 4)
   }
 
   #checksum(context: VersionContext): string | Promise<string> {
@@ -608,8 +615,7 @@ export class ObservedMachine {
     this.#world.violated('UnexpectedError', problem, error)
   }
 
-  async #delay(): Promise<void> {
-    const meanMs = this.#world.faults.rate('slowSnapshot') * (this.#isSlow ? 10 : 1)
+  async #delay(meanMs = this.#world.faults.rate('slowSnapshot') * (this.#isSlow ? 10 : 1)): Promise<void> {
     if (meanMs === 0) return
     this.#delays++
     await this.#sleep(meanMs)
