@@ -205,10 +205,9 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
     clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
   // With slow links or disks, a run takes about as long as the interval, and the job may never clear its backlog. A slot may
   // therefore be late if it directly follows the previous one. Two commands separate them, of up to half a lease each.
-  const isCurrent = (slot: number): boolean => {
-    const isBacklog = slot === previous.slot + slotMs && time.now - previous.endedAt < limits.ttlMs
-    return isOnTime(slot, isBacklog ? maxBacklogMs : 0)
-  }
+  const isBacklog = (slot: number): boolean =>
+    slot === previous.slot + slotMs && time.now - previous.endedAt < limits.ttlMs
+  const isCurrent = (slot: number): boolean => isOnTime(slot, isBacklog(slot) ? maxBacklogMs : 0)
   let onSlot: ((slot: number) => void) | undefined
   const schedule = (name: string, missed: 'recent' | 'latest', job: (run: JobRun) => unknown) =>
     jobs.schedule(name, { everyMs: slotMs, missed, ...limits }, async (run) => {
@@ -272,7 +271,11 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   await expectSlot(isCurrent, 'does not start')
   await step(monthMs, (slot) => slot > now() + monthMs / 2, 'does not follow clocks that are ahead')
   await step(0, isCurrent, 'does not return to the true time after the clocks were ahead')
-  await step(8 * maxSkewMs, (slot) => slot > now() + 7 * maxSkewMs, 'does not run the slots that seem due')
+  // A job with slow runs does not clear this backlog either. It must then still be working on it.
+  const slowAt = time.now + 2 * maxSkewMs
+  const isAhead = (slot: number): boolean =>
+    slot > now() + 7 * maxSkewMs || (time.now > slowAt && isBacklog(slot))
+  await step(8 * maxSkewMs, isAhead, 'does not run the slots that seem due')
   const earlyUntil = now() + 7 * maxSkewMs
   await step(-monthMs, (slot) => slot < wallEpoch, 'does not follow clocks that are behind')
   const isRepeated = (slot: number): boolean => isCurrent(slot) && slot < earlyUntil
