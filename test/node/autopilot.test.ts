@@ -265,6 +265,16 @@ describe('stop', () => {
       },
     )
 
+  clusterTest('a lone voter that stops leaves its only learner with a quorum', async (cluster) => {
+    await (await cluster.start(1, { name: 'n1' })).propose('a')
+    await add(cluster, 2)
+    await cluster.stop(1)
+    await cluster.node(2).propose('b')
+    await add(cluster, 1)
+    await expectAfter(cluster, 3000, '2|1')
+    expect(await cluster.converged()).toEqual(['a', 'b'])
+  })
+
   clusterTest('a cluster that is stopped as a whole does not wait, and starts again', async (cluster) => {
     await bootstrap(cluster, 5)
     const start = cluster.host(1).clock.now()

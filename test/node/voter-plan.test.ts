@@ -54,7 +54,10 @@ function settle(start: ClusterFacts): ClusterFacts | string {
       continue
     }
     if (next === null) return facts
-    if (!next.includes(facts.leader)) return 'the leader demotes itself'
+    if (!next.includes(facts.leader)) {
+      if (before.length > 1 || next.length > 1) return 'the leader demotes itself'
+      facts = { ...facts, leader: next[0]! }
+    }
     const after = facts.members.filter(({ id }) => next.includes(id))
     if (after.some((one) => !one.isVoter && !(works(one) && one.mayVote)))
       return 'an unfit member is promoted'

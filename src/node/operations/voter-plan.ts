@@ -49,7 +49,11 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   // A leader that demotes itself leaves the cluster without one for an election timeout (thesis §4.2.2). It therefore keeps
   // its vote and transfers leadership, and its successor demotes it.
   const keepsLeader = target.some(({ id }) => id === leader)
-  const next = keepsLeader ? idsOf(target) : [...idsOf(target), leader]
+  // A lone voter that is stopping must demote itself, though. Its successor would otherwise find two voters, of which one
+  // seems to be restarting, and would keep both. The cluster would then have no quorum after the stop.
+  const demotesItself =
+    voters.length === 1 && voters[0]?.departure === 'stopping' && target.length === 1 && facts.voterCount > 1
+  const next = keepsLeader || demotesItself ? idsOf(target) : [...idsOf(target), leader]
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
   // The next voters count too. If three voters become one, a leader that is stopping is one of two until it has been demoted.
   const canCommit = hasQuorum(voters) && hasQuorum(members.filter(({ id }) => next.includes(id)))
