@@ -268,7 +268,8 @@ describe('stop', () => {
   clusterTest('a lone voter that stops leaves its only learner with a quorum', async (cluster) => {
     await (await cluster.start(1, { name: 'n1' })).propose('a')
     await add(cluster, 2)
-    await cluster.stop(1)
+    await cluster.node(1).stop()
+    cluster.crash(1)
     await cluster.node(2).propose('b')
     await add(cluster, 1)
     await expectAfter(cluster, 3000, '2|1')
