@@ -70,6 +70,15 @@ clusterTest('a leader cancels a transfer when it steps down', async (cluster) =>
   expect(requests.filter(({ from }) => from === 1)).toHaveLength(3)
 })
 
+clusterTest('a leader cancels a transfer when it stops', async (cluster) => {
+  const requests = await startTransfer(cluster)
+  // Without a successor, the node is still the leader when it stops.
+  await cluster.node(1).stop({ transfer: false })
+  await cluster.sleep(1000)
+  expect(requests.filter(({ from }) => from === 1)).toHaveLength(3)
+  expect(cluster.host(1).warnings).toEqual([])
+})
+
 clusterTest('a follower refuses another snapshot while it is restoring one', async (cluster) => {
   const { term } = (await cluster.bootstrap(3, { snapshots: false })).status()
   await holdInRestore(cluster, 3)

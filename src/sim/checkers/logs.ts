@@ -59,6 +59,7 @@ export class LogChecker {
     if (event.type === 'roleChanged') node.role = event.to
     else if (event.type === 'configChanged') node.confState = event.confState
     else if (event.type === 'leaderElected') this.#elected(node)
+    else if (event.type === 'leaderChanged') this.#leaderChanged(node, event.leader)
     else if (event.type === 'entriesAppended') this.#appended(node, event)
     else if (event.type === 'committed') this.#committed(node, event.from, event.to)
     else if (event.type === 'snapshotRestored') this.#restored(node, event.index)
@@ -82,6 +83,15 @@ export class LogChecker {
       this.#context.violated(
         'LeaderCompleteness',
         `node ${id} leads term ${term} with entry ${localTerm}/${requiredIndex}, but ${committedTerm}/${requiredIndex} is committed`,
+      )
+  }
+
+  #leaderChanged({ id, term }: NodeView, leader: NodeId | null): void {
+    const elected = leader === null || leader === id ? null : this.#ledger.recordLeader(term, leader)
+    if (elected !== null)
+      this.#context.violated(
+        'ElectionSafety',
+        `node ${id} follows node ${leader} in term ${term}, which node ${elected} leads`,
       )
   }
 

@@ -54,6 +54,8 @@ interface RemoteSession {
 
 interface Client {
   readonly rng: Rng
+  /** The computer whose node the client calls first, if that is running. */
+  readonly computer?: number | undefined
   remote?: RemoteSession
   local?: { readonly target: Target; readonly session: Session<TaggedCommand, unknown> }
 }
@@ -99,9 +101,10 @@ export class Clients {
     for (let i = 0; i < world.config.clients; i++) world.spawn(loop({ rng: world.rng.fork('client', i) }))
   }
 
-  /** Calls the workload `count` times at once. */
-  burst(count: number, rng: Rng): void {
-    for (let i = 0; i < count; i++) this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i) }))
+  /** Calls the workload `count` times at once, on the given computer or on any. */
+  burst(count: number, rng: Rng, computer?: number): void {
+    for (let i = 0; i < count; i++)
+      this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i), computer }))
   }
 
   /** Proposes a command to one node, without retries. Returns whether it was applied. */
@@ -429,7 +432,11 @@ export class Clients {
   }
 
   #pickTarget(turn: Turn): Target {
-    const target = this.#pick(turn.client.rng, ({ history }) => history === (turn.history ?? history))
+    const { rng, computer } = turn.client
+    const isEligible = ({ history }: Target): boolean => history === (turn.history ?? history)
+    const target =
+      this.#service.running.find((one) => one.number === computer && isEligible(one)) ??
+      this.#pick(rng, isEligible)
     if (target === undefined) throw new RefusedError('stopped', 'No node is running')
     return target
   }

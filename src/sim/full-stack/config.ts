@@ -259,7 +259,7 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
   ['lateRequest', 'transfer', 'stalledApply', 'snapshot'],
   ['failedSync', 'powerLoss', 'wipe'],
-  ['snapshotOverlap', 'slowSnapshot', 'snapshot', 'backup'],
+  ['snapshotOverlap', 'slowSnapshot', 'snapshot', 'backup', 'transfer'],
   // `membership` would often leave fewer than three voters, who cannot replace a leader that is disconnected.
   ['slowLeader', 'backup'],
 ]

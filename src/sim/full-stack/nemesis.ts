@@ -160,7 +160,11 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
       world.note(`node ${number} is disconnected for ${ms} ms, while clients write`)
       network.isolate(number, true)
       for (let i = 0; i < 12; i++) world.after((i * ms) / 12, () => clients.burst(2, rng.fork('writes', i)))
-      world.after(ms, () => network.isolate(number, false))
+      world.after(ms, () => {
+        network.isolate(number, false)
+        if (world.faults.isActive && rng.below(2) === 0)
+          world.spawn(compactForwardedCommands(deployment, clients, number, rng))
+      })
     },
     clockJump: (rng) => world.clocks.jump(pickComputer(rng), deployment.all, rng),
     stalledApply: lasting('has a stalled state machine', 5 * electionTimeoutMs, ({ number }, ms, rng) => {
@@ -216,6 +220,32 @@ async function callDeposedLeader(
   }
 }
 
+/**
+ * Lets a follower that is behind the compacted log forward commands, and delays its catch-up until a snapshot includes them.
+ * It never sees their entries, and must not submit them again when the leader changes.
+ */
+async function compactForwardedCommands(
+  deployment: Deployment,
+  clients: Callers,
+  follower: number,
+  rng: Rng,
+): Promise<void> {
+  const { world, wire } = deployment
+  const { minDelayMs, meanDelayMs, syncMs, node } = world.config
+  const commitMs = 4 * (minDelayMs + meanDelayMs + syncMs)
+  const injectAtLeader = (kind: FaultKind): void =>
+    world.faults.injectNow(kind, rng, deployment.leaders[0]?.computer.number)
+  world.note(`node ${follower} forwards commands before it responds to heartbeats again`)
+  wire.filters.set(follower, 'MsgHeartbeatResp')
+  await world.sleep(node.electionTimeoutMs / 2)
+  if (world.faults.isActive) clients.burst(30, rng, follower)
+  await world.sleep(commitMs)
+  injectAtLeader('snapshot')
+  world.after(rng.exponential(node.electionTimeoutMs), () => injectAtLeader('transfer'))
+  await world.sleep(commitMs)
+  wire.filters.delete(follower)
+}
+
 /** Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too short to meet any. */
 function overlapTransfers({ world, wire, all }: Deployment, clients: Callers): void {
   const { electionTimeoutMs } = world.config.node
@@ -256,6 +286,12 @@ function overlapTransfers({ world, wire, all }: Deployment, clients: Callers): v
     world.after(ms + lagMs, () => overlap(from, to, rng))
     return ms
   }
+  world.onRestore = (number) => {
+    const name = random.next()
+    if (!world.faults.tryInject('snapshotOverlap', number, number, name)) return
+    world.cover('read during a restore')
+    world.after(0, () => clients.probeAllNodes(random.fork('restore', name)))
+  }
 }
 
 /** Stops the injection of faults, and ends those that last. */
@@ -264,6 +300,7 @@ export function endFaults({ world, wire, all }: Deployment): void {
   world.faults.stop()
   wire.network.heal()
   wire.onSnapshotPart = null
+  world.onRestore = null
   wire.filters.clear()
   wire.throttles.clear()
   world.clocks.endFaults(all)

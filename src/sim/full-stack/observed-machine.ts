@@ -582,6 +582,7 @@ export class ObservedMachine {
 
   #pauseRestore(): Promise<void> {
     this.#owner.duringRestore?.()
+    this.#world.onRestore?.(this.#owner.number)
     return this.#sleep(this.#world.config.syncMs)
   }
 

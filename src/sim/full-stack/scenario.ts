@@ -35,6 +35,7 @@ export const commonCoverage: readonly string[] = [
   'key evicted by count',
   'key evicted by size',
   'new id taken without a restart',
+  'read during a restore',
   'recovered from a lost packet',
   'recovered from a reset',
   'recovered from load: slowApply',

@@ -93,6 +93,8 @@ export class World {
   readonly applyStalls: Map<number, number> = new Map()
   /** Called between any two events. */
   readonly observers: Set<() => void> = new Set()
+  /** Called with the number of a computer while one of its state machines restores a snapshot. */
+  onRestore: ((computer: number) => void) | null = null
   /** The ids are unique across groups, because a restored group inherits the commands of another. */
   nextCommandId = 1
   /** Every evaluation of a command of machines, whether or not its effect has reached a log. */

@@ -64,6 +64,7 @@ export class CatalogHistory extends History {
       for (const command of commands) this.#reference.apply(command)
       if (commands.length > 0) this.#latest = this.#expect()
       this.#expected.set(index, this.#latest)
+      if (commands.length > 0) this.#checkSnapshot(index)
     }
     if (commands.length > 0) this.compare(label, index, catalog)
   }
@@ -82,6 +83,13 @@ export class CatalogHistory extends History {
         `${label} differs at index ${index} from a copy that has applied every command` +
           showDifference(['expected', expected.text], ['actual', text]),
       )
+  }
+
+  /** The hosts restore only a few of the catalog's states, and an omission may show in only one, such as that after a deletion. */
+  #checkSnapshot(index: LogIndex): void {
+    const copy = new Catalog(() => this.#membership)
+    copy.restore(this.#reference.snapshot())
+    this.compare('a catalog that is restored from a snapshot', index, copy)
   }
 
   #expect(): Expectation {

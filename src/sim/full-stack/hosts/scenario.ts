@@ -80,10 +80,10 @@ export function hostScenario(world: World, app: Application): Scenario {
       for (let i = 0; i < world.config.clients; i++)
         world.spawn(runClient(groups, world.rng.fork('client', i)))
       const allClients: Pick<Clients, 'burst' | 'probeAllNodes'> = {
-        burst(count, rng) {
+        burst(count, rng, computer) {
           const { active } = groups
           for (const [i, { clients }] of active.entries())
-            clients.burst(Math.ceil(count / active.length), rng.fork('group', i))
+            clients.burst(Math.ceil(count / active.length), rng.fork('group', i), computer)
         },
         probeAllNodes(rng) {
           for (const { clients } of groups.active) clients.probeAllNodes(rng)
