@@ -6,6 +6,7 @@ import type { Machines } from '../machines/definition.ts'
 import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { systemClock } from '../node/util/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
+import { withInternals } from '../node/api/internals.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
 import { RaftNode } from '../node/raft-node.ts'
@@ -14,7 +15,8 @@ import { MemNetwork, MemTransport } from '../transport/mem-transport.ts'
 
 /**
  * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. By default the
- * heartbeat interval is 10 ms, the election timeout is 100 ms, and nothing is logged.
+ * heartbeat interval is 10 ms, the election timeout is 100 ms, and nothing is logged. A command of `machines` may still run
+ * for 500 ms, as with the default election timeout.
  */
 export interface TestClusterOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
   RaftNodeOptions<Command, Result, Query, QueryResult>,
@@ -172,6 +174,8 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     if (isObject(machine)) owners.set(machine, name)
     slot.machine = machine
     slot.node = await RaftNode.start({
+      // The limit of a node with the default election timeout. A command that works in production would otherwise fail in a test.
+      ...withInternals({ limits: { minCommandTimeoutMs: 500 } }),
       ...rest,
       ...slot.seeds,
       name,

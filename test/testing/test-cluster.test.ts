@@ -1,7 +1,9 @@
 import { setTimeout } from 'node:timers/promises'
 import type { StateMachine } from 'quorate'
+import { defineMachine } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../src/node/util/clock.ts'
 import { until } from '../support/recorder.ts'
 
 function counter(): StateMachine<number, number, null, number> {
@@ -106,4 +108,18 @@ test.each([
   await expect(startTestCluster({ stateMachine: counter, ...options } as never)).rejects.toMatchObject({
     option,
   })
+})
+
+test('gives a command of machines as much time as a node with the default options does', async () => {
+  let skippedMs = 0
+  const slow = defineMachine({
+    state: () => ({}),
+    commands: { run: (_, ms: number) => void (skippedMs += ms) },
+  })
+  const clock = { ...systemClock, now: () => systemClock.now() + skippedMs }
+  const cluster = await startTestCluster({ machines: { slow }, size: 1, clock })
+  onTestFinished(() => cluster.stop())
+  const { machines } = await cluster.leader()
+  await machines.slow.run(150)
+  await expect(machines.slow.run(600)).rejects.toMatchObject({ reason: 'command-too-slow' })
 })

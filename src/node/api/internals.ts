@@ -30,6 +30,8 @@ export interface Limits {
   readonly maxAsyncBatchMs: number
   /** A backlog stays in the storage, from which the core reads this much at a time. */
   readonly maxCommittedBytesPerReady: number
+  /** The time for which the leader lets a command of machines run, if half of the election timeout is shorter. */
+  readonly minCommandTimeoutMs: number
   readonly maxProposalsPerBatch: number
   readonly maxProposalBatchBytes: number
   /** Limit the commands that share an entry. The count must fit in a byte. A larger command has an entry of its own. */
@@ -78,6 +80,7 @@ export const defaultLimits: Limits = {
   maxApplyBatchOperations: 1024,
   maxAsyncBatchMs: 50,
   maxCommittedBytesPerReady: 4 * MIB,
+  minCommandTimeoutMs: 100,
   maxProposalsPerBatch: 1024,
   maxProposalBatchBytes: 4 * MIB,
   maxCommandsPerEntry: 64,

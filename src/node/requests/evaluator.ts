@@ -180,7 +180,7 @@ export class Evaluator {
   }
 
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
-    const { clock, maxEffectBytes, electionTimeoutMs } = this.#options
+    const { clock, limits, maxEffectBytes, electionTimeoutMs } = this.#options
     const { applier } = this.#parts
     const { revision, version, head, skippedEffects } = applier
     const current = this.#prediction
@@ -192,7 +192,7 @@ export class Evaluator {
     // are applied, because the leader has applied one of its own.
     if (applier.index < lastIndex || !applier.isReadable) return null
     // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
-    const maxCommandMs = Math.max(100, electionTimeoutMs / 2)
+    const maxCommandMs = Math.max(limits.minCommandTimeoutMs, electionTimeoutMs / 2)
     const draft = this.#effects.draft({ clock, maxEffectBytes, maxCommandMs })
     return { draft, term, version, skippedEffects, lastIndex, revision, head, requests: new Map(), bytes: 0 }
   }

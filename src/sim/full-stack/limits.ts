@@ -21,6 +21,7 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxApplyBatchOperations: [1, 2, 5],
   maxAsyncBatchMs: [0, 8],
   maxCommittedBytesPerReady: [1, 500],
+  minCommandTimeoutMs: [0],
   maxProposalsPerBatch: [1, 2, 5],
   maxProposalBatchBytes: [1, 300],
   maxCommandsPerEntry: [1, 2, 3],
