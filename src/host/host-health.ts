@@ -34,6 +34,8 @@ export class HostHealth {
   readonly #observer: HostObserver
   readonly #readiness: Readiness
   #scanAt = -Infinity
+  /** The readiness at the latest scan. A host must not become ready by a scan from before its replicas failed to start. */
+  #wasReady = false
   /** As of the latest scan, the replica with the oldest write in flight. */
   #slowest: RunningReplica | null = null
   #areMostStalled = false
@@ -56,7 +58,8 @@ export class HostHealth {
   get value(): Health {
     const { clock, electionTimeoutMs } = this.#member.config
     // A scan visits every replica, and a stall takes several election timeouts.
-    if (clock.now() >= this.#scanAt) {
+    if (clock.now() >= this.#scanAt || this.#readiness.isReady !== this.#wasReady) {
+      this.#wasReady = this.#readiness.isReady
       this.#scanAt = clock.now() + electionTimeoutMs
       this.#scan()
     }
@@ -135,9 +138,11 @@ export class HostHealth {
   #scan(): void {
     let [count, stalled] = [0, 0]
     this.#slowest = null
-    for (const { running } of this.#replicas.all.values()) {
+    for (const { running, state } of this.#replicas.all.values()) {
+      if (running !== null || state === 'failed') count++
+      // If a host were ready with a release that stops its replicas, a rolling restart would go on to stop all the others.
+      if (state === 'failed') stalled++
       if (running === null) continue
-      count++
       if ((running.view.writeAgeMs ?? -1) > (this.#slowest?.view.writeAgeMs ?? -1)) this.#slowest = running
       if (running.view.applied.hasBacklog && running.view.health === 'apply-stalled') stalled++
     }

@@ -491,6 +491,23 @@ describe('health', () => {
     }
   })
 
+  hostTest('a host is never ready with a release that stops most of its replicas', async (cluster) => {
+    const [a, b] = await cluster.bootstrap(groupNames(3))
+    for (const name of ['g0', 'g1']) await (await a.group(name)).propose('x')
+    await b.stop()
+    const apply = () => {
+      throw new TypeError('faulty release')
+    }
+    const faulty = await cluster.start('b', {
+      stateMachine: () => Object.assign(new ListMachine(), { apply }),
+    })
+    const states = new Set([faulty.health()])
+    faulty.on('healthChanged', ({ to }) => states.add(to))
+    await cluster.sleep(7000)
+    expect(faulty.health()).toBe('apply-stalled')
+    expect(states).not.toContain('ready')
+  })
+
   hostTest('the leader reports a stopped replica without resuming its group', async (cluster) => {
     const [a, b] = await cluster.bootstrap(['g'])
     await b.stopGroup('g')
