@@ -138,7 +138,8 @@ export class Link {
       }
       const problem = this.problem as Error
       if (this.status === null && rejections === addresses.size) throw problem
-      if (backoffMs === maxBackoffMs) log('warn', `no member serves this client: ${withoutFix(problem)}`)
+      if (backoffMs === maxBackoffMs)
+        log('warn', `this client is waiting for a member: ${withoutFix(problem)}`)
       await new Promise<void>((resolve) => {
         this.#cancelTimer = clock.setTimer(backoffMs * (0.5 + random() / 2), resolve)
       })

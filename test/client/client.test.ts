@@ -197,7 +197,7 @@ describe('a client', () => {
     cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
     await cluster.until(() => client.member === null)
     await expect(client.machines.counter.total()).rejects.toThrow(/belongs to the cluster other/)
-    expect(warnings.join()).toContain('no member serves this client')
+    expect(warnings.join()).toContain('this client is waiting for a member')
   })
 
   clusterTest('cannot connect without a quorum', async (cluster) => {

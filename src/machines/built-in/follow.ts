@@ -58,7 +58,7 @@ export function follow<Value>(
     for (;;) {
       const range = { prefix, after: previous?.entries.at(-1)?.[0], limit: pageSize }
       const list = (): Promise<MapPage<Value>> => map.with({ signal }).list(range)
-      const page = await (failIfStale ? list() : retry(context, signal, list))
+      const page = await (failIfStale ? list() : retry(context, 'follow()', signal, list))
       let position = previous?.position ?? page.position
       // This watcher has no prefix, because the event at the position of the page may have any key.
       if (position !== page.position)

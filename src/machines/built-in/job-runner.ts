@@ -120,7 +120,7 @@ export class JobRunner {
     const context = this.#context
     const { signal } = this.#cancelled
     const machine = this.#machine.with({ signal, priority: 'high' })
-    return retry(context, signal, async () => {
+    return this.#retry(signal, async () => {
       const job = await machine.get(this.#name)
       this.#known = job
       const observation = this.#observe()
@@ -132,13 +132,17 @@ export class JobRunner {
     })
   }
 
+  #retry<T>(signal: AbortSignal, request: () => Promise<T>): Promise<T> {
+    return retry(this.#context, `the job ${this.#name}`, signal, request)
+  }
+
   /** Takes the next step, if there is one, and returns the time until another may be due. Waiting writes nothing to the log. */
   async #poll(): Promise<number> {
     const context = this.#context
     const name = this.#name
     const { signal } = this.#cancelled
     const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
-    const job = await retry(context, signal, () => machine.get(name))
+    const job = await this.#retry(signal, () => machine.get(name))
     const time = context.time()
     this.#logNews(job, time.timestamp)
     if (job === undefined) return pollMs
@@ -150,7 +154,7 @@ export class JobRunner {
       // The members that have the schedule in effect may all be gone, as after a rollback. The job would then never run again.
       if (context.clock.now() < this.#contestAt || context.isStopping()) return pollMs
       const schedule = this.#planner.scheduleAfter(time.timestamp)
-      await retry(context, signal, () => machine.contest(name, schedule, observation))
+      await this.#retry(signal, () => machine.contest(name, schedule, observation))
       this.#contestAt = context.clock.now() + contestMs
       return retryMs
     }
@@ -159,7 +163,7 @@ export class JobRunner {
     const { next } = step.schedule
     if (hasRun) this.#startAttempt(step, observation)
     else if (isBehindClocks || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
-      await retry(context, signal, () => machine.advance(name, step, observation, null))
+      await this.#retry(signal, () => machine.advance(name, step, observation, null))
     const waits = [(next ?? Infinity) - time.timestamp, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
     return Math.min(...waits.filter((ms) => ms > 0))
   }
@@ -197,19 +201,19 @@ export class JobRunner {
     const machine = this.#machine.with({ signal, priority: 'high' })
     const claim = { id: `${random()} ${random()}`, member: context.name, ttlMs, maxAttempts }
     let sentAt = 0
-    const grant = await retry(context, signal, () => {
+    const grant = await this.#retry(signal, () => {
       sentAt = clock.now()
       return machine.advance(name, step, observation, claim)
     })
     if (grant === null) return sleep(context, retryMs, signal)
     const finish = (outcome: Outcome, error: string): Promise<void> =>
-      retry(context, signal, () => machine.finish(name, grant, outcome, error.slice(0, maxErrorLength)))
+      this.#retry(signal, () => machine.finish(name, grant, outcome, error.slice(0, maxErrorLength)))
     // A grant that took long to arrive leaves too little time for the first renewal.
     const isLate = clock.now() >= sentAt + ttlMs / 2
     if (isLate)
       context.log(
         'warn',
-        `the job ${name} did not start, because the cluster took over half of its \`ttlMs\` (${ttlMs}) to grant the run; retrying`,
+        `the job ${name} did not start, because the cluster took more than half of its \`ttlMs\` (${ttlMs}) to grant the run; retrying`,
       )
     if (isLate || this.isCancelled || context.isStopping()) return finish('not-started', '')
 

@@ -88,7 +88,7 @@ export async function acquire(
         sentAt = clock.now()
         return table.with({ signal, priority }).claim(name, id, request)
       }
-      const token = await (wait ? retry(context, signal, claim) : claim())
+      const token = await (wait ? retry(context, `the lock ${name}`, signal, claim) : claim())
       signal.throwIfAborted()
       priority = 'high'
       if (token === null && !wait) return null

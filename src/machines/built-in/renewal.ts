@@ -56,7 +56,7 @@ export class Renewal {
   async #run(renew: Renew): Promise<void> {
     const context = this.#context
     const { clock } = context
-    const { ttlMs } = this.#lease
+    const { name, ttlMs } = this.#lease
     const { signal } = this
     let { sentAt } = this.#lease
     const send = (): Promise<boolean> => {
@@ -69,7 +69,7 @@ export class Renewal {
       this.#cancelTimer()
       this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
-    } while (await retry(context, signal, send))
+    } while (await retry(context, `the renewal of ${name}`, signal, send))
     this.#lose('the cluster has ended its lease')
   }
 

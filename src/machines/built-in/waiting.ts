@@ -48,9 +48,11 @@ export function isTemporary(error: unknown): boolean {
 /**
  * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted.
  * Lasting failures are logged: the caller only sees a pending promise, and some causes need an operator, such as a held version.
+ * @param subject - what is waiting, such as `the job cleanup`
  */
 export async function retry<T>(
   context: ClientContext,
+  subject: string,
   signal: AbortSignal,
   request: () => Promise<T>,
 ): Promise<T> {
@@ -63,13 +65,9 @@ export async function retry<T>(
       if (!isTemporary(error)) throw error
       if (!signal.aborted && context.clock.now() >= warnAt) {
         const cause = error instanceof RefusedError ? error.reason : 'unknown outcome'
-        context.log(
-          'warn',
-          `a lock, a job or follow() is waiting, because its request keeps failing (${cause})`,
-          {
-            err: error,
-          },
-        )
+        context.log('warn', `${subject} is waiting, because its request keeps failing (${cause})`, {
+          err: error,
+        })
       }
     }
     await sleep(context, retryMs, signal)
