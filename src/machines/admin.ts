@@ -50,7 +50,7 @@ export function findMigration(instances: Instances): string | null {
 
 /** Returns why migrations have failed, as of the node's applied state. */
 export function failedMigrations(node: object): string[] {
-  return [...instancesOf(node).values()].flatMap(({ store }) => failureOf(store) ?? [])
+  return [...instancesOf(node).values()].flatMap(({ store }) => failureOf(store)?.message ?? [])
 }
 
 /**
@@ -101,7 +101,7 @@ export function findInstance(node: object, name: unknown): Instance {
   const instance = instances.get(name as string)
   if (instance !== undefined) return instance
   const known = [...instances.keys()].join(', ') || 'none'
-  throw argumentError(`No machine is named ${describeValue(name)}; the machines are ${known}`, '', name)
+  throw argumentError(`No machine is named ${JSON.stringify(name)}; the machines are ${known}`, '', name)
 }
 
 export function instancesOf(node: object): Instances {

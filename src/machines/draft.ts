@@ -19,10 +19,13 @@ import {
 import { runHandler } from './handler.ts'
 import type { Instance } from './instance.ts'
 import {
+  type Attempt,
+  failureOf,
   failureWrites,
   nextMigration,
+  progressOf,
   runStep,
-  stagedBy,
+  toAttempt,
   versionWrites,
   visibleVersion,
 } from './migrations.ts'
@@ -159,17 +162,38 @@ export class MachineDraft implements Draft {
   }
 
   /** Runs the next step of the machine's migration, or records that it has none for the version in effect. */
-  #migrate(instance: Instance, { version }: ApplyContext): Uint8Array {
+  #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
     const { name, machine } = instance
+    const { version, term } = entry
     const { clock, maxEffectBytes } = this.#limits
     const rows = this.#current(instance)
     const finish = (outcome: MigrationOutcome, type: Change[1], writes: Change[2]): Uint8Array =>
       this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
+    const fail = (attempt: Attempt, problem: string, error?: unknown): Uint8Array => {
+      const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
+      const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
+      instance.failedAtVersion = version
+      instance.logError(`${message}. The data is unchanged, and stays in service. ${advice}`, error)
+      return finish('failed', 'discard', failureWrites(attempt, message))
+    }
     if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])
     const next = nextMigration(machine, rows.store, version)
+    const progress = rows.staged === null ? undefined : progressOf(rows.staged)
+    const failure = failureOf(rows.store)
+    const earlier = progress ?? failure
+    const isSame = earlier?.version === next?.[0] && earlier?.name === next?.[1].name
+    // The release of the earlier attempt may be running until a later version is activated. If the data reached that version
+    // without its migration, all members with that release would stop, and the cluster could lose its quorum in mid-rollout.
+    if (earlier?.activeVersion === version && !isSame)
+      return fail(
+        earlier,
+        `it was started as ${JSON.stringify(earlier.name)}, which the leader's release lacks`,
+      )
     if (next === null) return finish('idle', 'discard', versionWrites(version))
-    // An earlier leader has run another release.
-    if (rows.staged !== null && stagedBy(rows.staged) !== next[1].name) return finish('idle', 'discard', [])
+    // After a failure, a corrected release replaces the faulty one, and both have the same name. If a leader continued the
+    // copy of its predecessor, it could publish rows that the faulty code has converted.
+    if (progress !== undefined && (!isSame || (failure !== undefined && progress.term !== term)))
+      return finish('idle', 'discard', [])
     const label = `The migration of ${name} to version ${next[0]}`
     const step = (): Candidate => {
       const endsAt = this.#start() + timeSliceMs
@@ -177,7 +201,7 @@ export class MachineDraft implements Draft {
       const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
       const [store, initial] = instance.complete(rows.staged ?? rows.store, version)
-      const { writes, isDone } = runStep(name, store, next, { onAccess: this.#assertInTime, isFull })
+      const { writes, isDone } = runStep(name, store, next, entry, { onAccess: this.#assertInTime, isFull })
       const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
       return this.#check(label, toOutcome(outcome), [
         name,
@@ -189,13 +213,7 @@ export class MachineDraft implements Draft {
     try {
       return this.#commit(instance, this.#attempt(instance, 'migration', step))
     } catch (error) {
-      const problem = `${label} has failed: ${withoutFix(error).slice(0, 500)}`
-      instance.hasFailedMigration = true
-      instance.logError(
-        `${problem}. The data is unchanged, and stays in service. Deploy a corrected migration`,
-        error,
-      )
-      return finish('failed', 'discard', failureWrites(problem))
+      return fail(toAttempt(next, entry), withoutFix(error).slice(0, 500), error)
     }
   }
 

@@ -36,8 +36,8 @@ export class Instance {
   readonly machine: ResolvedMachine
   readonly history: History
   readonly waiting: WaitingWatchers = new WaitingWatchers()
-  /** Whether a migration has failed in this process. Another process may have corrected code, and tries it again. */
-  hasFailedMigration = false
+  /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
+  failedAtVersion = 0
   /** Identifies the latest timer or migration that was too slow in this process. */
   tooSlow: string | null = null
   readonly #owner: InstanceOwner
@@ -68,7 +68,7 @@ export class Instance {
   isBehind({ store, staged }: Readonly<MachineRows>, version: number): boolean {
     const stored = storedVersion(store)
     if (stored === 0 || stored >= version) return false
-    return staged !== null || !this.hasFailedMigration || failureOf(store) === null
+    return staged !== null || this.failedAtVersion !== version || failureOf(store) === undefined
   }
 
   /** Returns whether commands and timers must wait for a migration. */

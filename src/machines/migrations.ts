@@ -5,14 +5,15 @@
  * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
  * - `field/NAME`: the initial value of the field has been written. It is never written again, even if the field is deleted.
  * - `migration/VERSION`: the name of the migration that has run.
- * - `progress`: in a staged copy, the name of the migration and its cursor.
- * - `failure`: why the latest attempt of the next migration has failed.
+ * - `progress`: in a staged copy, the {@link Attempt} that converts it, with its cursor.
+ * - `failure`: the latest attempt of the next migration, with the reason for its failure.
  */
 
 import { describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
+import type { ApplyContext } from '../node/api/state-machine.ts'
 import { Store, type Write } from './store.ts'
 import type { Table } from './table.ts'
 import { isTable, Transaction } from './transaction.ts'
@@ -37,8 +38,8 @@ type RowOf<State, Name> = State extends unknown
  * The `name` is stored with the data. A member whose code has another migration for the same version stops.
  */
 export type Migration<State> =
-  /** Converts a small state in one step, in place or by returning a new one. Its name is that of the function. */
-  | ((context: { readonly state: State }) => State | void)
+  /** Converts a small state in place, in one step. It may assign and delete fields. Its name is that of the function. */
+  | ((context: { readonly state: State }) => undefined | void)
   /** Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. */
   | {
       readonly name: string
@@ -77,12 +78,24 @@ export interface Shape {
   readonly migrations: ReadonlyMap<number, AnyMigration>
 }
 
+/** One attempt to run a migration. */
+export interface Attempt {
+  readonly version: number
+  readonly name: string
+  /** The version that was in effect, which is higher if a release has brought several migrations. */
+  readonly activeVersion: number
+  /** The term of the leader that has run the latest step. */
+  readonly term: number
+}
+
 export interface StepLimits {
   /** Throws once the step has taken too long. */
   readonly onAccess: () => void
   /** Returns whether a step whose rows have this many characters should end. */
   readonly isFull: (characters: number) => boolean
 }
+
+type EntryContext = Pick<ApplyContext, 'version' | 'term'>
 
 const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
 
@@ -102,12 +115,16 @@ export function storedVersion(store: Store): number {
   return Number(store.rows('meta').get('version') ?? 0)
 }
 
-export function failureOf(store: Store): string | null {
-  return (readMeta(store, 'failure') as string | undefined) ?? null
+export function failureOf(store: Store): (Attempt & { readonly message: string }) | undefined {
+  return readMeta(store, 'failure') as ReturnType<typeof failureOf>
 }
 
-export function failureWrites(message: string): Write[] {
-  return [meta('failure', message)]
+export function failureWrites({ version, name, activeVersion, term }: Attempt, message: string): Write[] {
+  return [meta('failure', { version, name, activeVersion, term, message })]
+}
+
+export function progressOf(staged: Store): (Attempt & { readonly cursor: unknown }) | undefined {
+  return readMeta(staged, 'progress') as ReturnType<typeof progressOf>
 }
 
 /** Returns the first migration up to `version` that the data has yet to have. */
@@ -136,7 +153,7 @@ export function versionWrites(version: number): Write[] {
 export function initialStore(name: string, shape: Shape): Store {
   const store = new Store()
   const transaction = new Transaction(store)
-  transaction.replaceState(`${name}.state()`, shape.state())
+  transaction.initialize(`${name}.state()`, shape.state())
   store.apply(transaction.writes())
   return store
 }
@@ -176,7 +193,7 @@ export function withInitialFields(
     const steps: Write[][] = []
     try {
       for (let isDone = false; !isDone;) {
-        const step = runStep(name, staged, next, unlimited)
+        const step = runStep(name, staged, next, { version, term: 0 }, unlimited)
         staged.apply(step.writes)
         steps.push(step.writes)
         isDone = step.isDone
@@ -195,9 +212,8 @@ export function hasInitialized(store: Store, field: string): boolean {
   return store.rows('meta').get(`field/${field}`) !== undefined
 }
 
-/** Returns the name of the migration that has staged a copy. */
-export function stagedBy(staged: Store): string | undefined {
-  return progressOf(staged)[0]
+export function toAttempt([version, { name }]: [number, AnyMigration], entry: EntryContext): Attempt {
+  return { version, name, activeVersion: entry.version, term: entry.term }
 }
 
 /**
@@ -208,9 +224,10 @@ export function runStep(
   name: string,
   store: Store,
   [version, migration]: [number, AnyMigration],
+  entry: EntryContext,
   limits: StepLimits,
 ): { writes: Write[]; isDone: boolean } {
-  const cursor = progressOf(store)[1]
+  const cursor = progressOf(store)?.cursor
   const label = `${name}.migrations[${version}]`
   let writes: Write[] = []
   let next: unknown
@@ -220,8 +237,11 @@ export function runStep(
     const transaction = new Transaction(store, { onAccess: limits.onAccess })
     const context = { state: transaction.state }
     if (typeof migration === 'function') {
-      const state = migration(context) ?? null
-      if (state !== null) transaction.replaceState(`${label}()`, state)
+      // A returned state would lack the fields that later releases add to `state()`, and a new cluster would lose them.
+      if (isObject(migration(context)))
+        throw new TypeError(
+          `${label}() must change \`state\` in place and return nothing, but it returned an object`,
+        )
     } else {
       next = migration.step(context, cursor as string | undefined)
       // The machine would otherwise be unavailable forever.
@@ -233,7 +253,9 @@ export function runStep(
     writes = transaction.writes()
   }
   const isDone = next === undefined
-  writes.push(meta('progress', isDone ? undefined : [migration.name, next]))
+  writes.push(
+    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry), cursor: next }),
+  )
   if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
   return { writes, isDone }
 }
@@ -257,9 +279,7 @@ function convertRows(
       if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
       let converted: string
       try {
-        const row = parseValue(text)
-        const result = convert(row, key)
-        converted = stringifyValue(result === undefined ? row : result)
+        converted = convertRow(convert, key, text)
       } catch (cause) {
         const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${field}`
         throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
@@ -269,6 +289,19 @@ function convertRows(
     }
   }
   return undefined
+}
+
+function convertRow(convert: RowConverters[string], key: string, text: string): string {
+  const row = parseValue(text)
+  const result = convert(row, key)
+  if (result === undefined) return stringifyValue(row)
+  // `(row) => delete row.legacy` returns true, and `(row) => (row.tags = [])` returns the array. Either would replace the row.
+  const mayBeUnintended = isObject(row) && (!isObject(result) || Object.values(row).includes(result))
+  if (mayBeUnintended && stringifyValue(row) !== text)
+    throw new TypeError(
+      `the function has changed the row in place, and has also returned ${describeValue(result)}. Return the row, or nothing`,
+    )
+  return stringifyValue(result)
 }
 
 /**
@@ -288,10 +321,6 @@ export function assertSameMigrations(name: string, { migrations }: Shape, store:
         'If the migration was only renamed, as by a minifier, restore its name. Give a new one the next unused version',
     )
   }
-}
-
-function progressOf(store: Store): readonly [migration?: string, cursor?: unknown] {
-  return (readMeta(store, 'progress') as [string, unknown] | undefined) ?? []
 }
 
 function meta(key: string, value: unknown): Write {

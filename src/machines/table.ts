@@ -168,6 +168,14 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
    */
   changes(): [key: string, text: string | null][] {
     const changes: [string, string | null][] = []
+    // `users[name] = row` would otherwise be acknowledged, and store nothing.
+    const [property] = Object.keys(this)
+    if (property !== undefined)
+      throw argumentError(
+        `Cannot store the property ${JSON.stringify(property.slice(0, 100))} of ${this.#name}, which is a table`,
+        'Write its rows with set()',
+        property,
+      )
     for (const [key, row] of this.#rows) {
       const text = isObject(row.value) ? this.#encode(key, row.value) : row.text
       if (row.isWritten || text !== row.text) changes.push([key, text ?? null])

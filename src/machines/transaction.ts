@@ -58,12 +58,11 @@ export class Transaction {
   }
 
   /** @throws UsageError unless `state` is a plain object of tables and plain data */
-  replaceState(label: string, state: unknown): void {
+  initialize(label: string, state: unknown): void {
     if (!isObject(state) || classNameOf(state) !== 'Object') {
       const fix = 'Wrap the value, as in { count: 0 } or { users: table() }'
       throw unexpectedArgumentError(label, 'a plain object', fix, state)
     }
-    for (const field of this.#fields.keys()) if (!Object.hasOwn(state, field)) this.#fields.delete(field)
     Object.assign(this.state, state)
   }
 

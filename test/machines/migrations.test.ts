@@ -7,13 +7,13 @@ import { running, start } from './cluster.ts'
 type Account = { euros: number } | { cents: number }
 type State = { accounts: Table<Account> }
 
-function release(migration?: Migration<State>) {
+function release(migration?: Migration<State>, migratesTo = 2) {
   const bank = defineMachine({
     state: (): State => ({ accounts: table([['initial', { euros: 1 }]]) }),
     commands: {
       open({ state, version }, first: number, count: number) {
         for (let i = first; i < first + count; i++)
-          state.accounts.set(String(i), version < 2 ? { euros: 1 } : { cents: 100 })
+          state.accounts.set(String(i), version < migratesTo ? { euros: 1 } : { cents: 100 })
         return version
       },
       audit() {},
@@ -24,7 +24,7 @@ function release(migration?: Migration<State>) {
         ...new Set(Array.from(state.accounts, ([, row]) => JSON.stringify(row))),
       ],
     },
-    ...(migration && { since: { audit: 2 }, migrations: { 2: migration } }),
+    ...(migration && { since: { audit: migratesTo }, migrations: { [migratesTo]: migration } }),
   })
   return { bank, other: map<number>() }
 }
@@ -127,9 +127,12 @@ clusterTest('a command that times out during a migration is refused', async (clu
     reason: 'migrating',
     applied: 'no',
   })
-  // A release with another migration starts again from the old data.
+  // A release with another migration ends it, and the old data is in service again.
   await rollOut(cluster, cents)
-  expect(await on(1).bank.open(0, 1)).toBe(2)
+  expect(await on(1).bank.open(0, 1)).toBe(1)
+  await rollOut(cluster, { ...cents, name: 'endless' })
+  await on(1).bank.open(0, 1)
+  expect(await on(1).bank.shapes()).toEqual(after)
 })
 
 clusterTest(
@@ -154,6 +157,80 @@ clusterTest(
     expect(await on(2).bank.shapes()).toEqual(after)
   },
 )
+
+/** Rolls out a migration that fails, and resolves with the message of that failure. */
+async function failMigration(cluster: TestCluster, migration: Migration<State>): Promise<string> {
+  const failure = () =>
+    cluster.ids.flatMap((id) => cluster.host(id).warnings).find((message) => message.includes('has failed'))
+  await rollOut(cluster, migration)
+  await cluster.until(() => failure() !== undefined)
+  await cluster.sleep(100)
+  return failure()!
+}
+
+const miscounted: Migration<State> = {
+  name: 'cents',
+  rows: {
+    accounts(_, key) {
+      if (key === 'initial') throw new TypeError('bad row')
+      return { cents: 1 }
+    },
+  },
+}
+
+clusterTest('a corrected migration does not continue a retry of the faulty one', async (cluster) => {
+  const on = await startBank(cluster)
+  await failMigration(cluster, miscounted)
+  await cluster.elect(1)
+  await cluster.restart(2, running(release(miscounted)))
+  await cluster.restart(3, running(release(cents)))
+  await on(3).bank.shapes()
+  await cluster.node(1).transferLeadership(2)
+  await cluster.sleep(20)
+  await cluster.node(2).transferLeadership(3)
+  await on(3).bank.open(0, 1)
+  expect(await on(3).bank.shapes()).toEqual(after)
+})
+
+clusterTest('a renamed correction stops no member, and is reported', async (cluster) => {
+  const on = await startBank(cluster)
+  expect(await failMigration(cluster, miscounted)).toContain('the same version and the name "cents"')
+  await cluster.restart(3, running(release({ ...cents, name: 'all-cents' })))
+  await cluster.elect(3)
+  await on(3).bank.open(0, 1)
+  expect(cluster.host(3).warnings.join()).toContain(
+    `it was started as "cents", which the leader's release lacks`,
+  )
+  for (const id of cluster.ids) expect(await on(id).bank.shapes()).toEqual(before)
+})
+
+clusterTest('a correction under the next version runs once all members have it', async (cluster) => {
+  const on = await startBank(cluster)
+  await failMigration(cluster, miscounted)
+  await cluster.restart(3, running(release(cents, 3)))
+  await cluster.elect(3)
+  await cluster.sleep(100)
+  for (const id of [1, 2]) {
+    expect(await on(id).bank.shapes()).toEqual(before)
+    await cluster.restart(id, running(release(cents, 3)))
+  }
+  await cluster.until(() => cluster.node(3).status().version === 3)
+  await on(3).bank.audit()
+  expect(await on(3).bank.shapes()).toEqual([3, '{"cents":100}'])
+})
+
+type Untyped = Record<string, unknown>
+
+for (const [mistake, migration, problem] of [
+  ['deletes', { name: 'a', rows: { accounts: (row: Untyped) => delete row['euros'] } }, 'also returned true'],
+  ['assigns', { name: 'a', rows: { accounts: (row: Untyped) => (row['tags'] = []) } }, 'also returned'],
+  ['assigns a field', ({ state }: { state: Untyped }) => (state['limits'] = {}), 'returned an object'],
+] as const)
+  clusterTest(`an arrow function that ${mistake} and returns the result changes no data`, async (cluster) => {
+    const on = await startBank(cluster)
+    expect(await failMigration(cluster, migration as never)).toContain(problem)
+    expect(await on(1).bank.shapes()).toEqual(before)
+  })
 
 clusterTest(
   'a machine with the highest version cannot be omitted, but a migration deletes its rows',
@@ -227,22 +304,23 @@ clusterTest('a new cluster never shows the data from before its migrations', asy
 })
 
 clusterTest('a migration replaces a field, which `state()` does not bring back', async (cluster) => {
-  type Tags = { names: string[] } | { counts: Table<number> }
+  type Tags = { names?: string[]; counts?: Table<number> }
   const tags = (migrations = {}) => ({
     tags: defineMachine({
       state: (): Tags => ({ names: [] }),
       commands: {
-        add: ({ state }, tag: string) =>
-          void ('names' in state ? state.names.push(tag) : state.counts.set(tag, 1)),
+        add: ({ state }, tag: string) => void (state.names?.push(tag) ?? state.counts?.set(tag, 1)),
       },
       queries: {
-        all: ({ state }) => [Object.keys(state), 'counts' in state ? [...state.counts.keys()] : []],
+        all: ({ state }) => [Object.keys(state), [...(state.counts?.keys() ?? [])]],
       },
       migrations,
     }),
   })
-  const count: Migration<Tags> = ({ state }) =>
-    'names' in state ? { counts: table(state.names.map((tag) => [tag, 1])) } : state
+  const count: Migration<Tags> = ({ state }) => {
+    state.counts = table(state.names?.map((tag) => [tag, 1]))
+    delete state.names
+  }
   await (await start(cluster, tags()))(1).tags.add('a')
   for (const id of cluster.ids) await cluster.restart(id, running(tags({ 2: count })))
   await cluster.until(() => cluster.node(1).status().version === 2)
@@ -253,7 +331,7 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
 
 clusterTest('a migration deletes a large table in one step', async (cluster) => {
   const on = await startBank(cluster)
-  await rollOut(cluster, () => ({ accounts: table() }))
+  await rollOut(cluster, ({ state }) => void (state.accounts = table()))
   await cluster.until(() => cluster.node(1).status().version === 2)
   await on(1).bank.audit()
   expect(await on(2).bank.shapes()).toEqual([2])

@@ -206,6 +206,7 @@ test.each<[string, (state: Loose) => unknown]>([
     ({ field }) => (field['self'] = field),
   ],
   ['large collections in top-level tables', ({ field }) => (field['nested'] = table())],
+  ['property "b" of state.rows, which is a table', ({ rows }) => Object.assign(rows, { b: {} })],
   ['the limit is 67108864', ({ rows }) => rows.set('b', { text: 'x'.repeat(2 ** 26) })],
   ['Expected `key` to be a string', ({ rows }) => rows.set(1 as never, {})],
   ['Unknown option `range.start`', ({ rows }) => [...rows.keys({ start: 'a' } as never)]],

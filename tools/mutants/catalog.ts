@@ -1579,6 +1579,21 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '!applier.isBusy && !applier.hasBacklog',
   },
   {
+    id: 'N603',
+    description: 'entries are applied after a restore, before the proposals in the snapshot are settled',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: '    proposals.restored(snapshot)\n',
+    replace:
+      '    tasks.wake()\n    await this.#snapshotter.deleteObsolete()\n    proposals.restored(snapshot)\n',
+  },
+  {
+    id: 'N604',
+    description: "a snapshot from a deposed leader is stepped in the receiver's term",
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'to: id, term, session: last.session',
+    replace: 'to: id, term: Math.max(term, core.status().term), session: last.session',
+  },
+  {
     id: 'N605',
     description: 'a snapshot gets the configuration that is applied when it is complete',
     file: 'src/node/snapshots/snapshotter.ts',
@@ -1746,6 +1761,30 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/snapshot-transfer.test.ts'],
   },
   {
+    id: 'N607',
+    description: 'a follower receives another snapshot while it is restoring one',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'offset === 0 && writes.snapshots.length > 0',
+    replace: 'false',
+    suites: ['test/node/snapshot-transfer.test.ts'],
+  },
+  {
+    id: 'N337',
+    description: 'a corrected migration continues the copy that the faulty one has begun to convert',
+    file: 'src/machines/draft.ts',
+    find: 'failure !== undefined && progress.term !== term',
+    replace: 'false',
+    suites: ['test/machines/migrations.test.ts'],
+  },
+  {
+    id: 'N338',
+    description: 'a renamed correction of a migration runs while members have the earlier name',
+    file: 'src/machines/draft.ts',
+    find: 'earlier?.activeVersion === version && !isSame',
+    replace: 'false',
+    suites: ['test/machines/migrations.test.ts'],
+  },
+  {
     id: 'N199',
     description: "a group's initial state is restored while a view of the database is open",
     file: 'src/node/state/applier.ts',
@@ -1791,7 +1830,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/machines/built-in/waiting.ts',
     find: "if (read('aborted') === false) check()",
     replace: '',
-    suites: ['test/machines/built-in.test.ts'],
+    suites: ['test/machines/leases.test.ts'],
   },
   {
     id: 'H75',

@@ -12,7 +12,7 @@ import type { WorkloadRandom } from '../application.ts'
 import { expectedFailure } from './simulated-machines.ts'
 
 interface State {
-  readonly accounts: Table<{ balance: number }>
+  accounts: Table<{ balance: number }>
   readonly totals: { sent: number }
   transfers: number
   fees?: number
@@ -65,10 +65,9 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
 
 /** One migration of each form, and one that fails after it has converted some rows. */
 export const ledgerMigrations: readonly Migration<State>[] = [
-  ({ state }) => ({
-    ...state,
-    accounts: table([...state.accounts].filter((_, i) => i % 2 === 1)),
-  }),
+  ({ state }) => {
+    state.accounts = table([...state.accounts].filter((_, i) => i % 2 === 1))
+  },
   { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
   { name: 'bonus', step: ({ state }, cursor) => addBonus(state, cursor) },
   {

@@ -124,6 +124,8 @@ export class SerialModel {
       this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
       return 'idle'
     }
+    // A new leader has discarded the copy of a retry, and starts again.
+    if (claimed === 'idle') return claimed
     const after = migrated(machine, before, version)
     if (after !== null) this.#stored.set(name, after)
     return after === null ? 'failed' : 'published'
@@ -197,9 +199,9 @@ function pendingVersion(
 function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: number): Stored | null {
   const version = pendingVersion(machine, stored, activeVersion) as number
   const migration = machine.migrations.get(version) as AnyMigration
-  let state = open(stored)
+  const state = open(stored)
   try {
-    if (typeof migration === 'function') state = (migration({ state }) ?? state) as typeof state
+    if (typeof migration === 'function') migration({ state })
     else if ('step' in migration)
       for (let cursor = migration.step({ state }); cursor !== undefined;)
         cursor = migration.step({ state }, cursor as string)
