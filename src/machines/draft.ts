@@ -179,8 +179,7 @@ export class MachineDraft implements Draft {
     if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])
     const next = nextMigration(machine, rows.store, version)
     const progress = rows.staged === null ? undefined : progressOf(rows.staged)
-    const failure = failureOf(rows.store)
-    const earlier = progress ?? failure
+    const earlier = progress ?? failureOf(rows.store)
     const isSame = earlier?.version === next?.[0] && earlier?.name === next?.[1].name
     // The release of the earlier attempt may be running until a later version is activated. If the data reached that version
     // without its migration, all members with that release would stop, and the cluster could lose its quorum in mid-rollout.
@@ -190,10 +189,9 @@ export class MachineDraft implements Draft {
         `it was started as ${JSON.stringify(earlier.name)}, which the leader's release lacks`,
       )
     if (next === null) return finish('idle', 'discard', versionWrites(version))
-    // After a failure, a corrected release replaces the faulty one, and both have the same name. If a leader continued the
-    // copy of its predecessor, it could publish rows that the faulty code has converted.
-    if (progress !== undefined && (!isSame || (failure !== undefined && progress.term !== term)))
-      return finish('idle', 'discard', [])
+    // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor has run. If it
+    // continued that leader's copy, it could publish rows that the faulty code has converted.
+    if (progress !== undefined && progress.term !== term) return finish('idle', 'discard', [])
     const label = `The migration of ${name} to version ${next[0]}`
     const step = (): Candidate => {
       const endsAt = this.#start() + timeSliceMs

@@ -202,7 +202,8 @@ export function withInitialFields(
       // The leader runs the migration again like any other, and reports its failure.
       return [store, writes]
     }
-    write(steps.flat())
+    // All steps become part of one effect, whose size is limited and which needs no cursors.
+    write(steps.flat().filter(([table, key]) => table !== 'meta' || key !== 'progress'))
   }
   write(versionWrites(version))
   return [store, writes]
@@ -217,7 +218,7 @@ export function toAttempt([version, { name }]: [number, AnyMigration], entry: En
 }
 
 /**
- * Runs the next step of a migration, and returns its writes. They include the cursor, so that a new leader can continue.
+ * Runs the next step of a migration, and returns its writes. They include the cursor for the following step.
  * @throws whatever the migration throws
  */
 export function runStep(

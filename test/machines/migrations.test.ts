@@ -192,6 +192,22 @@ clusterTest('a corrected migration does not continue a retry of the faulty one',
   expect(await on(3).bank.shapes()).toEqual(after)
 })
 
+clusterTest('a corrected migration does not continue one that has not ended', async (cluster) => {
+  const on = await startBank(cluster)
+  await rollOut(cluster, {
+    name: 'cents',
+    step({ state }, cursor = '0') {
+      state.accounts.set('0', { cents: 1 })
+      return String(Number(cursor) + 1)
+    },
+  })
+  await cluster.until(() => cluster.node(1).status().version === 2)
+  await cluster.sleep(100)
+  await rollOut(cluster, cents)
+  await on(1).bank.open(1000, 1)
+  expect(await on(1).bank.shapes()).toEqual(after)
+})
+
 clusterTest('a renamed correction stops no member, and is reported', async (cluster) => {
   const on = await startBank(cluster)
   expect(await failMigration(cluster, miscounted)).toContain('the same version and the name "cents"')

@@ -1772,7 +1772,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N337',
     description: 'a corrected migration continues the copy that the faulty one has begun to convert',
     file: 'src/machines/draft.ts',
-    find: 'failure !== undefined && progress.term !== term',
+    find: 'progress !== undefined && progress.term !== term',
     replace: 'false',
     suites: ['test/machines/migrations.test.ts'],
   },

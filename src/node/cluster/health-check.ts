@@ -134,7 +134,9 @@ export class HealthCheck {
     if (isStale(from)) this.#staleAt = this.#options.clock.now()
     this.#parts.events.enqueue('healthChanged', { from, to })
     const problem = problems[to]
-    if (problem !== undefined)
+    if (to === 'apply-stalled' && this.#options.environmentHealth() === to)
+      log('warn', 'this host is not ready: most of its replicas have failed or are stalled', { health: to })
+    else if (problem !== undefined)
       log('warn', `this node is not ready: ${problem} for ${stallTimeouts * electionTimeoutMs} ms`, {
         health: to,
       })

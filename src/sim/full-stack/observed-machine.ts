@@ -627,13 +627,15 @@ export class ObservedMachine {
     return new Promise((resolve) => this.#owner.clock.schedule(this.#rng.exponential(meanMs * 1000), resolve))
   }
 
-  /** Blocks the process, and checks that the driver yields to the event loop between slices. */
+  /** Blocks the process, and checks that the driver yields to the event loop between slices, which it times by its own clock. */
   #work(ms: number): void {
+    const { clock } = this.#owner
     const busy = this.#busy
     const step = this.#world.time.scheduler.steps
     if (busy.step !== step) Object.assign(busy, { step, ms: 0 })
-    busy.ms += ms
-    this.#owner.clock.advance(ms)
+    const startedAt = clock.now()
+    clock.advance(ms)
+    busy.ms += clock.now() - startedAt
     if (ms > 0 && busy.ms > 4 * (timeSliceMs + ms))
       this.#world.violated(
         'BoundedResources',

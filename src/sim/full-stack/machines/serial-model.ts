@@ -124,7 +124,7 @@ export class SerialModel {
       this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
       return 'idle'
     }
-    // A new leader has discarded the copy of a retry, and starts again.
+    // A new leader has discarded the copy of its predecessor, and starts again.
     if (claimed === 'idle') return claimed
     const after = migrated(machine, before, version)
     if (after !== null) this.#stored.set(name, after)
