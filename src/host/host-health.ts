@@ -1,6 +1,7 @@
 /** Derives the health of a host and of its groups. It only reads the state of replicas, so it resumes none. */
 
 import type { NodeId } from '../core/types.ts'
+import { StateMachineError } from '../node/api/errors.ts'
 import type { Health } from '../node/api/health.ts'
 import type { CatalogNode } from '../node/embedding.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
@@ -136,17 +137,18 @@ export class HostHealth {
   }
 
   #scan(): void {
-    let [count, stalled] = [0, 0]
+    let [count, stalled, failed] = [0, 0, 0]
     this.#slowest = null
-    for (const { running, state } of this.#replicas.all.values()) {
-      if (running !== null || state === 'failed') count++
-      // If a host were ready with a release that stops its replicas, a rolling restart would go on to stop all the others.
-      if (state === 'failed') stalled++
+    for (const { running, error } of this.#replicas.all.values()) {
+      // A replica with damaged data does not count, because only a host that is ready can replace it.
+      if (error instanceof StateMachineError) failed++
       if (running === null) continue
+      count++
       if ((running.view.writeAgeMs ?? -1) > (this.#slowest?.view.writeAgeMs ?? -1)) this.#slowest = running
       if (running.view.applied.hasBacklog && running.view.health === 'apply-stalled') stalled++
     }
-    // One group with a faulty state machine must not take all of its hosts out of service.
-    this.#areMostStalled = 2 * stalled > count
+    // One group with a faulty state machine must not take all of its hosts out of service. But if a host were ready with a
+    // release that stops most of its replicas, a rolling restart would go on to stop all the others.
+    this.#areMostStalled = 2 * stalled > count || failed > Math.max(1, count)
   }
 }

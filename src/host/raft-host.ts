@@ -333,7 +333,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * catalog assigns to it, and each stored replica has caught up or lacks a quorum. A new host also waits until
    * it has the replicas that are planned for it, and the groups have replaced those that they lost. It waits
    * for replicas for at most 600 election timeouts. After that, it covers the
-   * catalog and the shared disk, and is `apply-stalled` if most replicas are or have failed. Other problems of groups do not affect it; see
+   * catalog and the shared disk, and is `apply-stalled` if most replicas are, or if the state machines of several
+   * replicas have failed and those are the majority. Other problems of groups do not affect it; see
    * {@link RaftHost.degradedGroups}.
    */
   health(): Health {
