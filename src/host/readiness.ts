@@ -112,14 +112,16 @@ export class Readiness {
     const self = member.config.name as string
     const isMoving = catalog.moving.has(group.name)
     if (!isNew && !isMoving) return false
-    const plan = planReplicas(this.#observer.describe(group, hosts, this.#quorums), hosts)
-    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return plan.reason
     const { replicas, replicaCount } = this.#observer.describe(group, hosts)
     // A lost replica is a voter until it has been removed: with two of four voters dead, a group has no quorum, although
     // one of the others is new.
     const isAtRisk =
       replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking) ||
       replicas.filter(({ state, isWorking }) => state === 'active' && isWorking).length < replicaCount
+    // A repair that has failed is tried again after a pause. The group is as much at risk during that pause as during the move.
+    const facts = { ...this.#observer.describe(group, hosts, this.#quorums), mayRetry: isAtRisk }
+    const plan = planReplicas(facts, hosts)
+    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return plan.reason
     const isJoining = replicas.some(({ host, state }) => host === self && state === 'joining')
     if (!isNew) return isAtRisk && isJoining
     if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return true
