@@ -36,13 +36,19 @@ export async function damageRecord({ world, running, catalogs }: HostDeployment)
   world.note(`a bit flips in a record of host ${computer.number}`)
   computer.wasWiped = true
   computer.kill('crash')
-  if (!(await world.waitFor(() => computer.running?.host.health() === 'ready')))
-    world.violated('Liveness', `host ${computer.number} does not become ready after damage to a record`)
   // The restart may outlast the autopilot's timeouts, above all if the host must rejoin the catalog. The autopilot then
-  // moves intact replicas to other hosts, as after any outage. A replica whose log the restart has lost still counts.
+  // moves intact replicas to other hosts, as after any outage. It may move them back before the host is ready.
+  const moved = new Set<string>()
+  const isReady = await world.waitFor(() => {
+    for (const { name, target } of catalogs.at(-1)?.groups.values() ?? [])
+      if (!target.includes(computer.name)) moved.add(name)
+    return computer.running?.host.health() === 'ready'
+  })
+  if (!isReady)
+    world.violated('Liveness', `host ${computer.number} does not become ready after damage to a record`)
+  // A replica whose log the restart has lost counts even if it has moved.
   const hasMoved = (group: string, id: NodeId): boolean =>
-    catalogs.at(-1)?.groups.get(group)?.target.includes(computer.name) === false &&
-    computer.disk.hasOrHasDeleted(logName(group, id))
+    moved.has(group) && computer.disk.hasOrHasDeleted(logName(group, id))
   const lost = before.filter(
     ({ group, id }) => computer.running?.replicas.has(id) !== true && !hasMoved(group, id),
   )
