@@ -1774,7 +1774,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/machines/draft.ts',
     find: 'progress !== undefined && progress.term !== term',
     replace: 'false',
-    suites: ['test/machines/migrations.test.ts'],
   },
   {
     id: 'N338',
@@ -2644,6 +2643,14 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/readiness.ts',
     find: "replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking)",
     replace: 'false',
+  },
+  {
+    id: 'H27',
+    description: 'a new host is ready between two attempts to repair a group',
+    file: 'src/host/readiness.ts',
+    find: 'mayRetry: isAtRisk',
+    replace: 'mayRetry: false',
+    suites: ['test/host/unattended.test.ts'],
   },
   {
     id: 'H60',

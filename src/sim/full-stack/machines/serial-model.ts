@@ -47,6 +47,8 @@ const codec = /* @__PURE__ */ jsonCodec()
 
 export class SerialModel {
   readonly #stored = new Map<string, Stored>()
+  /** For each machine whose migration is in progress, the term in which it began. */
+  readonly #migrationTerms = new Map<string, number>()
   #events = new Map<string, (readonly [string, unknown])[]>()
 
   /**
@@ -65,7 +67,7 @@ export class SerialModel {
     let result: unknown
     if (name === undefined)
       result = choices.machines.filter((one) => this.#fireTimer(one, machineOf(one), entry)).length
-    else if (method === undefined) result = this.#migrate(name, machineOf(name), entry.version, choices)
+    else if (method === undefined) result = this.#migrate(name, machineOf(name), entry, choices)
     else result = this.#call(name, machineOf(name), method, args, entry)
     return { result, events: this.#events }
   }
@@ -116,16 +118,27 @@ export class SerialModel {
   }
 
   /** A migration takes effect at its last step, as if it had run then. Returns the outcome that the step must have had. */
-  #migrate(name: string, machine: ResolvedMachine, version: number, { outcome, machines }: Choices): unknown {
+  #migrate(
+    name: string,
+    machine: ResolvedMachine,
+    { version, term }: ApplyContext,
+    { outcome, machines }: Choices,
+  ): unknown {
     const claimed: unknown = JSON.parse(outcome as string)
+    if (machines.length === 0) return claimed
     const before = this.#load(name, machine, version)
-    if (claimed === 'staged' || machines.length === 0) return claimed
+    const firstTerm = this.#migrationTerms.get(name) ?? term
+    this.#migrationTerms.delete(name)
     if (pendingVersion(machine, before, version) === undefined) {
       this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
       return 'idle'
     }
-    // A new leader has discarded the copy of its predecessor, and starts again.
-    if (claimed === 'idle') return claimed
+    // A new leader must discard the copy of its predecessor, which may have run other code.
+    if (firstTerm !== term) return 'idle'
+    if (claimed === 'staged') {
+      this.#migrationTerms.set(name, term)
+      return claimed
+    }
     const after = migrated(machine, before, version)
     if (after !== null) this.#stored.set(name, after)
     return after === null ? 'failed' : 'published'
