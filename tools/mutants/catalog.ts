@@ -1315,6 +1315,13 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: "finish('failed', 'publish',",
   },
   {
+    id: 'N337',
+    description: 'a corrected migration continues the copy that the faulty one has begun to convert',
+    file: 'src/machines/draft.ts',
+    find: 'progress !== undefined && progress.term !== term',
+    replace: 'false',
+  },
+  {
     id: 'N335',
     description: 'a member drops the data of a machine that its release lacks',
     file: 'src/machines/machine-set.ts',
@@ -1769,13 +1776,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/snapshot-transfer.test.ts'],
   },
   {
-    id: 'N337',
-    description: 'a corrected migration continues the copy that the faulty one has begun to convert',
-    file: 'src/machines/draft.ts',
-    find: 'progress !== undefined && progress.term !== term',
-    replace: 'false',
-  },
-  {
     id: 'N338',
     description: 'a renamed correction of a migration runs while members have the earlier name',
     file: 'src/machines/draft.ts',
@@ -2008,6 +2008,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'isSameCluster(record.cluster, cluster)',
     replace: 'true',
     suites: ['test/server/repair.test.ts'],
+  },
+  {
+    id: 'H27',
+    description: 'a new host is ready between two attempts to repair a group',
+    file: 'src/host/readiness.ts',
+    find: 'mayRetry: isAtRisk',
+    replace: 'mayRetry: false',
+    suites: ['test/host/unattended.test.ts'],
   },
   {
     id: 'H71',
@@ -2643,14 +2651,6 @@ export const hostMutants: readonly Mutant[] = [
     file: 'src/host/readiness.ts',
     find: "replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking)",
     replace: 'false',
-  },
-  {
-    id: 'H27',
-    description: 'a new host is ready between two attempts to repair a group',
-    file: 'src/host/readiness.ts',
-    find: 'mayRetry: isAtRisk',
-    replace: 'mayRetry: false',
-    suites: ['test/host/unattended.test.ts'],
   },
   {
     id: 'H60',
