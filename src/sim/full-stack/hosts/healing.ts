@@ -581,8 +581,11 @@ export class Healing {
       world.note(`${name} dies, and ${added.name} starts in its place`)
       added.start()
       // Polling less often would give the groups time to complete what `ready` should have waited for.
-      if (!(await world.waitFor(() => added.running?.host.health() === 'ready')))
-        this.#fail(`${added.name} does not become ready`)
+      const isReady = (): boolean => added.running?.host.health() === 'ready'
+      const { electionTimeoutMs } = world.config.node
+      if (rng.below(2) === 0 && !(await world.waitFor(isReady, rng.between(2, 12) * electionTimeoutMs)))
+        await this.#interrupt(added, rng)
+      if (!(await world.waitFor(isReady))) this.#fail(`${added.name} does not become ready`)
     }
     const last = this.#deployment.running.at(-1) as RunningHost
     // This is refused until the autopilot has moved all replicas away.
@@ -599,6 +602,21 @@ export class Healing {
     await this.#settle()
     await this.#serveAll()
     world.cover('hosts replaced one after another')
+  }
+
+  /** Restarts a host, or makes it unreachable for longer than a new host waits for an election. */
+  async #interrupt(computer: HostComputer, rng: Rng): Promise<void> {
+    const world = this.#world
+    const { network } = this.#deployment.wire
+    const fault = rng.pick(['crashes', 'is paused', 'is disconnected'])
+    const ms = 12 * world.config.node.electionTimeoutMs
+    world.note(`${computer.name} ${fault} before it is ready`)
+    world.cover('replacement interrupted')
+    if (fault === 'crashes') return computer.kill('crash')
+    if (fault === 'is paused') computer.process?.clock.pause(ms)
+    else network.isolate(computer.number, true)
+    await world.sleep(ms)
+    network.isolate(computer.number, false)
   }
 
   /** The computers whose hosts have not been removed. */

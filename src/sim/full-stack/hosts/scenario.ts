@@ -38,6 +38,7 @@ export const requiredCoverage: readonly string[] = [
   'host removed during faults',
   'hosts left together',
   'hosts replaced one after another',
+  'replacement interrupted',
   'leaders balanced',
   'lease read on a replaced quiesced leader',
   'log deleted',
