@@ -5,7 +5,7 @@ import type { Health } from '../node/api/health.ts'
 import type { Member } from '../node/api/members.ts'
 import { type CatalogNode, type Embedding, emptyMembership, startCatalogNode } from '../node/embedding.ts'
 import { Balancer } from './balancer.ts'
-import { CatalogClient, catalogLogName, catalogLogs } from './catalog-client.ts'
+import { CatalogClient, catalogLogName } from './catalog-client.ts'
 import { Catalog, type HostRef } from './catalog.ts'
 import type { HostConfig } from './config.ts'
 import { GroupAdmin } from './group-admin.ts'
@@ -86,8 +86,7 @@ export async function startParts(input: AnyHostOptions, embedding: Embedding): P
   const balancer = new Balancer(member, replicas, multiplexer)
   const mover = new Mover(client, replicas, multiplexer)
   const observer = new HostObserver(client)
-  const isEmpty = input.storage.logs().length === catalogLogs(input.storage).length
-  const readiness = new Readiness(client, replicas, observer, balancer, { at: startedAt, isEmpty })
+  const readiness = new Readiness(client, replicas, observer, balancer, { log: config.log, startedAt })
   host = {
     config,
     multiplexer,

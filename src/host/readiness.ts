@@ -7,6 +7,7 @@
  * would be out of service until all repairs are complete.
  */
 
+import type { Log } from '../node/api/logger.ts'
 import type { Balancer } from './balancer.ts'
 import type { CatalogClient } from './catalog-client.ts'
 import type { Group } from './catalog.ts'
@@ -17,26 +18,32 @@ import {
   type Quorums,
   quorumsOf,
 } from './placement-facts.ts'
-import { planReplicas } from './placement.ts'
+import { hasQuorum, planReplicas } from './placement.ts'
 import type { Replicas } from './replicas.ts'
 
-/** The longest time for which a host waits for its replicas before it is ready, in election timeouts. */
+/** The longest time for which a host waits for its replicas, apart from receiving their snapshots, in election timeouts. */
 const maxStartTimeouts = 600
-/** For this many election timeouts, a new host assumes that a group without a quorum is electing a leader. */
+/** For this many election timeouts, a new host assumes that a group without a leader is electing one, if its hosts are up. */
 const electionGraceTimeouts = 10
+
+/** What keeps a host from being ready, once its own replicas have started. */
+type Obstacle = 'hosts' | 'move' | 'election'
 
 export class Readiness {
   readonly #client: CatalogClient
   readonly #replicas: Replicas
   readonly #observer: HostObserver
   readonly #balancer: Balancer
+  readonly #log: Log
   readonly #startedAt: number
-  readonly #hasStartedEmpty: boolean
+  /** Whether the host has never been ready. It is then still a replacement, even if it has restarted with some replicas. */
+  readonly #isNew: boolean
   #isReady = false
-  #checkAt = -Infinity
+  #checkedAt = -Infinity
+  #deadline: number
   #surveyAt: number
-  /** The time at which this host last had a move to wait for, or else that of its first check. */
-  #awaitedAt: number | null = null
+  /** The time for which this host has been waiting for nothing but elections. */
+  #electionMs = 0
   #quorums: Quorums | null = null
 
   constructor(
@@ -44,16 +51,18 @@ export class Readiness {
     replicas: Replicas,
     observer: HostObserver,
     balancer: Balancer,
-    start: { readonly at: number; readonly isEmpty: boolean },
+    { log, startedAt }: { readonly log: Log; readonly startedAt: number },
   ) {
+    const { clock, electionTimeoutMs } = client.member.config
     this.#client = client
     this.#replicas = replicas
     this.#observer = observer
     this.#balancer = balancer
-    this.#startedAt = start.at
-    this.#hasStartedEmpty = start.isEmpty
-    const { clock, electionTimeoutMs } = client.member.config
-    this.#surveyAt = clock.now() + (start.isEmpty ? 1 : electionGraceTimeouts) * electionTimeoutMs
+    this.#log = log
+    this.#startedAt = startedAt
+    this.#isNew = !client.member.hasBeenReady()
+    this.#deadline = startedAt + maxStartTimeouts * electionTimeoutMs
+    this.#surveyAt = clock.now() + (this.#isNew ? 1 : electionGraceTimeouts) * electionTimeoutMs
   }
 
   /** Never becomes false again. */
@@ -62,24 +71,31 @@ export class Readiness {
   }
 
   tick(): void {
-    if (this.#isReady) return
-    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#client.member.config
+    const { member } = this.#client
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = member.config
     const now = clock.now()
+    if (this.#isReady || now < this.#checkedAt + heartbeatIntervalMs) return
+    // While this process was paused, it could not see whether the groups had leaders.
+    const elapsedMs = Math.min(now - this.#checkedAt, electionTimeoutMs)
+    this.#checkedAt = now
+    if (this.#replicas.isReceivingSnapshot) this.#deadline += elapsedMs
     // One replica whose start or deletion hangs must not keep the host out of service.
-    if (now - this.#startedAt >= maxStartTimeouts * electionTimeoutMs) this.#isReady = true
-    else if (now >= this.#checkAt && this.#replicas.haveSettled()) {
-      this.#checkAt = now + heartbeatIntervalMs
-      this.#isReady = !this.#awaitsMoves()
+    if (now >= this.#deadline) this.#isReady = true
+    else if (this.#replicas.haveSettled()) {
+      const obstacle = this.#findObstacle()
+      this.#electionMs = obstacle === 'election' ? this.#electionMs + elapsedMs : 0
+      this.#isReady = obstacle === null || this.#electionMs >= electionGraceTimeouts * electionTimeoutMs
       if (!this.#isReady && now >= this.#surveyAt) void this.#survey()
     }
+    if (this.#isReady && this.#isNew) member.recordReady()
   }
 
-  #awaitsMoves(): boolean {
+  #findObstacle(): Obstacle | null {
     const { catalog, member } = this.#client
-    const { config, reports, view } = member
-    // A new host that restarts before it is ready has some replicas already.
-    const isNew = this.#hasStartedEmpty || [...view.applied.membership.storageIds.keys()].at(-1) === config.id
+    const { config, reports } = member
     const observed = this.#observer.observe()
+    // The plan has no move for a host that has stalled, although it will have one as soon as the stall ends.
+    if (this.#isNew && observed.get(config.name as string)?.state !== 'serving') return 'hosts'
     // A host that died just before this one started still appears to serve. Its last report may arrive after that start.
     const confirmedWithinMs = config.clock.now() - this.#startedAt - config.electionTimeoutMs
     const isUnconfirmed = [...observed.values()].some(
@@ -89,29 +105,23 @@ export class Readiness {
         load > 0 &&
         (reports.latest(id) === null || reports.silenceMs(id) > confirmedWithinMs),
     )
-    if (isNew && isUnconfirmed) return true
+    if (this.#isNew && isUnconfirmed) return 'hosts'
     const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs
     const hosts = willReplace ? ifSuspectsStayDown(observed) : observed
-    const now = config.clock.now()
-    this.#awaitedAt ??= now
-    let isAnyBlocked = false
+    let result: Obstacle | null = null
     for (const group of catalog.groups.values()) {
-      const awaits = this.#awaits(group, hosts, isNew)
-      if (awaits === true) {
-        this.#awaitedAt = now
-        return true
-      }
-      isAnyBlocked ||= awaits === 'no-quorum'
+      const obstacle = this.#obstacleOf(group, hosts)
+      if (obstacle !== null && obstacle !== 'election') return obstacle
+      result ??= obstacle
     }
-    // An election may interrupt a repair at any time. If this host were then ready, the next failure would end the quorum.
-    return isNew && isAnyBlocked && now - this.#awaitedAt < electionGraceTimeouts * config.electionTimeoutMs
+    return result
   }
 
-  #awaits(group: Group, hosts: ObservedHosts, isNew: boolean): boolean | 'no-quorum' {
+  #obstacleOf(group: Group, hosts: ObservedHosts): Obstacle | null {
     const { catalog, member } = this.#client
     const self = member.config.name as string
     const isMoving = catalog.moving.has(group.name)
-    if (!isNew && !isMoving) return false
+    if (!this.#isNew && !isMoving) return null
     const { replicas, replicaCount } = this.#observer.describe(group, hosts)
     // A lost replica is a voter until it has been removed: with two of four voters dead, a group has no quorum, although
     // one of the others is new.
@@ -121,15 +131,22 @@ export class Readiness {
     // A repair that has failed is tried again after a pause. The group is as much at risk during that pause as during the move.
     const facts = { ...this.#observer.describe(group, hosts, this.#quorums), mayRetry: isAtRisk }
     const plan = planReplicas(facts, hosts)
-    if (plan.type === 'blocked' && plan.reason === 'no-quorum') return plan.reason
+    if (plan.type === 'blocked' && plan.reason === 'no-quorum') {
+      if (!this.#isNew) return null
+      // The repair continues when a host returns, or when the group has a leader again. If this host were ready by then, the
+      // next failure would end the quorum for good. A group of one or two replicas never survives the loss of a host.
+      if (replicas.length <= 2 || hasQuorum({ replicas })) return 'election'
+      this.#log('warn', "this new host is not ready, because too many of the group's hosts are down", {
+        group: group.name,
+      })
+      return 'hosts'
+    }
     const isJoining = replicas.some(({ host, state }) => host === self && state === 'joining')
-    if (!isNew) return isAtRisk && isJoining
-    if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return true
+    if (!this.#isNew) return isAtRisk && isJoining ? 'move' : null
+    if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return 'move'
     const isAdvancing = isMoving && replicas.every(({ state, isWorking }) => state !== 'joining' || isWorking)
-    return (
-      (isAdvancing && isJoining) ||
-      (isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo'))
-    )
+    const isRepairing = isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo')
+    return isRepairing || (isAdvancing && isJoining) ? 'move' : null
   }
 
   /** Only the leaders know of replicas that have stopped on live hosts. A group that they leave without a quorum will not move. */

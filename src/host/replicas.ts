@@ -211,6 +211,10 @@ export class Replicas {
     }
   }
 
+  get isReceivingSnapshot(): boolean {
+    return [...this.#replicas.values()].some(({ running }) => running?.view.isReceivingSnapshot === true)
+  }
+
   get hasUnusable(): boolean {
     return this.#unusable.size > 0
   }
@@ -225,14 +229,17 @@ export class Replicas {
     this.#waitsForUnusable = false
   }
 
-  /** Returns whether no replica is starting, or looking for the leader of a group that may still have a quorum. */
+  /** Returns whether no replica is starting, catching up, or looking for the leader of a group that may still have a quorum. */
   haveSettled(): boolean {
     if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
     if (this.hasUnusable && this.#waitsForUnusable) return false
-    for (const { running } of this.#replicas.values()) {
+    for (const { group, id, running } of this.#replicas.values()) {
       if (running === null || running.view.identity.clusterId === undefined) continue
       const health = running.view.health
       if (running.view.activeLeader === null && (health === 'starting' || health === 'electing')) return false
+      // If a rolling restart stopped the next host now, the group could not commit until this voter had caught up.
+      if (health === 'starting' && findReplica(this.#catalog.groups.get(group), id)?.state === 'active')
+        return false
     }
     return true
   }

@@ -103,6 +103,9 @@ export interface CatalogNode extends EmbeddedNode {
   /** Sets the function to call when the version in effect has risen. */
   onVersionActivated(listener: () => void): void
   clusterStatus(): ClusterStatus
+  /** Returns whether {@link CatalogNode.recordReady} was called on this storage, in this run or an earlier one. */
+  hasBeenReady(): boolean
+  recordReady(): void
   /** Returns false if the token is that of a clone or an old copy of the peer, and then exchanges hellos with the peer. */
   checkIncarnation(peer: NodeId, token: unknown): boolean
   /** Durably takes this host out of the cluster, because its storage has been rolled back. */
@@ -217,6 +220,10 @@ class NodeView {
     return this.#node.snapshots.isTransferring
   }
 
+  get isReceivingSnapshot(): boolean {
+    return this.#node.snapshots.isReceiving
+  }
+
   get hasLeaderTasks(): boolean {
     return this.#node.leaderTasks.size > 0
   }
@@ -283,6 +290,8 @@ export async function startCatalogNode(
     activateVersion: (context) => node.versions.activate(context),
     onVersionActivated: (listener) => void (node.versions.onActivated = listener),
     clusterStatus: () => clusterStatusOf(node),
+    hasBeenReady: () => node.identity.hasBeenReady,
+    recordReady: () => void tasks.spawn(node.identity.markReady()),
     checkIncarnation(peer, token) {
       const isAccepted = node.incarnations.accepts(peer, token)
       if (!isAccepted) node.formation.greet(peer)
@@ -310,13 +319,8 @@ export async function startReplicaNode(
   createTicker: CreateHostTicker,
 ): Promise<ReplicaNode> {
   const node = await startNode(config, replicaProfile, createTicker)
-  const { lifecycle, tasks, core, applier, peers, rpc, reads, admin } = node
-  // This ends the `starting` health state. A standalone node confirms that with a read, which here would resume every group.
-  tasks.watch(() => {
-    if (core.leader !== null && applier.term >= core.leaderTerm && !applier.hasBacklog)
-      lifecycle.markCaughtUp()
-    return lifecycle.hasCaughtUp
-  })
+  const { lifecycle, tasks, peers, rpc, reads, admin } = node
+  confirmCatchUp(node)
   return {
     config,
     view: new NodeView(node),
@@ -342,4 +346,28 @@ export async function startReplicaNode(
         ? node.stopHooks.run(timeoutMs, taskTimeoutFactor * timeoutMs)
         : rpc.request(id, { type: 'prepareToStop', timeoutMs }, (taskTimeoutFactor + 2) * timeoutMs),
   }
+}
+
+/**
+ * Ends the `starting` health state of a replica. A follower learns the commit index only up to its own last entry, so it needs a
+ * read to know that it has caught up. Unlike a standalone node, it first waits for a leader, or a restart would resume every group.
+ */
+function confirmCatchUp(node: StartedNode): void {
+  const { config, lifecycle, tasks, core, applier, peers, reads } = node
+  const confirm = async (): Promise<void> => {
+    try {
+      await reads.barrier('linearizable', tasks.backgroundContext(5 * config.electionTimeoutMs))
+      lifecycle.markCaughtUp()
+    } catch {
+      await tasks.sleep(config.heartbeatIntervalMs)
+      confirmCatchUp(node)
+      tasks.wake()
+    }
+  }
+  tasks.watch(() => {
+    if (lifecycle.hasCaughtUp) return true
+    const canRead = lifecycle.isServing && peers.activeLeader !== null && applier.term >= core.leaderTerm
+    if (canRead) void confirm()
+    return canRead
+  })
 }

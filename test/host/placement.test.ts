@@ -1,5 +1,6 @@
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { track } from '../node/helpers.ts'
+import { ListMachine } from '../support/driver-cluster.ts'
 import {
   groupNames,
   type HostCluster,
@@ -221,6 +222,87 @@ describe('readiness', () => {
     await b.startGroup('g')
     await cluster.until(() => d.health() === 'ready')
     expect(placement(d)).toEqual(['abd'])
+  })
+
+  // A host is stalled while several of its replicas have failed.
+  for (const count of [1, 2])
+    hostTest(`a replacement waits for the retries of failed repairs (groups: ${count})`, async (cluster) => {
+      await cluster.bootstrap(groupNames(count))
+      cluster.crash('c')
+      const restore = vi.fn(async () => {})
+      for (let i = 0; i < 2 * count; i++) restore.mockRejectedValueOnce(new Error('I/O error'))
+      const d = await cluster.start('d', {
+        stateMachine: () => Object.assign(new ListMachine(), { restore }),
+      })
+      await cluster.until(() => d.health() === 'ready', 120_000)
+      expect(placement(d)).toEqual(Array(count).fill('abd'))
+    })
+
+  const interruptions: Record<string, (cluster: HostCluster) => Promise<unknown>> = {
+    'it is paused'(cluster) {
+      cluster.machine('d').clock.pause(15_000)
+      return cluster.sleep(15_000)
+    },
+    async 'it is cut off'(cluster) {
+      for (const name of 'ab') cluster.cut('d', name)
+      await cluster.sleep(15_000)
+      cluster.network.heal()
+    },
+    async 'another host is down'(cluster) {
+      cluster.crash('b')
+      await cluster.sleep(15_000)
+      await cluster.start('b')
+    },
+  }
+  for (const [interruption, interrupt] of Object.entries(interruptions))
+    hostTest(`a replacement goes on waiting after ${interruption} for 15 s`, async (cluster) => {
+      await cluster.bootstrap(['g'])
+      cluster.crash('c')
+      const d = await cluster.start('d', { role: 'learner' })
+      await cluster.sleep(3000)
+      await interrupt(cluster)
+      await cluster.until(() => d.health() === 'ready', 60_000)
+      expect(placement(d)).toEqual(['abd'])
+    })
+
+  hostTest(
+    'a replacement that restarts goes on waiting, although a later host has joined',
+    async (cluster) => {
+      cluster.options = { autopilot: { voterTimeoutMs: 25_000 } }
+      const [a] = await cluster.bootstrap(['g'])
+      cluster.crash('c')
+      await cluster.start('d', { role: 'learner' })
+      await cluster.start('e', { role: 'learner' })
+      await a.createGroup('h', { hosts: ['d'] })
+      await cluster.sleep(1000)
+      cluster.crash('d')
+      const d = await add(cluster, 'd', { role: 'learner' })
+      expect(placement(d)[0]).toMatch(/^ab[de]$/)
+    },
+  )
+
+  hostTest('the time limit of a replacement excludes the transfer of snapshots', async (cluster) => {
+    cluster.options = { heartbeatIntervalMs: 100, electionTimeoutMs: 300, snapshots: { maxRate: 100 } }
+    const [a] = await cluster.bootstrap(['g'])
+    await (await a.group('g')).propose('x'.repeat(19_000))
+    await cluster.leader('g')?.snapshot()
+    cluster.crash('c')
+    const d = await cluster.start('d')
+    await cluster.until(() => d.health() === 'ready', 300_000)
+    expect(placement(d)).toEqual(['abd'])
+  })
+
+  hostTest('a host that restarts waits until its replicas have caught up', async (cluster) => {
+    const [a] = await cluster.bootstrap(['g'])
+    // Only a follower is restarted, so that the term does not change.
+    const stopped = cluster.leader('g')?.name === 'c' ? 'b' : 'c'
+    cluster.crash(stopped)
+    for (let i = 0; i < 20; i++) await (await a.group('g')).propose('x')
+    const machine = new ListMachine()
+    const apply = machine.apply.bind(machine)
+    machine.apply = (...args) => cluster.sleep(200).then(() => apply(...args)) as never
+    const host = await add(cluster, stopped, { stateMachine: () => machine })
+    expect(await (await host.group('g')).read(null, { consistency: 'local' })).toHaveLength(20)
   })
 
   hostTest('a host that restarts does not wait for a repair', async (cluster) => {

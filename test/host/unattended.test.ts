@@ -59,19 +59,6 @@ for (const replacements of ['def', 'abc'])
     },
   )
 
-hostTest('a replacement is not ready while it waits to retry a repair that has failed', async (cluster) => {
-  const [a] = await cluster.bootstrap(['g'])
-  await (await a.group('g')).propose('x')
-  cluster.crash('c')
-  const restore = vi.fn(async () => {})
-  for (let i = 0; i < 3; i++) restore.mockImplementationOnce(fail)
-  const d = await cluster.start('d', restoring(restore))
-  await cluster.until(() => d.health() === 'ready', 120_000)
-  expect(restore).toHaveBeenCalledTimes(4)
-  cluster.crash('b')
-  await (await a.group('g')).propose('y')
-})
-
 for (const start of ['before the failure', 'twice'])
   hostTest(
     `a spare that starts ${start} takes over all replicas, although the catalog's leader changes`,

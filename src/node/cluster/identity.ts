@@ -134,6 +134,14 @@ export class Identity {
     return this.#write(() => (this.hasSeenCluster ? null : { hasSeenCluster: true }))
   }
 
+  get hasBeenReady(): boolean {
+    return this.#metadata.hasBeenReady === true
+  }
+
+  markReady(): Promise<void> {
+    return this.#write(() => ({ hasBeenReady: true }))
+  }
+
   get ballot(): Ballot {
     return this.#metadata.ballot ?? { round: 0, vote: null }
   }

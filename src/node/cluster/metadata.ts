@@ -41,6 +41,8 @@ export interface Metadata extends StoredIncarnations {
   readonly wipeReportedBy?: NodeId | undefined
   /** Whether a node on this storage has seen a running cluster, under any id. It then never bootstraps beside it. */
   readonly hasSeenCluster?: boolean | undefined
+  /** For the catalog of a host, whether the host has ever been ready. See `host/readiness.ts`. */
+  readonly hasBeenReady?: boolean | undefined
   readonly ballot?: Ballot | undefined
   /**
    * Present from a recovery or a restore until empty nodes can find the cluster: the addresses of the old cluster's initial

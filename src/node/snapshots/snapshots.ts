@@ -107,6 +107,10 @@ export class Snapshots {
     return this.#transfers > 0 || this.#options.clock.now() < this.#queuedUntil
   }
 
+  get isReceiving(): boolean {
+    return this.#receiver.isActive
+  }
+
   /** Whether a transfer must be timed out, or a snapshot is waiting for its turn. */
   get hasDeadlines(): boolean {
     return this.#receiver.isActive || this.#snapshotter.isDue
