@@ -332,7 +332,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * Returns whether the host can serve requests, and if not, why. It stays `starting` until the host has created the replicas that the
    * catalog assigns to it, and each stored replica has caught up or lacks a quorum. A new host also waits until
    * it has the replicas that are planned for it, and the groups have replaced those that they lost. It waits
-   * for replicas for at most 600 election timeouts, apart from receiving snapshots. After that, it covers the
+   * for replicas for at most 600 election timeouts, apart from copying them. After that, it covers the
    * catalog and the shared disk, and is `apply-stalled` if most replicas are, or if the state machines of several
    * replicas have failed and those are the majority. Other problems of groups do not affect it; see
    * {@link RaftHost.degradedGroups}.

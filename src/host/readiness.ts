@@ -18,16 +18,21 @@ import {
   type Quorums,
   quorumsOf,
 } from './placement-facts.ts'
-import { hasQuorum, planReplicas } from './placement.ts'
+import { planReplicas } from './placement.ts'
 import type { Replicas } from './replicas.ts'
 
-/** The longest time for which a host waits for its replicas, apart from receiving their snapshots, in election timeouts. */
+/** The longest time for which a host waits for its replicas, apart from the time for copying them, in election timeouts. */
 const maxStartTimeouts = 600
-/** For this many election timeouts, a new host assumes that a group without a leader is electing one, if its hosts are up. */
+/** For this many election timeouts, a host assumes that a group without a quorum is electing a leader. */
 const electionGraceTimeouts = 10
 
-/** What keeps a host from being ready, once its own replicas have started. */
-type Obstacle = 'hosts' | 'move' | 'election'
+/**
+ * What keeps a host from being ready. Each takes precedence over the earlier ones.
+ * - `election`: a group has no quorum, and the host waits only for {@link electionGraceTimeouts}.
+ * - `other`: the host waits until its deadline.
+ * - `copy`: a new replica is receiving its state. The deadline is postponed, because the watchdog ends a move that is stuck.
+ */
+type Obstacle = 'election' | 'other' | 'copy'
 
 export class Readiness {
   readonly #client: CatalogClient
@@ -78,24 +83,25 @@ export class Readiness {
     // While this process was paused, it could not see whether the groups had leaders.
     const elapsedMs = Math.min(now - this.#checkedAt, electionTimeoutMs)
     this.#checkedAt = now
-    if (this.#replicas.isReceivingSnapshot) this.#deadline += elapsedMs
+    const haveSettled = this.#replicas.haveSettled()
+    const obstacle = haveSettled ? this.#findObstacle() : 'other'
+    if (obstacle === 'copy' || this.#replicas.isReceivingSnapshot) this.#deadline += elapsedMs
+    this.#electionMs = obstacle === 'election' ? this.#electionMs + elapsedMs : 0
+    const isGraceOver = this.#electionMs >= electionGraceTimeouts * electionTimeoutMs
     // One replica whose start or deletion hangs must not keep the host out of service.
-    if (now >= this.#deadline) this.#isReady = true
-    else if (this.#replicas.haveSettled()) {
-      const obstacle = this.#findObstacle()
-      this.#electionMs = obstacle === 'election' ? this.#electionMs + elapsedMs : 0
-      this.#isReady = obstacle === null || this.#electionMs >= electionGraceTimeouts * electionTimeoutMs
-      if (!this.#isReady && now >= this.#surveyAt) void this.#survey()
-    }
+    this.#isReady = obstacle === null || isGraceOver || now >= this.#deadline
+    if (!this.#isReady && haveSettled && now >= this.#surveyAt) void this.#survey()
     if (this.#isReady && this.#isNew) member.recordReady()
   }
 
   #findObstacle(): Obstacle | null {
     const { catalog, member } = this.#client
-    const { config, reports } = member
+    const { config, reports, view } = member
+    // To a host that is cut off, every group appears to have no quorum.
+    if (view.activeLeader === null) return 'other'
     const observed = this.#observer.observe()
     // The plan has no move for a host that has stalled, although it will have one as soon as the stall ends.
-    if (this.#isNew && observed.get(config.name as string)?.state !== 'serving') return 'hosts'
+    if (this.#isNew && observed.get(config.name as string)?.state !== 'serving') return 'other'
     // A host that died just before this one started still appears to serve. Its last report may arrive after that start.
     const confirmedWithinMs = config.clock.now() - this.#startedAt - config.electionTimeoutMs
     const isUnconfirmed = [...observed.values()].some(
@@ -105,14 +111,14 @@ export class Readiness {
         load > 0 &&
         (reports.latest(id) === null || reports.silenceMs(id) > confirmedWithinMs),
     )
-    if (this.#isNew && isUnconfirmed) return 'hosts'
+    if (this.#isNew && isUnconfirmed) return 'other'
     const willReplace = this.#observer.timeoutMs < maxStartTimeouts * config.electionTimeoutMs
     const hosts = willReplace ? ifSuspectsStayDown(observed) : observed
-    let result: Obstacle | null = null
+    let result: Obstacle | null = this.#replicas.isAnyBehind ? 'election' : null
     for (const group of catalog.groups.values()) {
       const obstacle = this.#obstacleOf(group, hosts)
-      if (obstacle !== null && obstacle !== 'election') return obstacle
-      result ??= obstacle
+      if (obstacle === 'copy') return obstacle
+      if (result !== 'other') result = obstacle ?? result
     }
     return result
   }
@@ -133,20 +139,24 @@ export class Readiness {
     const plan = planReplicas(facts, hosts)
     if (plan.type === 'blocked' && plan.reason === 'no-quorum') {
       if (!this.#isNew) return null
-      // The repair continues when a host returns, or when the group has a leader again. If this host were ready by then, the
-      // next failure would end the quorum for good. A group of one or two replicas never survives the loss of a host.
-      if (replicas.length <= 2 || hasQuorum({ replicas })) return 'election'
-      this.#log('warn', "this new host is not ready, because too many of the group's hosts are down", {
-        group: group.name,
-      })
-      return 'hosts'
+      // A group of one or two replicas never survives the loss of a host, so waiting would not protect it.
+      if (!isAtRisk || replicas.length <= 2) return 'election'
+      // The repair continues as soon as the group has a quorum again, as when another host has restarted. If this host were
+      // ready by then, the next failure would end the quorum for good.
+      this.#log(
+        'warn',
+        'this new host is not ready, because the group lacks a replica and has no leader to replace it',
+        { group: group.name },
+      )
+      return 'other'
     }
     const isJoining = replicas.some(({ host, state }) => host === self && state === 'joining')
-    if (!this.#isNew) return isAtRisk && isJoining ? 'move' : null
-    if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return 'move'
+    if (!this.#isNew) return isAtRisk && isJoining ? 'other' : null
+    if (plan.type === 'place' && plan.hosts.includes(self) && !group.target.includes(self)) return 'other'
     const isAdvancing = isMoving && replicas.every(({ state, isWorking }) => state !== 'joining' || isWorking)
     const isRepairing = isAtRisk && (isAdvancing || plan.type === 'place' || plan.type === 'undo')
-    return isRepairing || (isAdvancing && isJoining) ? 'move' : null
+    if (!isRepairing && !(isAdvancing && isJoining)) return null
+    return isAdvancing && replicas.some(({ state }) => state === 'joining') ? 'copy' : 'other'
   }
 
   /** Only the leaders know of replicas that have stopped on live hosts. A group that they leave without a quorum will not move. */

@@ -233,15 +233,27 @@ export class Replicas {
   haveSettled(): boolean {
     if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
     if (this.hasUnusable && this.#waitsForUnusable) return false
-    for (const { group, id, running } of this.#replicas.values()) {
+    for (const replica of this.#replicas.values()) {
+      const { running } = replica
       if (running === null || running.view.identity.clusterId === undefined) continue
       const health = running.view.health
       if (running.view.activeLeader === null && (health === 'starting' || health === 'electing')) return false
       // If a rolling restart stopped the next host now, the group could not commit until this voter had caught up.
-      if (health === 'starting' && findReplica(this.#catalog.groups.get(group), id)?.state === 'active')
-        return false
+      if (health !== 'no-quorum' && this.#isBehind(replica)) return false
     }
     return true
+  }
+
+  /** Whether a voter on this host has yet to confirm that it has caught up since its start. */
+  get isAnyBehind(): boolean {
+    return [...this.#replicas.values()].some((replica) => this.#isBehind(replica))
+  }
+
+  #isBehind({ group, id, running }: LocalReplica): boolean {
+    return (
+      running?.lifecycle.hasCaughtUp === false &&
+      findReplica(this.#catalog.groups.get(group), id)?.state === 'active'
+    )
   }
 
   /** Creates, starts or deletes the replica of a group, as the catalog requires. */

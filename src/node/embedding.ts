@@ -121,7 +121,7 @@ export interface CatalogNode extends EmbeddedNode {
 
 /** The node of one replica. It exchanges no reports; see `driver/profiles.ts`. */
 export interface ReplicaNode extends EmbeddedNode {
-  readonly lifecycle: Phase & Pick<Lifecycle, 'markRemoved' | 'markShutOut' | 'interruption'>
+  readonly lifecycle: Phase & Pick<Lifecycle, 'hasCaughtUp' | 'markRemoved' | 'markShutOut' | 'interruption'>
   readonly tasks: Pick<Tasks, 'context' | 'when' | 'watch'>
   readonly admin: Pick<Admin, 'changeAsLeader' | 'transferAsLeader'>
   /** Returns the application's interface, through which the host also stops the replica. Call it once. */

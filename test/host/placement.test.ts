@@ -210,20 +210,6 @@ describe('readiness', () => {
     expect(placement(await replacement)).toEqual(['abd'])
   })
 
-  hostTest('a replacement goes on waiting for a group that briefly has no leader', async (cluster) => {
-    cluster.options = { autopilot: { voterTimeoutMs: 25_000 } }
-    const [, b] = await cluster.bootstrap(['g'])
-    cluster.crash('c')
-    // A voter would also wait for its vote in the catalog.
-    const d = await cluster.start('d', { role: 'learner' })
-    await cluster.sleep(13_000)
-    await b.stopGroup('g')
-    await cluster.sleep(4000)
-    await b.startGroup('g')
-    await cluster.until(() => d.health() === 'ready')
-    expect(placement(d)).toEqual(['abd'])
-  })
-
   // A host is stalled while several of its replicas have failed.
   for (const count of [1, 2])
     hostTest(`a replacement waits for the retries of failed repairs (groups: ${count})`, async (cluster) => {
@@ -247,6 +233,17 @@ describe('readiness', () => {
       for (const name of 'ab') cluster.cut('d', name)
       await cluster.sleep(15_000)
       cluster.network.heal()
+    },
+    async 'one of its links is down'(cluster) {
+      cluster.cut('d', cluster.leader('g')?.name as string)
+      await cluster.sleep(15_000)
+      cluster.network.heal()
+    },
+    async 'another replica is stopped'(cluster) {
+      const { host } = cluster.machine('b')
+      await host?.stopGroup('g')
+      await cluster.sleep(15_000)
+      await host?.startGroup('g')
     },
     async 'another host is down'(cluster) {
       cluster.crash('b')
@@ -281,29 +278,45 @@ describe('readiness', () => {
     },
   )
 
-  hostTest('the time limit of a replacement excludes the transfer of snapshots', async (cluster) => {
+  hostTest('the time limit of a replacement excludes a copy, even to another host', async (cluster) => {
     cluster.options = { heartbeatIntervalMs: 100, electionTimeoutMs: 300, snapshots: { maxRate: 100 } }
     const [a] = await cluster.bootstrap(['g'])
     await (await a.group('g')).propose('x'.repeat(19_000))
     await cluster.leader('g')?.snapshot()
+    await add(cluster, 'd')
     cluster.crash('c')
-    const d = await cluster.start('d')
-    await cluster.until(() => d.health() === 'ready', 300_000)
-    expect(placement(d)).toEqual(['abd'])
+    const e = await cluster.start('e')
+    await cluster.until(() => e.health() === 'ready', 300_000)
+    expect(placement(e)).toEqual(['abd'])
   })
 
-  hostTest('a host that restarts waits until its replicas have caught up', async (cluster) => {
-    const [a] = await cluster.bootstrap(['g'])
-    // Only a follower is restarted, so that the term does not change.
-    const stopped = cluster.leader('g')?.name === 'c' ? 'b' : 'c'
-    cluster.crash(stopped)
-    for (let i = 0; i < 20; i++) await (await a.group('g')).propose('x')
-    const machine = new ListMachine()
-    const apply = machine.apply.bind(machine)
-    machine.apply = (...args) => cluster.sleep(200).then(() => apply(...args)) as never
-    const host = await add(cluster, stopped, { stateMachine: () => machine })
-    expect(await (await host.group('g')).read(null, { consistency: 'local' })).toHaveLength(20)
-  })
+  for (const [fault, applyMs, count] of [
+    ['are far behind', 200, 20],
+    ['have stalled', 7000, 2],
+    ['were cut off', 0, 20],
+  ] as const)
+    hostTest(`a host that restarts waits for replicas that ${fault}`, async (cluster) => {
+      cluster.options = { snapshots: { maxRate: 1000, trailingEntries: 0, maxRetainedBytes: 0 } }
+      const [a] = await cluster.bootstrap(['g'])
+      // A follower is restarted, so that the term does not change.
+      const name = cluster.leader('g')?.name === 'c' ? 'b' : 'c'
+      cluster.crash(name)
+      for (let i = 0; i < count; i++) await (await a.group('g')).propose('x'.repeat(500))
+      await cluster.sleep(3000)
+      if (fault === 'were cut off') await cluster.leader('g')?.snapshot()
+      const machine = new ListMachine()
+      const apply = machine.apply.bind(machine)
+      machine.apply = (...args) => cluster.sleep(applyMs).then(() => apply(...args)) as never
+      const host = await cluster.start(name, { stateMachine: () => machine })
+      if (fault === 'were cut off') {
+        await cluster.sleep(3000)
+        for (const other of cluster.hosts) cluster.cut(name, other.name)
+        await cluster.sleep(20_000)
+        cluster.network.heal()
+      }
+      await cluster.until(() => host.health() === 'ready')
+      expect(machine.items).toHaveLength(count)
+    })
 
   hostTest('a host that restarts does not wait for a repair', async (cluster) => {
     cluster.options = { autopilot: { voterTimeoutMs: 60_000 } }
@@ -315,17 +328,18 @@ describe('readiness', () => {
     await add(cluster, 'b')
   })
 
-  for (const obstacle of ['a stopped replica', 'no autopilot'])
+  for (const obstacle of ['stopped replicas', 'no autopilot'])
     hostTest(
       `a new host does not wait for a replica that will not come because of ${obstacle}`,
       async (cluster) => {
         if (obstacle === 'no autopilot') cluster.options = { autopilot: false }
-        const [a, b] = await cluster.bootstrap(['g'])
-        if (obstacle === 'a stopped replica') await b.stopGroup('g')
-
+        const [a, b] = await cluster.bootstrap()
+        await a.createGroup('g', { hosts: obstacle === 'no autopilot' ? ['a', 'b', 'c'] : ['b', 'c'] })
+        const before = placement(a)
+        if (obstacle === 'stopped replicas') await b.stopGroup('g')
         cluster.crash('c')
         await add(cluster, 'd')
-        expect(placement(a)).toEqual(['abc'])
+        expect(placement(a)).toEqual(before)
       },
     )
 })
