@@ -306,7 +306,7 @@ describe('readiness', () => {
       if (fault === 'were cut off') await cluster.leader('g')?.snapshot()
       const machine = new ListMachine()
       const apply = machine.apply.bind(machine)
-      machine.apply = (...args) => cluster.sleep(applyMs).then(() => apply(...args)) as never
+      machine.apply = (...args) => cluster.sleep(applyMs).then(() => apply(...args))
       const host = await cluster.start(name, { stateMachine: () => machine })
       if (fault === 'were cut off') {
         await cluster.sleep(3000)
