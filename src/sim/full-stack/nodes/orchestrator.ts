@@ -205,8 +205,11 @@ export class Orchestrator {
     const old = this.#replicas.slice(0, 5)
     const isDuringFaults = this.#world.faults.isActive
     const isCancelled = (): boolean => isDuringFaults && !this.#world.faults.isActive
+    // A scale-in to fewer than three replicas needs each of them running. If all members stop, none can tell which will return.
+    const mayProceed = (): boolean =>
+      this.#isReady && !(isPersistent && this.#minReplicas < 3 && this.#terminating.size > 0)
     const proceed = async (): Promise<boolean> =>
-      (await this.#world.waitFor(() => this.#isReady || isCancelled(), 2 * limitMs)) && !isCancelled()
+      (await this.#world.waitFor(() => mayProceed() || isCancelled(), 2 * limitMs)) && !isCancelled()
     this.#world.note(`the orchestrator begins a rollout (${strategy})`)
     while (old.length > 0 && (await proceed())) {
       const batch = old.splice(0, batchSize).filter((replica) => this.#replicas.includes(replica))
