@@ -204,9 +204,10 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const isOnTime = (slot: number, maxLateMs = 0): boolean =>
     clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
   // With slow links or disks, a run takes about as long as the interval, and the job may never clear its backlog. A slot may
-  // therefore be late if it directly follows the previous one. Two commands separate them, of up to half a lease each.
+  // therefore be late if it directly follows the previous one. Two commands separate them, of up to a lease each, because a
+  // leader with a small `maxPendingBytes` refuses them while a renewal is in flight.
   const isBacklog = (slot: number): boolean =>
-    slot === previous.slot + slotMs && time.now - previous.endedAt < limits.ttlMs
+    slot === previous.slot + slotMs && time.now - previous.endedAt < 2 * limits.ttlMs
   const isCurrent = (slot: number): boolean => isOnTime(slot, isBacklog(slot) ? maxBacklogMs : 0)
   let onSlot: ((slot: number) => void) | undefined
   const schedule = (name: string, missed: 'recent' | 'latest', job: (run: JobRun) => unknown) =>
