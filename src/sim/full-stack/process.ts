@@ -46,8 +46,8 @@ export abstract class Process implements DiskUser {
   /** The calls that have not settled, each with a function that fails it when the process exits. */
   readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
   protected isStopping = false
-  /** The sum of the timeouts that the service applies in turn while it stops. */
-  protected readonly stopLimitMs: number = 3_000
+  /** The sum of the timeouts that a node applies in turn while it stops: five of 500 ms, 2.5 s for its vote, and 2 s for writes. */
+  protected readonly stopLimitMs: number = 7_000
 
   constructor(world: World, wire: Wire, computer: Supervisor, rng: Rng) {
     const log = ({ err }: LogFields, message: string): void => {
