@@ -506,8 +506,11 @@ export class Healing {
     const staying = this.#rng.pick(running)
     const leaving = this.#rng.subset(running.filter((process) => process !== staying))
     if (leaving.length === 0 || this.#rng.below(3) === 0) return
-    const leave = (process: RunningHost): Promise<void> =>
-      this.#until(`${process.name} does not leave`, async () => {
+    const leave = ({ name, computer }: RunningHost): Promise<void> =>
+      this.#until(`${name} does not leave`, async () => {
+        // The power loss of the previous step may strike only now, after which the host runs in a new process.
+        const process = computer.running
+        if (process === null) return false
         await this.#operator.attempt(this.#departures.leave(process, this.#rng))
         return process.host.health() === 'stopped'
       })
