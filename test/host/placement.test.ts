@@ -292,12 +292,13 @@ describe('readiness', () => {
 
   for (const [fault, applyMs, count] of [
     ['are far behind', 200, 20],
-    ['have stalled', 7000, 2],
+    ['have stalled', 20_000, 1],
     ['were cut off', 0, 20],
   ] as const)
     hostTest(`a host that restarts waits for replicas that ${fault}`, async (cluster) => {
       cluster.options = { snapshots: { maxRate: 1000, trailingEntries: 0, maxRetainedBytes: 0 } }
-      const [a] = await cluster.bootstrap(['g'])
+      // With a single group, the host itself would be stalled.
+      const [a] = await cluster.bootstrap(['g', 'h', 'i'])
       // A follower is restarted, so that the term does not change.
       const name = cluster.leader('g')?.name === 'c' ? 'b' : 'c'
       cluster.crash(name)
@@ -307,7 +308,9 @@ describe('readiness', () => {
       const machine = new ListMachine()
       const apply = machine.apply.bind(machine)
       machine.apply = (...args) => cluster.sleep(applyMs).then(() => apply(...args))
-      const host = await cluster.start(name, { stateMachine: () => machine })
+      const host = await cluster.start(name, {
+        stateMachine: (group) => (group === 'g' ? machine : new ListMachine()),
+      })
       if (fault === 'were cut off') {
         await cluster.sleep(3000)
         for (const other of cluster.hosts) cluster.cut(name, other.name)
