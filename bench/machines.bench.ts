@@ -110,9 +110,9 @@ async function measureSnapshot(root: string): Promise<Target> {
   const machines = { values: map<{ count: number }>() }
   const directory = join(root, 'snapshot')
   await using node = await openNode({ name: 'n0', directory, machines, snapshots: false, logger: false })
-  for (let first = 0; first < 1_000_000; first += 5000)
+  for (let first = 0; first < 1_000_000; first += 1000)
     await node.machines.values.update(
-      Array.from({ length: 5000 }, (_, i) => ({ key: `key-${first + i}`, value: { count: i } })),
+      Array.from({ length: 1000 }, (_, i) => ({ key: `key-${first + i}`, value: { count: i } })),
     )
   const progress = { isDone: false, startedAt: cpuMs() }
   const snapshot = node.snapshot().finally(() => (progress.isDone = true))

@@ -61,9 +61,9 @@ async function startWrites(): Promise<Record<string, () => Promise<number>>> {
 async function startLarge(): Promise<Record<string, () => Promise<number>>> {
   const node = await open('n0', { snapshots: false })
   const { values } = node.machines
-  for (let first = 0; first < keys; first += 5000)
+  for (let first = 0; first < keys; first += 1000)
     await values.update(
-      Array.from({ length: 5000 }, (_, i) => ({ key: `key-${first + i}`, value: { count: i } })),
+      Array.from({ length: 1000 }, (_, i) => ({ key: `key-${first + i}`, value: { count: i } })),
     )
   return {
     async snapshot() {

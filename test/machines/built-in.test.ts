@@ -2,7 +2,7 @@ import { type Lock, locks, type MachineNode, map } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { aborted, running, start } from './cluster.ts'
+import { aborted, running, start, updateAll } from './cluster.ts'
 
 const hour = 3_600_000
 
@@ -52,8 +52,8 @@ describe('map', () => {
   clusterTest('bounds the work of one call', async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(1)
     const updates = Array.from({ length: 10_001 }, (_, i) => ({ key: `small/${i}`, value: i }))
-    await expect(values.update(updates)).rejects.toThrow('expected at most 10000 updates, got 10001')
-    await values.update(updates.slice(1))
+    await expect(values.update(updates.slice(0, 1001))).rejects.toThrow('at most 1000 updates, got 1001')
+    await updateAll(values, updates.slice(1))
     expect(await values.list()).toMatchObject({ entries: { length: 10_000 }, more: false })
     await values.update(updates.slice(0, 1))
     for (const key of ['large/1', 'large/2', 'large/3']) await values.set(key, 'x'.repeat(600_000))
@@ -71,9 +71,12 @@ describe('map', () => {
 
   clusterTest('expires keys, unless they are written again', async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(2)
-    await values.update(Array.from({ length: 1500 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 1000 })))
+    await updateAll(
+      values,
+      Array.from({ length: 1500 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 1000 })),
+    )
     await values.set('k0', 'kept')
-    expect((await values.watch({ key: 'k999' }).next()).value).toMatchObject({ event: { type: 'expire' } })
+    expect((await values.watch({ key: 'k1499' }).next()).value).toMatchObject({ event: { type: 'expire' } })
     expect((await values.list()).entries).toEqual([['k0', 'kept']])
   })
 

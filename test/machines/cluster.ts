@@ -1,4 +1,10 @@
-import { combineMachines, type MachineNode, type Machines } from 'quorate/machines'
+import {
+  combineMachines,
+  type MachineNode,
+  type Machines,
+  type MapClient,
+  type MapUpdate,
+} from 'quorate/machines'
 import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
 /** Returns the options of nodes that run `machines`. */
@@ -14,6 +20,11 @@ export async function start<M extends Machines>(cluster: TestCluster, machines: 
   await (await cluster.leader()).transferLeadership(1)
   await Promise.all(cluster.ids.map((id) => cluster.node(id).barrier()))
   return (id: number) => (cluster.node(id) as MachineNode<M>).machines
+}
+
+/** Makes any number of changes, in batches of the largest size that `update` accepts. */
+export async function updateAll<Value>(values: MapClient<Value>, updates: MapUpdate<Value>[]): Promise<void> {
+  for (let i = 0; i < updates.length; i += 1000) await values.update(updates.slice(i, i + 1000))
 }
 
 export async function take<T>(stream: AsyncIterator<T>, count: number): Promise<T[]> {

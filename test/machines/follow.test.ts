@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { type Followed, map, type MapClient } from 'quorate/machines'
 import { expect } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { start } from './cluster.ts'
+import { start, updateAll } from './cluster.ts'
 
 async function next(stream: AsyncIterator<Followed<number>>) {
   const { entries, change } = (await stream.next()).value as Followed<number>
@@ -10,7 +10,10 @@ async function next(stream: AsyncIterator<Followed<number>>) {
 }
 
 function fill(values: MapClient<number>, prefix: string, count: number) {
-  return values.update(Array.from({ length: count }, (_, i) => ({ key: `${prefix}${1000 + i}`, value: i })))
+  return updateAll(
+    values,
+    Array.from({ length: count }, (_, i) => ({ key: `${prefix}${1000 + i}`, value: i })),
+  )
 }
 
 clusterTest(

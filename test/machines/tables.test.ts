@@ -14,7 +14,7 @@ import {
 import { expect, test, vi } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { start, take } from './cluster.ts'
+import { start, take, updateAll } from './cluster.ts'
 
 const entry = { term: 1, revision: 1, version: 1, elapsed: 0, timestamp: 0 }
 
@@ -293,7 +293,10 @@ clusterTest(
   'commands are applied while a snapshot is serialized, and are not part of it',
   async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(1)
-    await values.update(Array.from({ length: 5000 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 60_000 })))
+    await updateAll(
+      values,
+      Array.from({ length: 5000 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 60_000 })),
+    )
     const store = cluster.host(1).storage.snapshotStore
     const save = store.save.bind(store)
     let text = ''

@@ -49,7 +49,7 @@ export interface MapMethods<Value> {
     value: Value | undefined,
     options?: SetOptions,
   ) => Promise<boolean>
-  /** Makes up to 10,000 changes atomically if every key has its expected value, and returns whether it did. */
+  /** Makes up to 1,000 changes atomically if every key has its expected value, and returns whether it did. */
   readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
   /**
    * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1 MiB.
@@ -82,7 +82,8 @@ export interface MapClient<Value>
 }
 
 /** These limits bound the time for which one call blocks the event loop. */
-const maxKeysPerCall = 10_000
+const maxUpdates = 1000
+const maxPageEntries = 10_000
 const maxPageBytes = 2 ** 20
 
 /**
@@ -185,7 +186,7 @@ function readPage<Value>(values: Table<Value>, range: TableRange): Omit<MapPage<
   const entries: [string, Value][] = []
   let bytes = 0
   for (const key of values.keys(bounds)) {
-    if (entries.length === limit || entries.length === maxKeysPerCall || bytes >= maxPageBytes) {
+    if (entries.length === limit || entries.length === maxPageEntries || bytes >= maxPageBytes) {
       if (limit !== undefined) return { entries, more: true }
       // A caller that expects all entries would take a page for the whole range.
       const summary = `Cannot list the range in one call, because a page ends after ${entries.length} of its entries`
@@ -227,8 +228,8 @@ function updatesSchema<Value>(values: StandardSchema<Value | undefined>): Standa
       updates.some((one) => typeof (one as Partial<typeof one> | null)?.key !== 'string')
     )
       return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
-    if (updates.length > maxKeysPerCall)
-      return { issues: [{ message: `expected at most ${maxKeysPerCall} updates, got ${updates.length}` }] }
+    if (updates.length > maxUpdates)
+      return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
     for (const one of updates)
       checkOptions(one, { key: string, value: any, expected: any, ttlMs: positiveInteger })
     const collect = (
