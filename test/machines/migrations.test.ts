@@ -119,6 +119,16 @@ for (const caller of ['member', 'client'])
     expect(new Set(await Promise.all(waiting))).toEqual(new Set([2]))
   })
 
+clusterTest('a lone member migrates before it runs the first command of a new release', async (cluster) => {
+  const bank = () => (cluster.node(1) as MachineNode<ReturnType<typeof release>>).machines.bank
+  cluster.initialMembers = [1]
+  await cluster.start(1, running(release()))
+  expect(await bank().open(0, 100)).toBe(1)
+  await cluster.restart(1, running(release(cents)))
+  expect(await bank().open(0, 1)).toBe(2)
+  expect(await bank().shapes()).toEqual(after)
+})
+
 clusterTest('a command that times out during a migration is refused', async (cluster) => {
   const on = await startBank(cluster)
   await rollOut(cluster, { name: 'endless', step: (_context, cursor = '0') => String(Number(cursor) + 1) })

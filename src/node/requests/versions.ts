@@ -167,16 +167,23 @@ export class Versions {
     if (core.leader !== id) return
     if (applier.awaitsInitialState) this.#replicateInitialState()
     else this.#activateAgreed()
+    // A lone member has nobody to wait for. Until its timer fires, it would run the new release's commands on the old data.
+    if (this.#supportsLater() && memberIds(applier.membership.confState).length === 1) this.#confirm()
   }
 
   onTimer(): void {
-    const { id, version } = this.#options
+    const { id } = this.#options
     const { core, applier } = this.#parts
     this.update()
-    if (!exceeds({ version, formatLevel: supportedFormatLevel }, applier) || core.leader === null) return
+    if (!this.#supportsLater() || core.leader === null) return
     if (core.leader === id) this.#confirm()
     // Initial members that bootstrapped with different majorities may have agreed on a later version than the leader.
     else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateAgreed()
+  }
+
+  /** Returns whether this member supports a later version or format level than the one in effect. */
+  #supportsLater(): boolean {
+    return exceeds({ version: this.#options.version, formatLevel: supportedFormatLevel }, this.#parts.applier)
   }
 
   /**
@@ -207,7 +214,8 @@ export class Versions {
       const unconfirmed = new Set(members.filter((id) => id !== self))
       this.#round = { ...allowed, confIndex, startedAt: now, unconfirmed }
       reports.refresh()
-    } else if (round.unconfirmed.size === 0) this.#append({ type: 'activateVersion', ...allowed, confIndex })
+    }
+    if (this.#round?.unconfirmed.size === 0) this.#append({ type: 'activateVersion', ...allowed, confIndex })
   }
 
   /** Activates the version that needs no confirmation: that of the initial members, or that of the environment. */
