@@ -6,7 +6,7 @@ import type { MemberView } from '../server/admin-protocol.ts'
 import { saveBackup } from './backup-file.ts'
 import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
-import { connect, findMember, firstEndpoint, reachReplica } from './connect.ts'
+import { connect, findMember, firstEndpoint, reach, reachReplica } from './connect.ts'
 import { diagnose } from './diagnosis.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
@@ -186,6 +186,60 @@ export const clusterCommands: Commands = {
         json: { voterCount: count, voters },
         lines: wrap(sentences.join(' ')),
         isFailure: voters.length > count,
+      }
+    },
+  },
+
+  evacuate: {
+    args: ['NAMES'],
+    options: connectionOptions,
+    summary: 'Move all votes and replicas off members, before a scale-down',
+    details:
+      'NAMES are separated by commas. The members keep running, and are given no votes or replicas until a restart or `undrain`. Stop them for good only after the command has succeeded.',
+    example: 'evacuate app-3,app-4',
+    async run(invocation) {
+      const names = invocation.args[0].split(',')
+      const { client, views } = await connect(invocation)
+      const endpoints = names.map((name) => reach(views, [findMember(views[0], name).name]))
+      if (
+        views[0].members.every(
+          ({ name, isAlive, isLeaving }) => names.includes(name) || isLeaving || !isAlive,
+        )
+      )
+        throw new CommandError(
+          'ERR_REFUSED',
+          `Cannot evacuate ${names.join(', ')}: no running member would stay`,
+        )
+      await invocation.terminal.showProgress('Evacuating', () =>
+        Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'evacuate' }))),
+      )
+      return {
+        json: { evacuated: names },
+        lines: wrap(
+          `No ${views[0].groups === null ? 'vote' : 'replica or vote'} is left on ${names.join(', ')}, which may now be stopped for good.`,
+        ),
+      }
+    },
+  },
+
+  undrain: {
+    args: ['NAME'],
+    options: connectionOptions,
+    summary: 'Undo `drain` or `evacuate`',
+    details: 'It moves nothing back to a host; run `group move` and `balance` for that.',
+    example: 'undrain app-0',
+    async run(invocation) {
+      const [name] = invocation.args
+      const { client, views } = await connect(invocation)
+      findMember(views[0], name)
+      await client.call(reach(views, [name]), { type: 'undrain' })
+      return {
+        json: { undrained: name },
+        lines: wrap(
+          views[0].groups === null
+            ? `${name} may vote again.`
+            : `${name} accepts leaderships. See \`quorate balance\`.`,
+        ),
       }
     },
   },

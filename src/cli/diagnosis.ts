@@ -100,7 +100,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     )
     return isJoining ? { ...member, health: 'starting' as const } : member
   })
-  const evacuated = new Set(own.filter(({ groups }) => groups?.isEvacuated === true).map(({ name }) => name))
+  const evacuated = new Set(own.filter(({ isEvacuated }) => isEvacuated).map(({ name }) => name))
   // A host that is cut off from the leader takes all other hosts for dead.
   const degraded = own
     .filter(({ leader }) => leader !== null || best.leader === null)
@@ -254,7 +254,7 @@ function ofMember(
   }
   if (isEvacuated)
     findings.push({
-      problem: `${name} has been evacuated, and is given no replicas.`,
+      problem: `${name} has been evacuated, and is given no ${best.groups === null ? 'vote' : 'replicas'}.`,
       nextStep: `Stop it for good, or run \`quorate undrain ${name}\`.`,
     })
   else if (isLeaving) {

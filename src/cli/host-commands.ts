@@ -128,54 +128,6 @@ export const hostCommands: Commands = {
     },
   },
 
-  evacuate: {
-    args: ['HOSTS'],
-    options: connectionOptions,
-    summary: 'Move all replicas and votes off hosts, before a scale-down',
-    details:
-      'HOSTS is a list of names, separated by commas. The hosts keep running, and are given no replicas until a restart or `undrain`. Stop them for good only after the command has succeeded.',
-    example: 'evacuate app-3,app-4',
-    async run(invocation) {
-      const hosts = invocation.args[0].split(',')
-      const { client, views } = await connect(invocation)
-      const endpoints = hosts.map((host) => reach(views, [findMember(views[0], host).name]))
-      if (
-        views[0].members.every(
-          ({ name, isAlive, isLeaving }) => hosts.includes(name) || isLeaving || !isAlive,
-        )
-      )
-        throw new CommandError(
-          'ERR_REFUSED',
-          `Cannot evacuate ${hosts.join(', ')}: no running host would stay`,
-        )
-      await invocation.terminal.showProgress('Evacuating', () =>
-        Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'evacuate' }))),
-      )
-      return {
-        json: { evacuated: hosts },
-        lines: wrap(`No replica or vote is left on ${hosts.join(', ')}, which may now be stopped for good.`),
-      }
-    },
-  },
-
-  undrain: {
-    args: ['HOST'],
-    options: connectionOptions,
-    summary: 'Undo `drain` or `evacuate`',
-    details: 'It moves nothing back; run `group move` and `balance` for that.',
-    example: 'undrain app-0',
-    async run(invocation) {
-      const [host] = invocation.args
-      const { client, views } = await connect(invocation)
-      findMember(views[0], host)
-      await client.call(reach(views, [host]), { type: 'undrain' })
-      return {
-        json: { undrained: host },
-        lines: wrap(`${host} accepts leaderships. See \`quorate balance\`.`),
-      }
-    },
-  },
-
   balance: {
     args: [],
     options: connectionOptions,

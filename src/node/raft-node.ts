@@ -24,7 +24,7 @@ import {
   type StopOptions,
 } from './operations/call-options.ts'
 import { type ClusterStatus, clusterStatusOf } from './operations/cluster-status.ts'
-import { handOverVote, leaveCluster } from './operations/leave.ts'
+import { evacuate, handOverVote, leaveCluster } from './operations/leave.ts'
 import { encodeCommand, versionOf } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type Embedding, notEmbedded, type StartedNode, startMember } from './operations/start.ts'
@@ -128,6 +128,7 @@ export interface Attachable {
  */
 export class RaftNode<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
   readonly #node: StartedNode
+  #endEvacuation: (() => void) | null = null
 
   private constructor(node: StartedNode) {
     this.#node = node
@@ -343,6 +344,32 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     this.#node.config.assertCanChangeMembership({ remove: this.id })
     await leaveCluster(this.#node, context)
     await this.stop({ transfer: false })
+  }
+
+  /**
+   * Moves this node's vote to a member that stays, like {@link RaftNode.leave}, with the same timeout and errors. The node keeps
+   * running, so a supervisor does not restart it. Until a restart or `undrain`, it is given no vote and starts no jobs.
+   *
+   * Once the call resolves, the node may be stopped for good, whatever the other members do meanwhile. They then evict it.
+   * A named node rejoins if it is started again, and a node with an `id` is removed for good.
+   */
+  async evacuate(options: CallOptions = noOptions): Promise<void> {
+    const context = this.#begin(options)
+    this.#node.config.assertCanChangeMembership({ remove: this.id })
+    const withdraw = await evacuate(this.#node, context)
+    this.#endEvacuation?.()
+    this.#endEvacuation = withdraw
+  }
+
+  /** Whether {@link RaftNode.evacuate} has resolved, and has not been undone. */
+  get isEvacuated(): boolean {
+    return this.#endEvacuation !== null
+  }
+
+  /** Undoes a completed {@link RaftNode.evacuate}, so that the leader may promote this node again. */
+  undrain(): void {
+    this.#endEvacuation?.()
+    this.#endEvacuation = null
   }
 
   /**

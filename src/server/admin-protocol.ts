@@ -13,6 +13,7 @@ import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 export interface MemberView extends ClusterStatus {
   readonly name: string
   readonly health: Health
+  readonly isEvacuated: boolean
   /** The checksums of other replicas that have differed from this member's since it started. */
   readonly stateMismatches: number
   readonly snapshotFailures: number
@@ -24,7 +25,6 @@ export interface MemberView extends ClusterStatus {
   readonly groups: {
     readonly count: number
     readonly isDraining: boolean
-    readonly isEvacuated: boolean
     readonly degraded: readonly DegradedGroup[]
   } | null
 }

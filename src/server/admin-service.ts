@@ -44,13 +44,13 @@ const handlers: Handlers = {
           ? {
               count: member.groups().length,
               isDraining: member.metrics().isDraining,
-              isEvacuated: member.isEvacuated,
               degraded: member.degradedGroups(),
             }
           : null
-      const { name } = member
+      const { name, isEvacuated } = member
       return {
         name,
+        isEvacuated,
         health: member.health(),
         ...member.clusterStatus(),
         stateMismatches,
@@ -147,15 +147,12 @@ const handlers: Handlers = {
   drain: { kind: 'change', run: (member, _, options) => hostOf(member).drain(options) },
   evacuate: {
     kind: 'change',
-    run: (member, _, options) =>
-      hostOf(member)
-        .evacuate(options)
-        .then(() => null),
+    run: (member, _, options) => member.evacuate(options).then(() => null),
   },
   undrain: {
     kind: 'change',
     run(member) {
-      hostOf(member).undrain()
+      member.undrain()
       return null
     },
   },

@@ -127,7 +127,7 @@ test('an evacuated host is stopped for good, or undrained', async () => {
   await cluster.follow('undrain')
   await vi.waitFor(async () => expect(await cluster.run('group list')).toContain('g a,b,c 3 ok'), 30_000)
 
-  await expect(cluster.run('evacuate a,b,c')).rejects.toThrow('no running host would stay')
+  await expect(cluster.run('evacuate a,b,c')).rejects.toThrow('no running member would stay')
   await cluster.run('evacuate b,c')
   await cluster.untilAdvice('c has been evacuated', advice)
   await Promise.all([b.instance.stop(), c.instance.stop()])

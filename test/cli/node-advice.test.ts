@@ -150,6 +150,32 @@ test('`voters` returns once the excess voters have been demoted', async () => {
   expect(await cluster.run('voters 3')).toContain('The leader promotes more when enough learners are ready')
 })
 
+test('an evacuated node is stopped for good, or undrained', async () => {
+  const cluster = new Deployment('node')
+  const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
+  expect(await cluster.run('evacuate c')).toContain('No vote is left on c')
+  await cluster.untilAdvice('c has been evacuated', 'Stop it for good, or run `quorate undrain c`.')
+  await cluster.follow('undrain')
+  await vi.waitFor(() => expect(a.instance.status().confState.voters).toHaveLength(3), 30_000)
+
+  await cluster.run('evacuate b,c')
+  await Promise.all([b.stop(), c.stop()])
+  await vi.waitFor(() => expect(a.instance.members()).toHaveLength(1), 30_000)
+})
+
+test('the member that stays after an evacuation may restart while the others stop', async () => {
+  const cluster = new Deployment('node')
+  const machines = await cluster.bootstrap('a', 'b', 'c')
+  const [a] = machines
+  await a.instance.transferLeadership('c')
+  await a.instance.propose(7)
+  await cluster.run('voters 1')
+  await cluster.run('evacuate b,c')
+  await Promise.all(machines.map((machine) => machine.stop()))
+  await a.start()
+  expect(await a.instance.read(null)).toBe(7)
+})
+
 test('a voter that is gone for good is replaced', async () => {
   const cluster = new Deployment('node')
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')

@@ -44,6 +44,7 @@ const leader: Reached = {
   leader: 'a',
   failureTolerance: 0,
   voterCount: 3,
+  isEvacuated: false,
   toleratesZoneLoss: null,
   version: 1,
   formatLevel: 1,

@@ -39,16 +39,9 @@ export async function handOverVote(parts: MemberParts, timeoutMs: number): Promi
  * @throws RefusedError if the cluster may still need this node. It is then still a member
  */
 export async function leaveCluster(parts: MemberParts, context: RequestContext): Promise<void> {
-  const { config, lifecycle, tasks, reports, stopHooks } = parts
+  const { config, tasks, stopHooks } = parts
   const { clock, log, electionTimeoutMs } = config
-  const withdraw = lifecycle.announceLeave()
-  reports.refresh()
-  try {
-    await giveUpVote(parts, context)
-  } catch (error) {
-    withdraw()
-    throw error
-  }
+  const withdraw = await evacuate(parts, context)
   // Locks and jobs are given up only now, so that the node keeps them if the call is refused. The eviction needs the
   // rest of the time.
   await stopHooks.run(Math.max(1, 0.75 * (context.deadline - clock.now())))
@@ -63,6 +56,23 @@ export async function leaveCluster(parts: MemberParts, context: RequestContext):
     }
     // The cluster does not depend on a learner, and the leader evicts one that has stopped while it was leaving.
     log('info', `stopping as a learner, before the eviction is confirmed: ${withoutFix(error)}`)
+  }
+}
+
+/**
+ * Announces that this node is leaving, and waits until it no longer votes.
+ * @returns a function that withdraws the announcement. A failure withdraws it too
+ * @throws RefusedError if the cluster may still need this node
+ */
+export async function evacuate(parts: MemberParts, context: RequestContext): Promise<() => void> {
+  const withdraw = parts.lifecycle.announceLeave()
+  parts.reports.refresh()
+  try {
+    await giveUpVote(parts, context)
+    return withdraw
+  } catch (error) {
+    withdraw()
+    throw error
   }
 }
 

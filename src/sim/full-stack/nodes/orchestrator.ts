@@ -34,8 +34,10 @@ export class Orchestrator {
   #isRollingOut = false
   /** The voters that the service may have had. With persistent disks, their number is lowered before a scale-in below it. */
   #minReplicas = 0
-  /** Whether the operator is lowering the number of voters. No other action begins meanwhile. */
-  #isLoweringVoters = false
+  /** Whether the operator is running a command of the procedure for scaling down. No other action begins meanwhile. */
+  #isPreparingScaleIn = false
+  /** The replicas that a scale-in has stopped without an evacuation. They may still have to hand over their votes. */
+  #unevacuated: readonly NodeComputer[] = []
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
   /** Whether the recipe's assumptions have held, so that the quorum must survive. */
@@ -133,6 +135,11 @@ export class Orchestrator {
     return this.#replicas.every(this.#isReplicaReady)
   }
 
+  /** Whether votes may still have to move to the replicas that stay. If those stopped too, no member could tell which will return. */
+  get #isHandingOver(): boolean {
+    return this.#unevacuated.length > 0
+  }
+
   readonly #isReplicaReady = (replica: NodeComputer): boolean =>
     !this.#terminating.has(replica) && replica.running?.node.health() === 'ready'
 
@@ -143,7 +150,7 @@ export class Orchestrator {
   }
 
   #begin(action: (rng: Rng) => void | Promise<void>, rng: Rng): void {
-    if (this.#deployment.all.length >= maxComputers || this.#isLoweringVoters) return
+    if (this.#deployment.all.length >= maxComputers || this.#isPreparingScaleIn) return
     this.#pendingActions++
     this.#world.spawn(Promise.resolve(action(rng)).then(() => this.#pendingActions--))
   }
@@ -160,9 +167,9 @@ export class Orchestrator {
     // Twenty replicas under the load of the fault phase would take too long to simulate.
     const isLarge = !this.#world.faults.isActive && rng.below(30) === 0
     // The later checks must know the number of voters, which a call with an unknown outcome would leave open.
-    const canLowerVoters = !this.#world.faults.isActive && this.#pendingActions === 1 && this.#isReady
+    const isPlanned = !this.#world.faults.isActive && this.#pendingActions === 1 && this.#isReady
     const counts = [length - 1, length + 1, 1, 3, 3, 5, 7]
-      .map((wanted) => Math.max(wanted, isPersistent && !canLowerVoters ? this.#minReplicas : 1))
+      .map((wanted) => Math.max(wanted, isPersistent && !isPlanned ? this.#minReplicas : 1))
       .filter((wanted) => wanted !== length)
     const count = isLarge && length < 20 ? 20 : rng.pick(counts)
     const excess = length - count
@@ -175,10 +182,31 @@ export class Orchestrator {
     if (excess < 0) return this.#add(-excess)
     this.#change = 'scale-in'
     if (isPersistent && count < this.#minReplicas && !(await this.#lowerVoters(count, rng))) return
+    const isEvacuated = isPersistent && isPlanned && rng.below(2) === 0
+    if (isEvacuated && !(await this.#evacuate(this.#replicas.slice(first, first + excess)))) return
     const removed = this.#replicas.splice(first, excess)
+    if (isPersistent && !isEvacuated) this.#unevacuated = [...this.#unevacuated, ...removed]
     if (isPersistent) this.#retained.unshift(...removed)
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
+    // One edit of a StatefulSet may change both the number of replicas and the image.
+    if (isEvacuated && rng.below(2) === 0) await this.#rollOut(rng)
+  }
+
+  /** Takes the second step of the procedure for scaling down, and returns whether it has succeeded. */
+  async #evacuate(replicas: readonly NodeComputer[]): Promise<boolean> {
+    const { voters } = this.#operator
+    const processes = replicas.map(({ running }) => running as RunningProcess)
+    this.#world.note(`the operator evacuates the nodes [${replicas.map(({ number }) => number).join()}]`)
+    this.#isPreparingScaleIn = true
+    const outcomes = await Promise.all(
+      processes.map((process) => this.#operator.attempt(voters.evacuate(process, this.#settings.graceMs))),
+    )
+    this.#isPreparingScaleIn = false
+    if (outcomes.every(Boolean)) return true
+    if (this.#isGuaranteed) this.#world.violated('Availability', 'an evacuation has failed without a fault')
+    for (const { node } of processes) node.undrain()
+    return false
   }
 
   /** Takes the first step of the procedure for scaling down, and returns whether it has succeeded. */
@@ -186,9 +214,9 @@ export class Orchestrator {
     const process = rng.pick(this.#replicas).running as RunningProcess
     this.#world.note(`the operator lowers the number of voters to ${count}`)
     this.#world.cover('voters lowered before a scale-in')
-    this.#isLoweringVoters = true
+    this.#isPreparingScaleIn = true
     const isLowered = await this.#operator.attempt(this.#operator.voters.setCount(process, count))
-    this.#isLoweringVoters = false
+    this.#isPreparingScaleIn = false
     if (isLowered) this.#minReplicas = count
     else this.#isGuaranteed = false
     return isLowered
@@ -205,9 +233,7 @@ export class Orchestrator {
     const old = this.#replicas.slice(0, 5)
     const isDuringFaults = this.#world.faults.isActive
     const isCancelled = (): boolean => isDuringFaults && !this.#world.faults.isActive
-    // A scale-in to fewer than three replicas needs each of them running. If all members stop, none can tell which will return.
-    const mayProceed = (): boolean =>
-      this.#isReady && !(isPersistent && this.#minReplicas < 3 && this.#terminating.size > 0)
+    const mayProceed = (): boolean => this.#isReady && !(this.#minReplicas < 3 && this.#isHandingOver)
     const proceed = async (): Promise<boolean> =>
       (await this.#world.waitFor(() => mayProceed() || isCancelled(), 2 * limitMs)) && !isCancelled()
     this.#world.note(`the orchestrator begins a rollout (${strategy})`)
@@ -227,8 +253,8 @@ export class Orchestrator {
   #deleteAll(rng: Rng): void {
     const { isPersistent, graceMs } = this.#settings
     const delayMs = rng.below(8) === 0 ? graceMs : rng.between(0, graceMs / 3)
-    // With ephemeral disks, the successors must arrive in time. With persistent ones, a scale-in needs them running.
-    if (!this.#assume(isPersistent ? this.#terminating.size === 0 : delayMs < graceMs)) return
+    // With ephemeral disks, the successors must arrive in time. With persistent ones, a handover needs them running.
+    if (!this.#assume(isPersistent ? !this.#isHandingOver : delayMs < graceMs)) return
     this.#world.note(`the orchestrator deletes all replicas, and replaces them after ${delayMs} ms`)
     this.#world.cover('all replicas deleted')
     this.#mayBeUnavailable = isPersistent
@@ -345,6 +371,7 @@ export class Orchestrator {
         await Promise.race([handler, world.sleep(graceMs)])
       }
       this.#terminating.delete(replica)
+      this.#unevacuated = this.#unevacuated.filter((other) => other !== replica)
       this.#turnOff(replica, 'crash')
     }
     world.spawn(run())

@@ -46,6 +46,7 @@ export const requiredCoverage: readonly string[] = [
   'mismatch with an unreachable initial member',
   'name in use',
   'name revoked',
+  'node evacuated',
   'node learned of its removal',
   'node left',
   'power loss during a repair',

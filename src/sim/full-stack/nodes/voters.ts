@@ -12,7 +12,7 @@ export class VoterChecks {
   readonly #world: World
   /** The cluster that works after the faults, once that is known. */
   working: History | null = null
-  /** The processes that have called `leave()`. Their computers may have other ids by the end of the run. */
+  /** The processes that have called `leave()` or `evacuate()`. Their computers may have other ids by the end of the run. */
   readonly #leavers = new Set<RunningProcess>()
   #hasSetCount = false
 
@@ -51,12 +51,20 @@ export class VoterChecks {
       if (!(error instanceof ShutdownTimeoutError)) throw error
     }
     this.#world.cover('node left')
-    const { id, history } = process
+    this.#checkVoteEnded(process, 'leave()')
+  }
+
+  /** Calls `evacuate()`, and makes the same check. */
+  async evacuate(process: RunningProcess, timeoutMs: number): Promise<void> {
+    this.#leavers.add(process)
+    await process.call('evacuate()', timeoutMs, () => process.node.evacuate({ timeoutMs }))
+    this.#world.cover('node evacuated')
+    this.#checkVoteEnded(process, 'evacuate()')
+  }
+
+  #checkVoteEnded({ id, history, number }: RunningProcess, call: string): void {
     if (history?.isVoter(id) === true)
-      this.#world.violated(
-        'SafeRemoval',
-        `leave() has resolved on node ${process.number}, which is still a voter`,
-      )
+      this.#world.violated('SafeRemoval', `${call} has resolved on node ${number}, which is still a voter`)
     if (history === null) return
     // The node may stop as a learner, so what must be durable is the end of its vote.
     const configurations = [...history.configurations]
