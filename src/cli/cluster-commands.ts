@@ -223,24 +223,19 @@ export const clusterCommands: Commands = {
   },
 
   undrain: {
-    args: ['NAME'],
+    args: ['NAMES'],
     options: connectionOptions,
     summary: 'Undo `drain` or `evacuate`',
-    details: 'It moves nothing back to a host; run `group move` and `balance` for that.',
+    details:
+      'NAMES are separated by commas. It moves nothing back to a host; run `group move` and `balance` for that.',
     example: 'undrain app-0',
     async run(invocation) {
-      const [name] = invocation.args
+      const names = invocation.args[0].split(',')
       const { client, views } = await connect(invocation)
-      findMember(views[0], name)
-      await client.call(reach(views, [name]), { type: 'undrain' })
-      return {
-        json: { undrained: name },
-        lines: wrap(
-          views[0].groups === null
-            ? `${name} may vote again.`
-            : `${name} accepts leaderships. See \`quorate balance\`.`,
-        ),
-      }
+      const endpoints = names.map((name) => reach(views, [findMember(views[0], name).name]))
+      await Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'undrain' })))
+      const effect = views[0].groups === null ? 'vote again.' : 'lead groups again. See `quorate balance`.'
+      return { json: { undrained: names }, lines: wrap(`${names.join(', ')} may ${effect}`) }
     },
   },
 

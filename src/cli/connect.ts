@@ -46,10 +46,10 @@ export function reach(views: Views, names: readonly string[]): string {
   const named = views.filter(({ name }) => names.includes(name))
   const view = named.find(({ health }) => health === 'ready') ?? named[0]
   if (view !== undefined) return view.endpoint
-  throw new CommandError(
-    'ERR_TRANSPORT_CONNECTION',
-    `Cannot reach ${names.join(' or ')}. If the members' addresses do not work from here, pass one that does in --endpoints`,
-  )
+  const advice = views[0].members.some(({ name, isAlive }) => isAlive && names.includes(name))
+    ? "If the members' addresses do not work from here, pass one that does in --endpoints"
+    : 'The other members cannot either. See `quorate status`'
+  throw new CommandError('ERR_TRANSPORT_CONNECTION', `Cannot reach ${names.join(' or ')}. ${advice}`)
 }
 
 /** Returns the endpoint of a host that has a replica of the group. */

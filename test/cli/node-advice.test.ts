@@ -159,8 +159,22 @@ test('an evacuated node is stopped for good, or undrained', async () => {
   await vi.waitFor(() => expect(a.instance.status().confState.voters).toHaveLength(3), 30_000)
 
   await cluster.run('evacuate b,c')
+  await cluster.run('undrain b,c')
+  expect([b.instance.isEvacuated, c.instance.isEvacuated]).toEqual([false, false])
+
+  await cluster.run('evacuate b,c')
   await Promise.all([b.stop(), c.stop()])
   await vi.waitFor(() => expect(a.instance.members()).toHaveLength(1), 30_000)
+})
+
+test('`evacuate` does not blame the endpoints for a member that is down', async () => {
+  const cluster = new Deployment('node')
+  const [, , c] = await cluster.bootstrap('a', 'b', 'c')
+  await c.stop()
+  await vi.waitFor(
+    () => expect(cluster.run('evacuate c')).rejects.toThrow('The other members cannot either'),
+    30_000,
+  )
 })
 
 test('the member that stays after an evacuation may restart while the others stop', async () => {
