@@ -21,6 +21,16 @@ interface Obstacle {
   readonly limitMs: number
   /** Whether the move is advancing or waiting for its turn, so that the time does not count. */
   readonly isExcused: boolean
+  /** The number of log entries that the replica lacks. */
+  readonly lag: number
+}
+
+interface Stall {
+  readonly confIndex: LogIndex | undefined
+  /** The time without progress. */
+  readonly ms: number
+  /** The least lag so far. */
+  readonly lag: number
 }
 
 export class MoveWatchdog {
@@ -32,7 +42,7 @@ export class MoveWatchdog {
    * The time that each move has spent without progress. A change of the group's record or of its membership starts it again.
    * Otherwise a move whose steps are each fast enough could be undone just as it completes.
    */
-  #stalls = new Map<Group, { readonly confIndex: LogIndex | undefined; readonly ms: number }>()
+  #stalls = new Map<Group, Stall>()
   #dueAt = -Infinity
 
   constructor(client: CatalogClient, replicas: Replicas, mover: Mover, stallTimeoutMs: number) {
@@ -55,9 +65,13 @@ export class MoveWatchdog {
       if (obstacle === null) continue
       const confIndex = this.#replicas.all.get(name)?.running?.view.applied.membership.confIndex
       const stall = previous.get(group)
-      const ms = stall !== undefined && stall.confIndex === confIndex ? stall.ms : 0
+      const { ms, lag } =
+        stall !== undefined && stall.confIndex === confIndex ? stall : { ...obstacle, ms: 0 }
+      // A long log may take as long to copy as a snapshot. Only a lag below all earlier ones counts as progress, because a
+      // replica whose restore hangs still accepts new entries.
+      const stalledMs = obstacle.isExcused || obstacle.lag < lag ? 0 : electionTimeoutMs
       if (ms >= obstacle.limitMs) this.#report(group, obstacle)
-      else this.#stalls.set(group, { confIndex, ms: ms + (obstacle.isExcused ? 0 : electionTimeoutMs) })
+      else this.#stalls.set(group, { confIndex, ms: ms + stalledMs, lag: Math.min(lag, obstacle.lag) })
     }
   }
 
@@ -72,16 +86,19 @@ export class MoveWatchdog {
         reason: `the new replica on host ${own.host.name} has failed: ${withoutFix(error)}`,
         limitMs: failedTimeouts * this.#client.member.config.electionTimeoutMs,
         isExcused: false,
+        lag: 0,
       }
     if (running?.view.leader !== id) return null
     const replica = this.#mover.awaitedReplica(group, running)
     if (replica === undefined) return null
     const problem = running.view.isActive(replica.id) ? 'has not restored the state' : 'has not responded'
+    const { lastIndex, progress } = running.view.status()
     return {
       replica,
       reason: `the replica on host ${replica.host.name} ${problem} within stalledMoveTimeoutMs (${this.#stallTimeoutMs} ms)`,
       limitMs: this.#stallTimeoutMs,
       isExcused: this.#mover.isQueued(group.name) || running.view.isTransferringSnapshot,
+      lag: lastIndex - (progress.find((one) => one.id === replica.id)?.match ?? 0),
     }
   }
 

@@ -78,8 +78,9 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
    */
   readonly quiesceAfterMs?: number | undefined
   /**
-   * The time without progress after which a move fails, in milliseconds. The transfer of a snapshot counts as progress, but
-   * taking and restoring it do not, so allow for the time that those need. `Infinity` lets a move wait forever.
+   * The time without progress after which a move fails, in milliseconds. Copying a snapshot or the log counts as progress, but
+   * taking and restoring a snapshot do not, so allow for the time that those need.
+   * `Infinity` lets a move wait forever.
    * @defaultValue 300 times `electionTimeoutMs`
    */
   readonly stalledMoveTimeoutMs?: number | undefined

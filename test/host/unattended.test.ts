@@ -133,6 +133,17 @@ describe('moves', () => {
     await a.moveReplica('g', { from: 'b', to: 'd' })
   })
 
+  hostTest('a copy of the log that takes longer than the stall timeout is not undone', async (cluster) => {
+    cluster.options = { stalledMoveTimeoutMs: 3000, raft: { maxSizePerMsg: 200, maxInflightMsgs: 1 } }
+    const [a] = await cluster.bootstrap(['g'])
+    const group = await a.group('g')
+    await add(cluster, 'd')
+    await group.snapshot()
+    for (let i = 0; i < 150; i++) await group.propose('x'.repeat(200))
+    cluster.latencyMs = 30
+    await a.moveReplica('g', { from: 'b', to: 'd', timeoutMs: 25_000 })
+  })
+
   hostTest(
     'a move whose steps together take longer than the stall timeout is not undone',
     async (cluster) => {
