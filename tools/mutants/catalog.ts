@@ -2350,8 +2350,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N87',
     description: 'a version is activated on the strength of old reports',
     file: 'src/node/requests/versions.ts',
-    find: 'round.unconfirmed.size === 0',
-    replace: 'round.unconfirmed.size >= 0',
+    find: 'this.#round?.unconfirmed.size === 0',
+    replace: 'this.#round !== null',
     suites: ['test/node/versions.test.ts'],
   },
   {

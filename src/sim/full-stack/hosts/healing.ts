@@ -176,10 +176,10 @@ export class Healing {
     const kept = setAside.length + damaged.filter(({ id }) => disk.databases.has(id)).length
     if (disk.databases.size !== replicas.length + kept)
       return `host ${number} keeps the database of a deleted replica`
-    // Each log has at most one snapshot with data.
+    // Each log has at most one snapshot with data. A corrupt replica never starts, so it keeps any file that a crash left behind.
     const snapshots = [...disk.logs.values()].map((log) => log.snapshot())
     const stored = snapshots.filter((snapshot) => typeof snapshot === 'object' && snapshot.data.length > 0)
-    if (disk.snapshotFiles.length > stored.length && disk.damagedLogs.length === 0)
+    if (disk.snapshotFiles.length > stored.length && disk.damagedLogs.length + setAside.length === 0)
       return `host ${number} keeps obsolete snapshot files`
     return null
   }
