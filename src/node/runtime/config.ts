@@ -58,7 +58,7 @@ interface Environment {
    * with its whole log applied. It is not called for a member that a new one with the same name replaces.
    */
   readonly assertCanRemove: ((name: string, isRevoked: boolean) => void) | null
-  /** Returns the health of a node that could serve requests itself. */
+  /** Returns the health to report if the node itself has no problem. Its environment, such as a host, may have one. */
   readonly environmentHealth: () => Health
   /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */
   readonly canEvict: (member: Member) => boolean

@@ -45,7 +45,7 @@ const maxRetryDelayMs = 60_000
 /** A snapshot that only saves the time of a replay must save this multiple of its own duration. */
 const minTimeSaved = 4
 
-/** What it takes to apply some entries again. An entry holds one or more operations, which are usually commands. */
+/** The cost of replaying some entries. An entry holds one or more operations, which are usually commands. */
 export interface ReplayCost {
   readonly entries: number
   readonly operations: number
