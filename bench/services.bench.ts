@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError } from '../test/support/compile.ts'
-import { measureUsage } from './groups/usage.ts'
+import { measureUsage } from './services/usage.ts'
 import { parseTurn } from './node/protocol.ts'
 import { rates } from './node/throughput.ts'
 import { withWorkspace } from './node/workspace.ts'
