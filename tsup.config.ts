@@ -6,10 +6,10 @@ import { defineConfig, type Options } from 'tsup'
 const entryPoints = {
   index: 'src/index.ts',
   codec: 'src/codec/index.ts',
-  host: 'src/host/index.ts',
+  cluster: 'src/node/index.ts',
   machines: 'src/machines/index.ts',
   node: 'src/server/index.ts',
-  sim: 'src/sim/index.ts',
+  client: 'src/client/index.ts',
   tcp: 'src/transport/tcp/index.ts',
   testing: 'src/testing/index.ts',
   wal: 'src/storage/wal/index.ts',

@@ -12,7 +12,7 @@ const folders = '{test,tools,examples}'
 const extended = [
   // Everything but the library, the demo and the core's simulator.
   'examples/!(scenarios)/**/*.test.ts',
-  'tools/!(core-sim)/**/*.test.ts',
+  'tools/!(core-sim|node-sim|sim-common)/**/*.test.ts',
   'test/docs/**/*.test.ts',
 
   // These need Chromium or Linux tools, or start many processes.
@@ -27,12 +27,11 @@ const extended = [
 
   // Each of these takes more than about 3 s.
   'test/compatibility/upgrade.test.ts',
-  'test/host/{lost-messages,operations,overload,placement,plan,quiescence,unattended}.test.ts',
   'test/machines/{built-in,leases,scheduler}.test.ts',
   'test/node/{admission,autopilot,clones,expected-size,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,open-host,repair,security}.test.ts',
-  'test/sim/full-stack/simulate.test.ts',
+  'tools/node-sim/test/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',
   'test/storage/wal/{damage,inspect,reads,real-files,reclamation,shared-wal}.test.ts',
   'test/transport/tcp/{contract,hostile-peer}.test.ts',

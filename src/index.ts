@@ -37,29 +37,6 @@
  * hello
  * ```
  *
- * @example
- * ```ts
- * import { MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
- *
- * let total = 0
- * const node = await RaftNode.start({
- *   name: 'a',
- *   storage: new MemStorage(),
- *   transport: new MemTransport(new MemNetwork(), { address: 'a' }),
- *   stateMachine: {
- *     apply: (amount: number) => (total += amount),
- *     snapshot: () => new TextEncoder().encode(String(total)),
- *     restore: (bytes) => void (total = Number(new TextDecoder().decode(bytes))),
- *   },
- * })
- * console.log((await node.propose(5)).result)
- * await node.stop()
- * ```
- *
- * ```text
- * 5
- * ```
- *
  * @module quorate
  */
 
@@ -101,55 +78,6 @@ export { checkedEntrySize as entrySize } from './core/validate.ts'
 export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'
-export {
-  type ChangeOptions,
-  type Consistency,
-  type ProposeOptions,
-  RaftNode,
-  type ReadOptions,
-} from './node/raft-node.ts'
-export type { StopOptions } from './node/operations/call-options.ts'
-export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './node/api/options.ts'
-export type { Applied } from './node/state/applier.ts'
-export type { Health } from './node/api/health.ts'
-export type { ClusterStatus, MemberStatus } from './node/operations/cluster-status.ts'
-export type { NodeStatus } from './node/operations/status.ts'
-export type { Logger } from './node/api/logger.ts'
-export type { FollowerMetrics, JobMetrics, Latency, Metrics } from './node/api/metrics.ts'
-export type { Leadership, LeaderTask } from './node/requests/leader-tasks.ts'
-export type { Session } from './node/operations/session.ts'
-export type { SessionId, RequestId } from './node/state/envelope.ts'
-export type { Member } from './node/api/members.ts'
-export type { MembershipChange } from './node/state/membership.ts'
-export type { EventStream, NodeEvent, NodeEvents } from './node/api/events.ts'
-export type { Clock } from './node/util/clock.ts'
-export {
-  BackupError,
-  CommandRejectedError,
-  IncompleteChangeError,
-  JoinError,
-  OutcomeUnknownError,
-  RefusedError,
-  type RefusalReason,
-  ResultCodecError,
-  StateMachineError,
-  StateMismatchError,
-  VersionError,
-  ShutdownTimeoutError,
-  ShutOutError,
-} from './node/api/errors.ts'
-export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
-export type {
-  ApplyContext,
-  Revision,
-  VersionContext,
-  ClusterTime,
-  Codec,
-  DurableStateMachine,
-  SnapshotBytes,
-  SnapshotView,
-  StateMachine,
-} from './node/api/state-machine.ts'
 
 export {
   ConfChangeError,

@@ -1,7 +1,7 @@
 /** One quorate node with default options. See protocol.ts for the requests and responses. */
 
 import { randomUUID } from 'node:crypto'
-import { bytesCodec } from 'quorate'
+import { bytesCodec } from 'quorate/cluster'
 import { openNode } from 'quorate/node'
 import { nextObject, nextPayload, offer, runFor } from './load.ts'
 import type { Status } from './protocol.ts'

@@ -1,4 +1,4 @@
-import type { StateMachine } from 'quorate'
+import type { StateMachine } from 'quorate/cluster'
 import type { State } from './protocol.ts'
 
 const neverNotified = new Int32Array(new SharedArrayBuffer(4))

@@ -3,7 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { MemNetwork, MemTransport, RaftNode, type StateMachine } from 'quorate'
+import { MemNetwork, MemTransport } from 'quorate'
+import { RaftNode, type StateMachine } from 'quorate/cluster'
 import { LmdbStorage } from './lmdb-storage.ts'
 
 class Sum implements StateMachine<number, number, void, number> {

@@ -1,5 +1,5 @@
 import { Counter, Gauge, register, type Registry, Summary } from 'prom-client'
-import type { FollowerMetrics, JobMetrics, Latency, Metrics } from 'quorate'
+import type { FollowerMetrics, JobMetrics, Latency, Metrics } from 'quorate/cluster'
 
 /**
  * Adds the metrics of a node to a prom-client registry. Each scrape reads the current values.

@@ -1,6 +1,6 @@
 /** The replicated state machine: a string map and a list of texts, with no knowledge of Raft (§2). */
 
-import type { StateMachine } from 'quorate'
+import type { StateMachine } from 'quorate/cluster'
 
 import { type Command, CommandError, decodeCommand } from './command.ts'
 

@@ -3,7 +3,8 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-import { bytesCodec, MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate'
+import { bytesCodec, RaftNode } from 'quorate/cluster'
 import { WalStorage } from 'quorate/wal'
 
 import { type Command, encodeCommand, formatCommand } from './command.ts'

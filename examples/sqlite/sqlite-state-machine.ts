@@ -3,7 +3,12 @@ import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import Database from 'better-sqlite3'
-import { type ApplyContext, CommandRejectedError, type DurableStateMachine, type SnapshotView } from 'quorate'
+import {
+  type ApplyContext,
+  CommandRejectedError,
+  type DurableStateMachine,
+  type SnapshotView,
+} from 'quorate/cluster'
 
 /** All the SQL of an application. It must be deterministic, and the same on every node. */
 export interface Application {

@@ -5,7 +5,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { defineMachine, locks } from 'quorate/machines'
-import { connect, openNode } from 'quorate/node'
+import { openNode } from 'quorate/node'
+import { connect } from 'quorate/client'
 
 const counter = defineMachine({
   state: () => ({ total: 0 }),

@@ -1,6 +1,6 @@
 /** The application that wrote the fixtures. Changing it invalidates them. */
 
-import { CommandRejectedError, type StateMachine } from 'quorate'
+import { CommandRejectedError, type StateMachine } from 'quorate/cluster'
 import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 
 /** Appends each command to a list, and returns the length of the list. */

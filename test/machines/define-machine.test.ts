@@ -1,4 +1,4 @@
-import { CommandRejectedError } from 'quorate'
+import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, map, table } from 'quorate/machines'
 import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { CommandRejectedError } from 'quorate'
+import { CommandRejectedError } from 'quorate/cluster'
 import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'

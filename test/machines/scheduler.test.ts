@@ -10,7 +10,7 @@ import {
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
-import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
+import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { hostTest, type TestHost } from '../support/host-cluster.ts'

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
-import { CommandRejectedError, type SnapshotView } from 'quorate'
+import { CommandRejectedError, type SnapshotView } from 'quorate/cluster'
 import {
   combineMachines,
   type CommandContext,

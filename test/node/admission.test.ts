@@ -1,4 +1,5 @@
-import type { NodeId, ProposeOptions, RefusedError } from 'quorate'
+import type { NodeId } from 'quorate'
+import type { ProposeOptions, RefusedError } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import {

@@ -1,4 +1,4 @@
-import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate'
+import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate/cluster'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'

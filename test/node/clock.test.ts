@@ -1,4 +1,5 @@
-import { MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate'
+import { RaftNode } from 'quorate/cluster'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/node/util/clock.ts'
 import { ListMachine } from '../support/driver-cluster.ts'

@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
-import { jsonCodec } from 'quorate'
+import { jsonCodec } from 'quorate/cluster'
 import { expect, test } from 'vitest'
 
 const codec = jsonCodec<unknown>()

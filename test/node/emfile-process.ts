@@ -2,7 +2,8 @@
 
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
-import { MemNetwork, MemTransport, RaftNode } from 'quorate'
+import { MemNetwork, MemTransport } from 'quorate'
+import { RaftNode } from 'quorate/cluster'
 import { WalStorage } from 'quorate/wal'
 import { deferred } from '../../src/node/util/async.ts'
 

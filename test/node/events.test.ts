@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import type { NodeEvent } from 'quorate'
+import type { NodeEvent } from 'quorate/cluster'
 import { expect, vi } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { countRetained } from '../support/gc.ts'

@@ -1,4 +1,5 @@
-import type { Health, NodeId } from 'quorate'
+import type { NodeId } from 'quorate'
+import type { Health } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { deferred } from '../../src/node/util/async.ts'
 import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'

@@ -1,4 +1,4 @@
-import type { Leadership } from 'quorate'
+import type { Leadership } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, SlowMachine } from './helpers.ts'

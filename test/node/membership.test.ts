@@ -1,4 +1,5 @@
-import type { ConfChangeV2, MembershipChange } from 'quorate'
+import type { ConfChangeV2 } from 'quorate'
+import type { MembershipChange } from 'quorate/cluster'
 import { expect, test } from 'vitest'
 import {
   applyAdmission,

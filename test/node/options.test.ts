@@ -1,4 +1,5 @@
-import { MemNetwork, MemStorage, MemTransport, RaftNode } from 'quorate'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate'
+import { RaftNode } from 'quorate/cluster'
 import { expect, test, vi } from 'vitest'
 import { toAsyncStorage } from '../../src/node/api/options.ts'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'

@@ -1,4 +1,4 @@
-import type { ApplyContext } from 'quorate'
+import type { ApplyContext } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range } from './helpers.ts'

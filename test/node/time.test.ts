@@ -1,6 +1,7 @@
-import type { ApplyContext, ClusterTime, NodeId } from 'quorate'
+import type { NodeId } from 'quorate'
+import type { ApplyContext, ClusterTime } from 'quorate/cluster'
 import { describe, expect } from 'vitest'
-import { wallEpoch } from '../../src/sim/env/virtual-clock.ts'
+import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 import { type HostCluster, hostTest } from '../support/host-cluster.ts'
 

@@ -1,6 +1,7 @@
 /** Members on real sockets and directories, which are stopped when the current test finishes. */
 
-import type { RaftNode, StateMachine, Transport, TransportMessage } from 'quorate'
+import type { Transport, TransportMessage } from 'quorate'
+import type { RaftNode, StateMachine } from 'quorate/cluster'
 import type { RaftHost } from 'quorate/host'
 import { openHost, type OpenHostOptions, openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'

@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8'
-import type { DurableStateMachine } from 'quorate'
+import type { DurableStateMachine } from 'quorate/cluster'
 import { ListMachine } from './driver-cluster.ts'
 
 export interface Contents {

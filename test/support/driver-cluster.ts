@@ -1,28 +1,30 @@
 /** Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork. */
 
 import {
-  type ApplyContext,
-  type Logger,
   MemNetwork,
   MemTransport,
-  type NodeEvent,
   type NodeId,
-  RaftNode,
-  type RaftNodeOptions,
   seededRandom,
-  type StateMachine,
   type Transport,
   type TransportHandler,
   type TransportMessage,
-  type VersionContext,
 } from 'quorate'
+import {
+  type ApplyContext,
+  type Logger,
+  type NodeEvent,
+  RaftNode,
+  type RaftNodeOptions,
+  type StateMachine,
+  type VersionContext,
+} from 'quorate/cluster'
 import { invariants } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { nodeRequests, type RpcRequest } from '../../src/node/cluster/rpc.ts'
-import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
-import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
+import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
+import { type VirtualClock, VirtualTime } from '../../tools/sim-common/env/virtual-clock.ts'
 
 export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
 type Machine = StateMachine<unknown, unknown, unknown, unknown>

@@ -1,4 +1,4 @@
-import type { ApplyContext, VersionContext } from 'quorate'
+import type { ApplyContext, VersionContext } from 'quorate/cluster'
 import { ListMachine } from './driver-cluster.ts'
 
 /** A list whose snapshot format changes with each version. The command `vN` needs version N, and stops earlier code. */

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
-import type { StateMachine } from 'quorate'
+import type { StateMachine } from 'quorate/cluster'
 import { defineMachine } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Consistency } from 'quorate'
+import type { Consistency } from 'quorate/cluster'
 import { HistoryRecorder } from '../linearizability/index.ts'
 import { type Address, formatAddress } from '../../examples/kv/address.ts'
 import {

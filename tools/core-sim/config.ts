@@ -1,6 +1,6 @@
 import { OptionsError } from '../../src/core/errors.ts'
-import { Rng } from '../../src/sim/env/rng.ts'
-import type { Micros } from '../../src/sim/env/scheduler.ts'
+import { Rng } from '../sim-common/env/rng.ts'
+import type { Micros } from '../sim-common/env/scheduler.ts'
 import type { Rule } from './env/rules.ts'
 import { randomFaultRates, faultKinds, type FaultRates, noFaults } from './faults/faults.ts'
 

@@ -1,6 +1,6 @@
 import { type SimConfig, randomVariation } from './config.ts'
-import { Rng } from '../../src/sim/env/rng.ts'
-import { type Reduction, Shrinker } from '../../src/sim/shrinker.ts'
+import { Rng } from '../sim-common/env/rng.ts'
+import { type Reduction, Shrinker } from '../sim-common/shrinker.ts'
 import { type SimResult, simulateRawNode } from './simulate.ts'
 
 /** The smallest failing run that {@link shrink} found. */

@@ -1,7 +1,7 @@
 /** Reads and writes `detections.ndjson`, which holds the run or the test that last detected each mutant. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { FaultKind, MachineKind } from '../../src/sim/full-stack/config.ts'
+import type { FaultKind, MachineKind } from '../node-sim/config.ts'
 import { mutants } from './catalog.ts'
 
 /** A simulator run. With equal `seed` and `settings` and nothing else, it is that seed of `npm run sim`. */

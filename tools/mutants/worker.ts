@@ -1,9 +1,9 @@
 /** Worker thread, bundled with the switches of `schemata.ts`. Simulates each run that it receives. */
 
 import { parentPort } from 'node:worker_threads'
-import * as fullStack from '../../src/sim/full-stack/config.ts'
-import { builtInApplication } from '../../src/sim/full-stack/counters.ts'
-import { run as runFullStack } from '../../src/sim/full-stack/run.ts'
+import * as fullStack from '../node-sim/config.ts'
+import { builtInApplication } from '../node-sim/counters.ts'
+import { run as runFullStack } from '../node-sim/run.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
 import { groupsFor, type SimulatorName } from '../sim/simulators.ts'

@@ -6,7 +6,7 @@ import { pageAddress } from '../../examples/visualizer/url.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { shrink } from '../core-sim/shrink.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
-import { type RunOptions, simulate, SimulationError } from '../../src/sim/index.ts'
+import { type RunOptions, simulate, SimulationError } from '../node-sim/index.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
 import { groupsFor } from './simulators.ts'
 

@@ -1,10 +1,10 @@
 /** A common interface to the simulators. The full-stack one runs either single nodes or hosts. */
 
-import * as fullStackConfig from '../../src/sim/full-stack/config.ts'
-import { builtInApplication } from '../../src/sim/full-stack/counters.ts'
-import { requiredCoverage as hostCoverage } from '../../src/sim/full-stack/hosts/scenario.ts'
-import { requiredCoverage as nodeCoverage } from '../../src/sim/full-stack/nodes/scenario.ts'
-import * as fullStack from '../../src/sim/full-stack/run.ts'
+import * as fullStackConfig from '../node-sim/config.ts'
+import { builtInApplication } from '../node-sim/counters.ts'
+import { requiredCoverage as hostCoverage } from '../node-sim/hosts/scenario.ts'
+import { requiredCoverage as nodeCoverage } from '../node-sim/nodes/scenario.ts'
+import * as fullStack from '../node-sim/run.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { requiredCoverage } from '../core-sim/coverage.ts'
 import { faultKinds } from '../core-sim/faults/faults.ts'

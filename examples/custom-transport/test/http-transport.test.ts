@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
-import { MemStorage, type NodeId, RaftNode, type TransportMessage } from 'quorate'
+import { MemStorage, type NodeId, type TransportMessage } from 'quorate'
+import { RaftNode } from 'quorate/cluster'
 import { transportSuite } from 'quorate/testing'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Credential } from '../credential.ts'

@@ -3,7 +3,8 @@
  * events that it missed, so memory use is bounded.
  */
 
-import type { Entry, NodeEvent, NodeId, NodeStatus } from 'quorate'
+import type { Entry, NodeId } from 'quorate'
+import type { NodeEvent, NodeStatus } from 'quorate/cluster'
 import { feedVersion, toJson } from './format.ts'
 
 /** The part of `RaftNode` that the feed uses. */

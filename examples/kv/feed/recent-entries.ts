@@ -1,4 +1,5 @@
-import type { Entry, RaftNode } from 'quorate'
+import type { Entry } from 'quorate'
+import type { RaftNode } from 'quorate/cluster'
 
 /**
  * Follows the node's log through its events, so that a new reader of the feed has some history to show.

@@ -1,13 +1,8 @@
 /** Maps errors to HTTP responses. */
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
-import {
-  CommandRejectedError,
-  OutcomeUnknownError,
-  type RaftError,
-  type RefusalReason,
-  RefusedError,
-} from 'quorate'
+import type { RaftError } from 'quorate'
+import { CommandRejectedError, OutcomeUnknownError, type RefusalReason, RefusedError } from 'quorate/cluster'
 import type { KvNode } from './store.ts'
 
 export class HttpError extends Error {

@@ -1,7 +1,7 @@
 /** The replicated state. It lives in memory, and is rebuilt from the snapshot and the log on restart. */
 
 import { createHash } from 'node:crypto'
-import { CommandRejectedError } from 'quorate'
+import { CommandRejectedError } from 'quorate/cluster'
 import {
   type CommandContext,
   defineMachine,

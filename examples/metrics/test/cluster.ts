@@ -1,4 +1,4 @@
-import type { Logger } from 'quorate'
+import type { Logger } from 'quorate/cluster'
 import { startTestCluster } from 'quorate/testing'
 import { onTestFinished } from 'vitest'
 

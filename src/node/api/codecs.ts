@@ -31,7 +31,7 @@ export const bytesCodec: Codec<Uint8Array> = {
  *
  * @example
  * ```ts
- * import { jsonCodec } from 'quorate'
+ * import { jsonCodec } from 'quorate/cluster'
  *
  * const codec = jsonCodec<Map<string, bigint>>()
  * const copy = codec.decode(codec.encode(new Map([['total', 1n]])))

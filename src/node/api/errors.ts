@@ -190,7 +190,7 @@ export class OutcomeUnknownError extends RaftError {
  *
  * @example
  * ```ts
- * import { CommandRejectedError } from 'quorate'
+ * import { CommandRejectedError } from 'quorate/cluster'
  *
  * function withdraw(balance: number, amount: number): number {
  *   if (amount > balance)

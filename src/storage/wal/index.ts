@@ -3,7 +3,7 @@
  *
  * @example
  * ```ts
- * import { RaftNode } from 'quorate'
+ * import { RaftNode } from 'quorate/cluster'
  * import { WalStorage } from 'quorate/wal'
  *
  * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 'a' })

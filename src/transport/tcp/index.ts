@@ -3,7 +3,7 @@
  *
  * @example
  * ```ts
- * import { RaftNode } from 'quorate'
+ * import { RaftNode } from 'quorate/cluster'
  * import { TcpTransport } from 'quorate/tcp'
  *
  * const transport = new TcpTransport({ cluster: 'orders', name: 'a', listen: { port: 7100 } })

@@ -3,15 +3,8 @@
  * it has to name a type that no entry point exports.
  */
 
-import {
-  bootstrapBatch,
-  type Logger,
-  type MsgAppResp,
-  type RaftNodeOptions,
-  type RawNode,
-  type StateMachine,
-  type Storage,
-} from 'quorate'
+import { bootstrapBatch, type MsgAppResp, type RawNode, type Storage } from 'quorate'
+import type { Logger, RaftNodeOptions, StateMachine } from 'quorate/cluster'
 import { combineMachines, defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { openHost, openNode } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'

@@ -1,6 +1,7 @@
 /** Uses the entry points that need no Node.js API. */
 
-import { CommandRejectedError, MemStorage, RaftError, RawNode, type StateMachine } from 'quorate'
+import { MemStorage, RaftError, RawNode } from 'quorate'
+import { CommandRejectedError, type StateMachine } from 'quorate/cluster'
 import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { startTestCluster } from 'quorate/testing'

@@ -2,7 +2,7 @@
 
 import type { SharedWal } from 'quorate/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import {
   afterKill,

@@ -3,7 +3,7 @@ import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
-import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 import {
   batchOf,
   contentsOf,

@@ -7,7 +7,7 @@ import { quorate as run } from '../../support/command.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
-import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 
 async function createLog(): Promise<string> {
   const directory = temporaryDirectory()

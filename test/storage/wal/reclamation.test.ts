@@ -3,7 +3,7 @@
 import type { AsyncStorage } from 'quorate'
 import type { SharedWal, WalError } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import {
   afterKill,

@@ -1,7 +1,7 @@
 /** The machines of the service. A deployment edits this code: see `release`. */
 
 import { randomUUID } from 'node:crypto'
-import { CommandRejectedError } from 'quorate'
+import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 
 /** Each deployment rewrites this number in the program's text. That changes the fee, without a version or a migration. */

@@ -9,9 +9,10 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CommandRejectedError, type Health, OutcomeUnknownError, RefusedError } from 'quorate'
+import { CommandRejectedError, type Health, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
 import { LockLostError } from 'quorate/machines'
-import { connect, openNode } from 'quorate/node'
+import { openNode } from 'quorate/node'
+import { connect } from 'quorate/client'
 import { followedPrefix, jobIntervalMs, machines, type Receipt } from './machines.ts'
 
 export interface ServiceOptions {

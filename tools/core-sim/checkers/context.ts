@@ -1,10 +1,10 @@
 import type { RawNode } from '../../../src/core/raw-node.ts'
 import type { NodeId } from '../../../src/core/types.ts'
-import type { ClusterContext } from '../../../src/sim/checkers/context.ts'
+import type { ClusterContext } from '../../sim-common/checkers/context.ts'
 import type { SimConfig } from '../config.ts'
 import type { CoveragePoint } from '../coverage.ts'
 import type { Disk } from '../env/disk.ts'
-import type { Scheduler } from '../../../src/sim/env/scheduler.ts'
+import type { Scheduler } from '../../sim-common/env/scheduler.ts'
 import type { Invariant } from '../world.ts'
 
 /** The parts of the simulation that the checkers use. */

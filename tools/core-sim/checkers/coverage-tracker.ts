@@ -3,7 +3,7 @@ import type { MsgStorageAppendResp } from '../../../src/core/messages.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { NodeId, RoleName, Term } from '../../../src/core/types.ts'
 import type { CheckerContext } from './context.ts'
-import type { LogChecker, NodeView } from '../../../src/sim/checkers/logs.ts'
+import type { LogChecker, NodeView } from '../../sim-common/checkers/logs.ts'
 
 /** Counts the coverage points visible in trace events. Must see each event before `LogChecker` does. */
 export class CoverageTracker {

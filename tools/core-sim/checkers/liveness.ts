@@ -1,6 +1,6 @@
 import { oneWayTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import type { Micros } from '../../sim-common/env/scheduler.ts'
 import type { Simulation } from '../simulation.ts'
 import { formatConfState } from './apply.ts'
 

@@ -3,7 +3,7 @@ import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
 import { formatConfState } from './apply.ts'
 import type { CheckerContext } from './context.ts'
-import type { LogChecker, NodeView } from '../../../src/sim/checkers/logs.ts'
+import type { LogChecker, NodeView } from '../../sim-common/checkers/logs.ts'
 
 /** Checks that changes happen one at a time and that quorums of consecutive configurations intersect. */
 export class MembershipChecker {

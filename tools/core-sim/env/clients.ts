@@ -4,7 +4,7 @@ import type { LogIndex, NodeId, Term } from '../../../src/core/types.ts'
 import type { World } from '../world.ts'
 import type { ClientResult } from './applier.ts'
 import type { SimNode } from './node.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 import { type CommandKind, encodeCommand, isList } from './state-machine.ts'
 
 /** A client operation in the history of a run. */

@@ -10,7 +10,7 @@ import type {
 } from '../../../src/core/types.ts'
 import type { Faults } from '../faults/faults.ts'
 import { type DiskRecord, DiskImage } from './disk-image.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 
 /** A simulated I/O error. */
 export class DiskError extends Error {

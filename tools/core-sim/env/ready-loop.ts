@@ -16,8 +16,8 @@ import type { RequiredCoveragePoint } from '../coverage.ts'
 import type { World } from '../world.ts'
 import type { Applier } from './applier.ts'
 import type { Disk } from './disk.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
-import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
+import type { Micros } from '../../sim-common/env/scheduler.ts'
 
 /** A point in the Ready loop where a crash can be injected. */
 export type CrashSite =

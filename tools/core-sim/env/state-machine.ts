@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex, Term } from '../../../src/core/types.ts'
-import { mix } from '../../../src/sim/env/rng.ts'
+import { mix } from '../../sim-common/env/rng.ts'
 
 /** Sets a register, compares and swaps a register, or appends to a list. */
 export type CommandKind = 'put' | 'cas' | 'append'

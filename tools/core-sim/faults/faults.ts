@@ -6,8 +6,8 @@ import {
   kindsOf,
   swarmRates,
   zeroRates,
-} from '../../../src/sim/env/faults.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+} from '../../sim-common/env/faults.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 
 const commonRates = [300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000]
 const rareRates = [100, 200, 500, 1_000, 2_000, 5_000, 10_000]

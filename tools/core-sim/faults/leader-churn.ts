@@ -3,9 +3,9 @@ import { majoritySize } from '../../../src/core/quorum/majority.ts'
 import type { LogIndex, NodeId } from '../../../src/core/types.ts'
 import { electionTimeout, roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 import type { World } from '../world.ts'
-import { directionsBetween } from '../../../src/sim/env/partitions.ts'
+import { directionsBetween } from '../../sim-common/env/partitions.ts'
 import type { FaultTargets } from './targets.ts'
 
 interface Duel {

@@ -10,7 +10,7 @@ import type { ConfChangeProposal, ConfState, NodeId } from '../../../src/core/ty
 import { formatConfState } from '../checkers/apply.ts'
 import type { LivenessChecker } from '../checkers/liveness.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 import type { Simulation } from '../simulation.ts'
 import { maxNodes } from './targets.ts'
 

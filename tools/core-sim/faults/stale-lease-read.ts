@@ -6,7 +6,7 @@
 import type { LivenessChecker } from '../checkers/liveness.ts'
 import { roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../../src/sim/env/rng.ts'
+import type { Rng } from '../../sim-common/env/rng.ts'
 import type { Simulation } from '../simulation.ts'
 
 /** Runs the scenario. The clients report a stale read as a violation of `ReadFreshness`. */

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../src/core/types.ts'
 import type { Clients } from '../env/clients.ts'
-import type { Network } from '../../../src/sim/env/network.ts'
+import type { Network } from '../../sim-common/env/network.ts'
 import type { SimNode } from '../env/node.ts'
 
 /** The maximum number of nodes in a run, including removed ones. */

@@ -1,5 +1,5 @@
 import type { ConfChangeSingle, ConfChangeTransition, NodeId } from '../../../src/core/types.ts'
-import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import type { Micros } from '../../sim-common/env/scheduler.ts'
 
 /** A node id, or `leader` for the leader with the highest term at the time of the action. */
 export type Target = NodeId | 'leader'

@@ -4,7 +4,7 @@ import type { Status } from '../../../src/core/status.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../../src/core/types.ts'
 import type { DiskRecovery } from '../env/disk.ts'
-import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import type { Micros } from '../../sim-common/env/scheduler.ts'
 import type { Action } from './action.ts'
 
 /** The log on a node's disk. */

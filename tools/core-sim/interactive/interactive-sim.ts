@@ -1,5 +1,5 @@
 import type { SimConfig } from '../config.ts'
-import type { Micros } from '../../../src/sim/env/scheduler.ts'
+import type { Micros } from '../../sim-common/env/scheduler.ts'
 import { RecoveryPhase } from '../recovery-phase.ts'
 import { checkHistory } from '../simulate.ts'
 import { Simulation } from '../simulation.ts'

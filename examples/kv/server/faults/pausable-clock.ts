@@ -1,4 +1,4 @@
-import type { Clock } from 'quorate'
+import type { Clock } from 'quorate/cluster'
 
 interface Timer {
   readonly due: number

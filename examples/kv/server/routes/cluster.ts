@@ -1,5 +1,5 @@
 import type { FastifyPluginCallback } from 'fastify'
-import type { Member } from 'quorate'
+import type { Member } from 'quorate/cluster'
 import type { Membership } from '../../api.ts'
 import { notReadyError } from '../errors.ts'
 import { announcedAddress, type Service } from '../service.ts'

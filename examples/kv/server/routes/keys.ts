@@ -1,5 +1,5 @@
 import type { FastifyPluginCallback, FastifyReply } from 'fastify'
-import { CommandRejectedError, type Consistency, RefusedError } from 'quorate'
+import { CommandRejectedError, type Consistency, RefusedError } from 'quorate/cluster'
 import type { MachineCallOptions } from 'quorate/machines'
 import { type KeyPage, maxPageKeys } from '../../api.ts'
 import { HttpError } from '../errors.ts'

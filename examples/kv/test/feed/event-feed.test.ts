@@ -1,6 +1,6 @@
 import { EventEmitter, on } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
-import type { NodeEvent, NodeStatus } from 'quorate'
+import type { NodeEvent, NodeStatus } from 'quorate/cluster'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { EventFeed, type FeedRequest } from '../../feed/event-feed.ts'

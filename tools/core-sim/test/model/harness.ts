@@ -15,7 +15,7 @@ import type {
   Term,
 } from '../../../../src/core/types.ts'
 import { Disk } from '../../env/disk.ts'
-import { Rng } from '../../../../src/sim/env/rng.ts'
+import { Rng } from '../../../sim-common/env/rng.ts'
 import { Faults, noFaults } from '../../faults/faults.ts'
 import { Model } from '../../model/model.ts'
 import { Violation } from '../../world.ts'

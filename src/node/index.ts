@@ -1,0 +1,79 @@
+/**
+ * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers.
+ *
+ * @example
+ * ```ts
+ * import { MemNetwork, MemStorage, MemTransport } from 'quorate'
+ * import { RaftNode } from 'quorate/cluster'
+ *
+ * let total = 0
+ * const node = await RaftNode.start({
+ *   name: 'a',
+ *   storage: new MemStorage(),
+ *   transport: new MemTransport(new MemNetwork(), { address: 'a' }),
+ *   stateMachine: {
+ *     apply: (amount: number) => (total += amount),
+ *     snapshot: () => new TextEncoder().encode(String(total)),
+ *     restore: (bytes) => void (total = Number(new TextDecoder().decode(bytes))),
+ *   },
+ * })
+ * console.log((await node.propose(5)).result)
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * 5
+ * ```
+ *
+ * @module quorate/cluster
+ */
+
+export {
+  type ChangeOptions,
+  type Consistency,
+  type ProposeOptions,
+  RaftNode,
+  type ReadOptions,
+} from './raft-node.ts'
+export type { StopOptions } from './operations/call-options.ts'
+export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './api/options.ts'
+export type { Applied } from './state/applier.ts'
+export type { Health } from './api/health.ts'
+export type { ClusterStatus, MemberStatus } from './operations/cluster-status.ts'
+export type { NodeStatus } from './operations/status.ts'
+export type { Logger } from './api/logger.ts'
+export type { FollowerMetrics, JobMetrics, Latency, Metrics } from './api/metrics.ts'
+export type { Leadership, LeaderTask } from './requests/leader-tasks.ts'
+export type { Session } from './operations/session.ts'
+export type { SessionId, RequestId } from './state/envelope.ts'
+export type { Member } from './api/members.ts'
+export type { MembershipChange } from './state/membership.ts'
+export type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
+export type { Clock } from './util/clock.ts'
+export {
+  BackupError,
+  CommandRejectedError,
+  IncompleteChangeError,
+  JoinError,
+  OutcomeUnknownError,
+  RefusedError,
+  type RefusalReason,
+  ResultCodecError,
+  StateMachineError,
+  StateMismatchError,
+  VersionError,
+  ShutdownTimeoutError,
+  ShutOutError,
+} from './api/errors.ts'
+export { bytesCodec, jsonCodec } from './api/codecs.ts'
+export type {
+  ApplyContext,
+  Revision,
+  VersionContext,
+  ClusterTime,
+  Codec,
+  DurableStateMachine,
+  SnapshotBytes,
+  SnapshotView,
+  StateMachine,
+} from './api/state-machine.ts'

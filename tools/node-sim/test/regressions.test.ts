@@ -1,0 +1,197 @@
+/** Bugs that the simulator found, each reproduced by a script instead of a seed. */
+
+import { expect, test } from 'vitest'
+import type { SimulatedNode } from '../clients.ts'
+import { type MachineKind, randomConfig } from '../config.ts'
+import { builtInApplication } from '../counters.ts'
+import {
+  type NodeComputer,
+  NodeDeployment,
+  type NodeProcess,
+  type RunningProcess,
+} from '../nodes/deployment.ts'
+import { Operator } from '../nodes/operator.ts'
+import { VoterChecks } from '../nodes/voters.ts'
+import { World } from '../world.ts'
+
+interface Scenario {
+  readonly deployment: NodeDeployment
+  readonly until: (condition: () => boolean) => Promise<void>
+  /** Waits until the computers are running and ready. */
+  readonly ready: (...computers: NodeComputer[]) => Promise<void>
+}
+
+/** Runs a script on three named initial members, without random faults and with all checks of the simulator. */
+async function runScript(
+  script: (
+    scenario: Scenario,
+    ...initialMembers: [NodeComputer, NodeComputer, NodeComputer]
+  ) => Promise<void>,
+  machine: MachineKind = 'sync',
+): Promise<void> {
+  const node = { electionTimeoutMs: 300, autopilot: false } as const
+  const config = { ...randomConfig(1, [], 0, false), isNamed: true, machine, node } as const
+  const world = new World(config, new Set(), null)
+  const deployment = new NodeDeployment(world, builtInApplication(config))
+  const until = async (condition: () => boolean): Promise<void> =>
+    expect(await world.waitFor(condition, 10_000), String(condition)).toBe(true)
+  const ready = (...some: NodeComputer[]): Promise<void> =>
+    until(() => some.every(({ running }) => running?.node.health() === 'ready'))
+  const initialMembers = [1, 2, 3].map((_, __, numbers) => deployment.add(numbers)) as [
+    NodeComputer,
+    NodeComputer,
+    NodeComputer,
+  ]
+  await world.run(async () => {
+    for (const computer of initialMembers) computer.start()
+    await ready(...initialMembers)
+    await script({ deployment, until, ready }, ...initialMembers)
+  })
+  expect(world.failure).toBeNull()
+}
+
+const nodeOf = ({ running }: NodeComputer): SimulatedNode => running?.node as SimulatedNode
+
+function turnOff(computer: NodeComputer): void {
+  computer.isOff = true
+  computer.kill('crash')
+}
+
+function turnOn(computer: NodeComputer): void {
+  computer.isOff = false
+  computer.start()
+}
+
+test('a node that has moved finds a leader that joined while it was down', () =>
+  runScript(async ({ deployment, until, ready }, moved, other) => {
+    turnOff(moved)
+    const joiner = deployment.add(null)
+    joiner.start()
+    await ready(joiner)
+    await nodeOf(other).changeMembership({ promote: joiner.name as string })
+    await nodeOf(other).transferLeadership(joiner.name)
+
+    moved.port++
+    moved.contacts = [other]
+    turnOn(moved)
+    await ready(moved)
+    await until(() => nodeOf(other).members()[0]?.address === moved.address)
+  }))
+
+test('a node whose response to its join is lost starts although it has been promoted since', () =>
+  runScript(async ({ deployment, until, ready }, first) => {
+    const joiner = deployment.add(null)
+    joiner.start()
+    const { transport } = joiner.process as NodeProcess
+    const request = transport.request.bind(transport)
+    transport.request = async (...join) => {
+      transport.request = request
+      await request(...join)
+      await until(() => nodeOf(first).members().length === 4)
+      await nodeOf(first).changeMembership({ promote: joiner.name as string })
+      throw new Error('the connection was reset')
+    }
+    await ready(joiner)
+  }))
+
+test('a cluster is recovered from a node that was added after the latest snapshot', () =>
+  runScript(async ({ deployment, until, ready }, first, second) => {
+    // The log then has a configuration that the added node replays, and that does not include it.
+    await nodeOf(first).changeMembership({ remove: second.name as string })
+    const joiner = deployment.add(null)
+    joiner.start()
+    await ready(joiner)
+    expect(await new Operator(deployment).recover(joiner)).toBe(true)
+    await ready(joiner)
+    await until(() => nodeOf(joiner).members().length === 1)
+  }))
+
+test('a leader that has joined and restarted admits another node', () =>
+  runScript(async ({ deployment, ready }, initialMember) => {
+    const leader = deployment.add(null)
+    leader.start()
+    await ready(leader)
+    await nodeOf(initialMember).changeMembership({ promote: leader.name as string })
+    leader.kill('crash')
+    await ready(leader)
+    await nodeOf(initialMember).transferLeadership(leader.name)
+
+    const joiner = deployment.add(null)
+    joiner.start()
+    await ready(joiner)
+  }))
+
+test('the checkers follow a node whose database is ahead of its stored commit index while it starts', () =>
+  runScript(async ({ deployment, ready }, first, second, third) => {
+    turnOff(second)
+    turnOff(third)
+    expect(await new Operator(deployment).recover(first)).toBe(true)
+    await ready(first)
+    for (let i = 0; i < 5; i++) {
+      await nodeOf(first).openSession()
+      // The node takes part while `start` waits for its unreachable peers to describe their cluster.
+      first.kill('crash')
+      await ready(first)
+    }
+  }, 'disk'))
+
+test('a voter that has left accounts for the lower number of voters after its computer has a new id', () =>
+  runScript(async ({ deployment, ready }, leaver, other) => {
+    const checks = new VoterChecks(deployment)
+    // The checker compares each configuration change with the previous one.
+    const learner = deployment.add(null)
+    learner.start()
+    await ready(learner)
+    leaver.isOff = true
+    await checks.leave(leaver.running as RunningProcess, 5_000)
+    turnOff(leaver)
+    leaver.leaveHistory()
+    leaver.disk.wipe()
+    // Under the same name, the node would turn the eviction into a removal, which the checker accepts too.
+    leaver.name = 'renamed'
+    leaver.contacts = [other]
+    turnOn(leaver)
+    await ready(leaver)
+    checks.checkCounts()
+  }))
+
+/** Starts a call that takes `settle` to finish, and pauses its process just after the call's timeout. */
+async function pauseAfterTimeout(
+  { until }: Scenario,
+  { running }: NodeComputer,
+  settle: (resolve: () => void) => void,
+): Promise<void> {
+  const member = running as NodeProcess
+  let isSettled = false
+  void member
+    .call('call()', 300, () => new Promise<void>(settle))
+    .then(
+      () => (isSettled = true),
+      () => undefined,
+    )
+  member.clock.setTimer(305, () => member.clock.pause(1_200))
+  await until(() => isSettled)
+}
+
+test('a call may settle just after a pause that began after its timeout', () =>
+  runScript((scenario, first) => {
+    const { clock } = first.running as NodeProcess
+    return pauseAfterTimeout(scenario, first, (resolve) => clock.setTimer(320, () => clock.defer(resolve)))
+  }))
+
+test('a call that never settles is reported despite a pause', async () => {
+  const run = runScript((scenario, first) => pauseAfterTimeout(scenario, first, () => undefined))
+  await expect(run).rejects.toMatchObject({ actual: { invariant: 'RequestCompletion' } })
+})
+
+test('the simulated transport fails a request whose signal is already aborted', () =>
+  runScript(async ({ deployment, until }, first, second) => {
+    deployment.wire.filters.set(second.number, 'request')
+    const { transport } = first.process as NodeProcess
+    const errors: unknown[] = []
+    for (let i = 0; i < 20; i++)
+      transport
+        .request(nodeOf(second).id, Uint8Array.of(0), AbortSignal.abort())
+        .catch((error: unknown) => errors.push(error))
+    await until(() => errors.length === 20)
+  }))
