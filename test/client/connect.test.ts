@@ -90,10 +90,10 @@ describe('connect', () => {
     expect((await connectTo(member, { secret })).member).toBe('a')
   })
 
-  test('rejects a host, and a node without machines', async () => {
-    const [a, b] = [await Member.create('a'), await Member.create('b')]
-    await Promise.all([a.open(), b.openHost()])
-    for (const member of [a, b]) await expect(connectTo(member)).rejects.toThrow(/does not serve clients/)
+  test('rejects a node without machines', async () => {
+    const member = await Member.create('a')
+    await member.open()
+    await expect(connectTo(member)).rejects.toThrow(/does not serve clients/)
   })
 
   test('receives more large results at once than the member buffers', async () => {

@@ -1,11 +1,9 @@
 import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, map, table } from 'quorate/machines'
-import { openHost } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'
 import { z } from 'zod'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { start } from './cluster.ts'
 
 const bank = defineMachine({
@@ -56,22 +54,6 @@ test('the test cluster runs machines, whose types are inferred', async () => {
     // @ts-expect-error -- the output of the schema must fit the argument
     schemas: { add: [z.string()] },
   })
-})
-
-test('each group of a host has its own state', async () => {
-  const started: string[] = []
-  await using host = await openHost({
-    name: 'a',
-    directory: temporaryDirectory(),
-    logger: false,
-    machines: { bank, flags: map<boolean>() },
-    onReplicaStarted: (group, node) => void started.push(`${group}: ${typeof node.machines.bank.deposit}`),
-  })
-  for (const group of ['x', 'y']) await host.createGroup(group)
-  const [x, y] = [(await host.group('x')).machines, (await host.group('y')).machines]
-  await x.flags.set('a', true)
-  expect([await x.flags.get('a'), await y.flags.get('a')]).toEqual([true, undefined])
-  expect(started).toEqual(['x: function', 'y: function'])
 })
 
 clusterTest('commands do not wait while a snapshot is written', async (cluster) => {

@@ -1,10 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import { CommandRejectedError } from 'quorate/cluster'
-import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
+import { defineMachine, map, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { running, start } from './cluster.ts'
 
 function release(fee: number, initial = 0) {
@@ -270,16 +269,3 @@ clusterTest(
     expect([await on(3).slow.get(), cluster.node(1).status().term]).toEqual([304, term])
   },
 )
-
-hostTest('the groups of a host keep their data through an edit', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines(release(0)) }
-  await cluster.bootstrap(['g'])
-  const accounts = () =>
-    cluster.replicas('g').map((node) => (node as MachineNode<ReturnType<typeof release>>).machines.account)
-  for (const account of accounts()) await account.deposit(10)
-  cluster.options = { stateMachine: () => combineMachines(release(1)) }
-  for (const name of ['a', 'b', 'c']) cluster.crash(name)
-  await Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name)))
-  await cluster.until(() => cluster.replicas('g').length === 3)
-  expect(await accounts()[0]?.deposit(10)).toBe(39)
-})

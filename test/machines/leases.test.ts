@@ -1,18 +1,15 @@
 import {
-  combineMachines,
   defineMachine,
   type JobRun,
   type Lock,
   locks,
   type MachineClients,
-  type MachineNode,
   scheduler,
 } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { outcomeOf, range } from '../node/helpers.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
@@ -133,18 +130,5 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     for (const id of [2, 3]) await cluster.node(id).leave()
     await expect(cluster.node(1).leave()).rejects.toMatchObject({ reason: 'no-voters-left' })
     expect(lock.signal.aborted).toBe(false)
-  })
-
-  hostTest('passes on when its replica moves away', async (cluster) => {
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [a, b] = await cluster.bootstrap(['g'])
-    await cluster.start('d')
-    const on = async (host: typeof a) => ((await host.group('g')) as MachineNode<typeof machines>).machines
-    await hold(await on(a), (run) => aborted(run).then(() => cluster.sleep(50)))
-    const next = hold(await on(b))
-    await a.moveReplica('g', { from: 'a', to: 'd' })
-    const movedAt = cluster.time.now
-    await next
-    expect(cluster.time.now - movedAt).toBeLessThan(2000)
   })
 })

@@ -1,19 +1,10 @@
-import {
-  combineMachines,
-  type JobInfo,
-  type JobRun,
-  locks,
-  type MachineNode,
-  type ScheduleOptions,
-  scheduler,
-} from 'quorate/machines'
+import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { hostTest, type TestHost } from '../support/host-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -21,8 +12,6 @@ const hour = 3_600_000
 const never = () => new Promise(() => {})
 const seconds = (time: number) => (time - wallEpoch) / 1000
 const at = (second: number) => wallEpoch + 1000 * second
-const jobsOf = async (host: TestHost, group: string) =>
-  ((await host.group(group)) as MachineNode<typeof machines>).machines.jobs
 /** A calendar with the given slots, in seconds since the start of the test. */
 const calendar = (...slots: number[]) => ({
   nextRun: (after: Date) => slots.map((slot) => new Date(at(slot))).find((slot) => slot > after) ?? null,
@@ -77,22 +66,6 @@ clusterTest('runs each slot once and on time, and writes nothing in between', as
   expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
   expect(runs.map((run) => [run.slot, run.at - run.slot < 0.1])).toEqual([5, 10, 15].map((s) => [s, true]))
   expect(await history()).toEqual(['completed 5 15'])
-})
-
-hostTest('a job that waits for its slot lets its group quiesce', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines(machines) }
-  const hosts = await cluster.bootstrap(['g'])
-  for (const host of hosts)
-    ((await host.group('g')) as MachineNode<typeof machines>).machines.jobs.schedule(
-      'a',
-      { everyMs: hour },
-      never,
-    )
-  await cluster.sleep(10_000)
-  for (const _ of range(20)) {
-    expect(hosts.map((host) => host.metrics().quiesced)).toEqual([1, 1, 1])
-    await cluster.sleep(110)
-  }
 })
 
 clusterTest('refuses bad input before anything is proposed', async (cluster) => {
@@ -312,61 +285,6 @@ describe('a deployment', () => {
     await until(6).then(cancel)
     await until(12)
     expect(await history()).toEqual(['completed 5 5'])
-  })
-
-  hostTest('a replica finishes its run before it moves, and the host reports the job', async (cluster) => {
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [a, b] = await cluster.bootstrap(['g'])
-    await cluster.start('d')
-    const { jobs } = ((await a.group('g')) as MachineNode<typeof machines>).machines
-    await new Promise<void>((resolve) =>
-      jobs.schedule('a', { everyMs: 1000 }, () => {
-        resolve()
-        return cluster.sleep(500)
-      }),
-    )
-    await a.moveReplica('g', { from: 'a', to: 'd' })
-    await cluster.sleep(500)
-    expect(b.metrics().jobs).toMatchObject([{ group: 'g', name: 'a', completed: 1 }])
-    expect(await ((await b.group('g')) as MachineNode<typeof machines>).machines.jobs.list()).toMatchObject([
-      { current: null },
-    ])
-  })
-
-  for (const method of ['stop', 'leave', 'evacuate'] as const)
-    hostTest(`a host finishes its runs during ${method}(), and starts none`, async (cluster) => {
-      cluster.options = { stateMachine: () => combineMachines(machines) }
-      const [a, b] = await cluster.bootstrap(['g', 'h'])
-      await cluster.start('d')
-      cluster.latencyMs = 10
-      let starts = 0
-      for (const group of ['g', 'h'])
-        (await jobsOf(a, group)).schedule('frequent', { everyMs: 1 }, () => starts++)
-      const jobs = await jobsOf(a, 'g')
-      await new Promise<void>((resolve) =>
-        jobs.schedule('long', { everyMs: 1000, ttlMs: 500 }, async ({ signal }) => {
-          resolve()
-          await cluster.sleep(20_000)
-          signal.throwIfAborted()
-        }),
-      )
-      const before = starts
-      await a[method]({ timeoutMs: 60_000 })
-      expect([before > 0, starts - before]).toEqual([true, 0])
-      expect(await (await jobsOf(b, 'g')).list()).toMatchObject([{}, { completed: 1, current: null }])
-    })
-
-  hostTest('a host starts runs again after it has failed to leave', async (cluster) => {
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [a, b, c] = await cluster.bootstrap(['g'])
-    for (const host of [b, c]) await host.leave()
-    let starts = 0
-    const jobs = await jobsOf(a, 'g')
-    jobs.schedule('a', { everyMs: 100 }, () => starts++)
-    await expect(a.leave({ timeoutMs: 5000 })).rejects.toMatchObject({ reason: 'no-spare-host' })
-    expect(starts).toBe(0)
-    await cluster.sleep(1500)
-    expect(starts).toBeGreaterThan(0)
   })
 })
 

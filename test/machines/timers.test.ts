@@ -1,8 +1,7 @@
 import fc from 'fast-check'
-import { combineMachines, defineMachine, type MachineNode, type TimerOptions } from 'quorate/machines'
+import { combineMachines, defineMachine, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { start, take } from './cluster.ts'
 
 const alarms = defineMachine({
@@ -72,21 +71,11 @@ clusterTest(
   },
 )
 
-hostTest('a quiesced group wakes for its timer, also after all hosts have restarted', async (cluster) => {
-  cluster.options = { stateMachine: () => combineMachines({ alarms }) }
-  await cluster.bootstrap(['timed', 'idle'])
-  const client = () =>
-    (cluster.replicas('timed')[0] as MachineNode<{ alarms: typeof alarms }>).machines.alarms
-  await client().set('first', { afterMs: 5000 })
-  await cluster.quiesced()
-  const sent = cluster.sentMessages()
-  await cluster.sleep(3000)
-  expect(cluster.sentMessages()).toBe(sent)
-  await client().watch().next()
-  // The hosts crash before they have stored that the command is committed.
-  await client().set('second', { afterMs: 5000 })
-  for (const name of ['a', 'b', 'c']) cluster.crash(name)
-  await Promise.all(['a', 'b', 'c'].map((name) => cluster.start(name)))
-  await cluster.until(() => cluster.replicas('timed').length === 3)
-  await client().watch({ key: 'second' }).next()
+clusterTest('a timer fires after all members have restarted', async (cluster) => {
+  const on = await start(cluster, { alarms })
+  await on(1).alarms.set('delay', { afterMs: 5000 })
+  // The members crash before they have stored that the command is committed.
+  for (const id of [1, 2, 3]) cluster.crash(id)
+  await Promise.all([1, 2, 3].map((id) => cluster.start(id)))
+  expect(await take(on(2).alarms.watch(), 1)).toMatchObject([{ event: { key: 'delay' } }])
 })

@@ -1,11 +1,8 @@
 import { getEventListeners } from 'node:events'
-import { combineMachines, defineMachine, type MachineNode, map } from 'quorate/machines'
+import { defineMachine, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { describe, expect, vi } from 'vitest'
-import { catalogLogName } from '../../src/host/catalog-client.ts'
-import { WalError } from '../../src/storage/fs/wal-error.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { type HostCluster, hostTest, type TestHost } from '../support/host-cluster.ts'
 import { start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
@@ -103,38 +100,14 @@ clusterTest(
   },
 )
 
-const interruptions: Record<string, (cluster: HostCluster, a: TestHost) => Promise<unknown>> = {
-  async 'its replica moves'(cluster, a) {
-    cluster.network.isolate('c')
-    await a.setReplicas('g', ['a', 'b'])
-    cluster.network.heal()
-  },
-  'its group is deleted': (_, a) => a.deleteGroup('g'),
-  async 'its host is removed'(cluster, a) {
-    cluster.network.isolate('c')
-    await a.setReplicas('g', ['a', 'b'])
-    await a.removeHost('c')
-    cluster.network.heal()
-  },
-  'its host fails'(cluster, a) {
-    const error = new WalError('ERR_WAL_FAILED', 'Cannot write', {})
-    const { storage } = cluster.machine('c')
-    vi.spyOn(storage.log(catalogLogName(storage)), 'write').mockRejectedValue(error)
-    return a.createGroup('h', { hosts: ['a'] })
-  },
-}
-
-for (const [cause, interrupt] of Object.entries(interruptions))
-  hostTest(`a watcher fails when ${cause}`, async (cluster) => {
-    const machines = { values: map() }
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [a, , c] = await cluster.bootstrap(['g'])
-    const watcher = ((await c.group('g')) as MachineNode<typeof machines>).machines.values.watch()
-    await interrupt(cluster, a)
-    await expect(watcher.next()).rejects.toMatchObject({
-      reason: cause === 'its host fails' ? 'stopped' : 'removed',
-    })
-  })
+clusterTest('a watcher fails when its node fails', async (cluster) => {
+  const on = await start(cluster, { values: map() })
+  const watcher = on(3).values.watch()
+  cluster.host(3).disk.fault = ({ op }) => (op === 'write' ? 'EIO' : undefined)
+  await on(1).values.set('a', 1)
+  await cluster.failure(3)
+  await expect(watcher.next()).rejects.toMatchObject({ reason: 'stopped' })
+})
 
 clusterTest('watchers with a backlog yield to the event loop', async (cluster) => {
   const { values } = (await start(cluster, { values: map() }))(1)
@@ -273,30 +246,14 @@ describe('failIfStale', () => {
       },
     )
 
-  clusterTest('outlasts an election', async (cluster) => {
+  clusterTest('outlasts an idle period and an election', async (cluster) => {
     const { values } = (await start(cluster, { values: map<number>() }))(2)
     const next = values.watch({ failIfStale: true }).next()
+    await cluster.sleep(5000)
     cluster.crash(1)
     await cluster.sleep(3000)
     await values.set('a', 1)
     expect((await next).value).toMatchObject({ event: { key: 'a' } })
     expect(() => values.watch({ failIfStale: 1 as never })).toThrow('`failIfStale`')
-  })
-
-  hostTest('fails a watcher of an idle group whose host is cut off', async (cluster) => {
-    const machines = { values: map() }
-    cluster.options = { stateMachine: () => combineMachines(machines) }
-    const [, , c] = await cluster.bootstrap(['g'])
-    const { values } = ((await c.group('g')) as MachineNode<typeof machines>).machines
-    let outcome: unknown = null
-    values
-      .watch({ failIfStale: true })
-      .next()
-      .catch((error: unknown) => (outcome = error))
-    await cluster.sleep(20_000)
-    expect(outcome).toBeNull()
-    cluster.network.isolate('c')
-    await cluster.sleep(20_000)
-    expect(outcome).toMatchObject({ reason: 'stale' })
   })
 })

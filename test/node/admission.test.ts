@@ -2,14 +2,7 @@ import type { NodeId } from 'quorate'
 import type { ProposeOptions, RefusedError } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import {
-  clusterTest,
-  ListMachine,
-  type NodeOptions,
-  type TestCluster,
-  type TestNode,
-} from '../support/driver-cluster.ts'
-import { groupNames, hostTest } from '../support/host-cluster.ts'
+import { clusterTest, type NodeOptions, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf, stallDisk } from './helpers.ts'
 
 /** A fifth of the default times, so that fewer requests overload the cluster. */
@@ -240,7 +233,7 @@ const smallWindow = withInternals({ limits: { maxBacklogMs: 200, minWindow: 2, m
 
 /** Proposes 3,000 commands in parts, while the messages of one moment are held up as by a retransmission. */
 async function burstWithPause(
-  cluster: { latencyMs: number; sleep(ms: number): Promise<void> },
+  cluster: TestCluster,
   node: TestNode,
   parts: number,
   pauseAfterMs: number,
@@ -270,12 +263,6 @@ for (const [parts, pauseAfterMs] of [
   clusterTest(burst, async (cluster) => {
     const node = await cluster.bootstrap(3, { ...options, electionTimeoutMs: 500, ...smallWindow })
     await burstWithPause(cluster, node, parts, pauseAfterMs)
-  })
-
-  hostTest(`on a host, ${burst}`, async (cluster) => {
-    cluster.options = { ...smallWindow, raft: {} }
-    await cluster.bootstrap(['g'])
-    await burstWithPause(cluster, cluster.leader('g')!, parts, pauseAfterMs)
   })
 }
 
@@ -329,34 +316,15 @@ clusterTest('a burst is not judged by the cost of the commands that completed be
   await expect(fill(node, 10_000)).resolves.toHaveLength(10_000)
 })
 
-/** Makes the commands slower than their timeout for a while, and expects success afterwards although the callers never pause. */
-async function recoversFromSlowCommands(
-  cluster: { sleep(ms: number): Promise<void> },
-  node: TestNode,
-  setCost: (ms: number) => void,
-): Promise<void> {
+clusterTest('a node accepts commands again after a period in which they were very slow', async (cluster) => {
+  const node = await cluster.bootstrap(1, options)
   const outcomes: Promise<string>[] = []
   for (const step of range(400)) {
-    setCost(step < 200 ? 1800 : 0)
+    cluster.host(1).machine.apply = () => cluster.sleep(step < 200 ? 1800 : 0)
     outcomes.push(outcomeOf(node.propose(step, { timeoutMs })))
     await cluster.sleep(100)
   }
   expect(new Set((await Promise.all(outcomes)).slice(-100))).toEqual(new Set(['ok']))
-}
-
-clusterTest('a node accepts commands again after a period in which they were very slow', async (cluster) => {
-  const node = await cluster.bootstrap(1, options)
-  await recoversFromSlowCommands(cluster, node, (ms) => {
-    cluster.host(1).machine.apply = () => cluster.sleep(ms)
-  })
-})
-
-hostTest('a host accepts commands again after a period in which they were very slow', async (cluster) => {
-  let costMs = 0
-  const stateMachine = () => Object.assign(new ListMachine(), { apply: () => cluster.sleep(costMs) })
-  cluster.options = { stateMachine, raft: {}, ...withInternals({ limits: { maxBacklogMs: 200 } }) }
-  await cluster.bootstrap(['g'])
-  await recoversFromSlowCommands(cluster, cluster.leader('g')!, (ms) => (costMs = ms))
 })
 
 clusterTest(
@@ -433,23 +401,6 @@ clusterTest(
     expect(await outcomeOf(leader.transferLeadership(3))).toBe('transferee-not-ready')
   },
 )
-
-hostTest('the overloaded groups of a host share its time for applying', async (cluster) => {
-  let costMs = 0
-  const apply = () => cluster.machine('a').clock.advance(costMs)
-  const stateMachine = () => Object.assign(new ListMachine(), { apply })
-  const [host] = await Promise.all([
-    cluster.start('a', { stateMachine }),
-    cluster.start('b'),
-    cluster.start('c'),
-  ])
-  await Promise.all(groupNames(10).map((group) => host.createGroup(group)))
-  const groups = await Promise.all(groupNames(10).map((group) => host.group(group)))
-  costMs = 5
-  const writes = Promise.all(groups.map((group) => fill(group, 150)))
-  await cluster.sleep(3000)
-  await Promise.all([writes, ...groups.map((group) => group.barrier({ timeoutMs: 1500 }))])
-})
 
 clusterTest('a flood of slow queries leaves about half of the time to writes', async (cluster) => {
   await cluster.bootstrap(3, defaults)

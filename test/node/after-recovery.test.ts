@@ -5,7 +5,6 @@ import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { clusterTest, type NodeOptions, TestCluster } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
 const byDns = { join: ['app'], expectedSize: 3 }
@@ -92,21 +91,4 @@ clusterTest('an invited node prefers the running cluster that its options name',
   cluster.intercept = (_, send) => send()
   await started
   expect(await cluster.converged([2, 5])).toEqual(['named'])
-})
-
-hostTest('hosts that have lost their quorum form one cluster with the restored groups', async (cluster) => {
-  await cluster.bootstrap()
-  const d = await cluster.start('d')
-  await d.createGroup('g', { hosts: ['a', 'b', 'd'] })
-  const group = await d.group('g')
-  await group.propose('kept')
-  for (const name of ['a', 'b', 'c']) cluster.crash(name)
-  const backup = await concatChunks(group.backup({ consistency: 'local' }))
-  cluster.crash('d')
-  cluster.machines.clear()
-  const hosts = await Promise.all(['d', 'a', 'b'].map((name) => cluster.start(name)))
-  await cluster.until(() => hosts.every((host) => host.health() === 'ready'))
-  const info = await hosts[0]?.createGroup('g', { backup })
-  await hosts[0]?.setReplicas('g', info?.target ?? [])
-  for (const host of hosts) expect(await (await host.group('g')).read(null)).toEqual(['kept'])
 })

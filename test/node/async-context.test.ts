@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterAll, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { range } from './helpers.ts'
 
 const requests = new AsyncLocalStorage<string>()
@@ -64,28 +63,4 @@ clusterTest('no callback of a node runs in the context of a caller or of the tra
   expect(seen).toEqual(
     withoutContext('apply', 'query', 'snapshot', 'log', 'listener', 'task', 'abort', 'onStopped'),
   )
-})
-
-hostTest('no callback of a host runs in the context of the call that starts a replica', async (cluster) => {
-  const { seen, record, Machine, logger } = createRecorder()
-  cluster.options = {
-    logger,
-    stateMachine: () => {
-      record('stateMachine')
-      return new Machine()
-    },
-    onReplicaStarted: () => record('onReplicaStarted'),
-    onReplicaStopped: () => record('onReplicaStopped'),
-    onReplicaDeleted: () => record('onReplicaDeleted'),
-  }
-  const [host] = await cluster.bootstrap()
-  await requests.run('request', async () => {
-    await host.createGroup('g')
-    await (await host.group('g')).propose(1)
-    await host.stopGroup('g')
-    await host.startGroup('g')
-    await host.deleteGroup('g')
-  })
-  const callbacks = ['stateMachine', 'onReplicaStarted', 'onReplicaStopped', 'onReplicaDeleted']
-  expect(seen).toEqual(withoutContext('apply', 'log', ...callbacks))
 })

@@ -14,14 +14,10 @@ async function refusalOfStranger(cluster: TestCluster, request: object, name?: s
 describe('the reason for a refusal between members', () => {
   const join = { type: 'join', kind: 'RaftNode', name: 'new', address: 'new', timeoutMs: 1000 }
 
-  clusterTest(
-    'is join-rejected for another kind of member, or the credentials of another',
-    async (cluster) => {
-      await cluster.bootstrap(1)
-      expect(await refusalOfStranger(cluster, { ...join, kind: 'RaftHost' })).toBe('join-rejected')
-      expect(await refusalOfStranger(cluster, join, 'other')).toBe('join-rejected')
-    },
-  )
+  clusterTest('is join-rejected for the credentials of another member', async (cluster) => {
+    await cluster.bootstrap(1)
+    expect(await refusalOfStranger(cluster, join, 'other')).toBe('join-rejected')
+  })
 
   clusterTest('is unknown-sender for a node of another cluster', async (cluster) => {
     await cluster.bootstrap(1)

@@ -5,7 +5,6 @@ import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 import { fill, outcomeOf } from './helpers.ts'
 
 const year = 365 * 86_400_000
@@ -34,7 +33,7 @@ async function rebuild(cluster: TestCluster, backup: Uint8Array | null, wallOffs
 }
 
 /** Returns a function that proposes two commands, and expects a higher revision and term than in its previous call. */
-function increasing(): (node: Pick<TestNode, 'propose'>) => Promise<void> {
+function increasing(): (node: TestNode) => Promise<void> {
   let last = { revision: 0, term: 0 }
   return async (node) => {
     const { revision, term } = await node.propose('first')
@@ -92,17 +91,3 @@ clusterTest('a restore refuses a clock that would exhaust the indexes', async (c
   const backup = await concatChunks((await cluster.bootstrap(1)).backup())
   await expect(rebuild(cluster, backup, 300 * year)).rejects.toThrow('the year 2329')
 })
-
-hostTest(
-  'revisions and terms increase when a group is restored from the same backup again',
-  async (cluster) => {
-    const [a] = await cluster.bootstrap(['g'])
-    const check = increasing()
-    const backup = await concatChunks((cluster.leader('g') as TestNode).backup())
-    for (const name of ['g', 'first', 'second']) {
-      if (name !== 'g') await a.createGroup(name, { backup })
-      await cluster.until(() => cluster.leader(name) !== undefined)
-      await check(cluster.leader(name) as TestNode)
-    }
-  },
-)

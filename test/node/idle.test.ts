@@ -2,17 +2,12 @@
 
 import { expect, vi } from 'vitest'
 import { clusterTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
-import { groupNames, hostTest } from '../support/host-cluster.ts'
 import { outcomeOf, range, recordMessages } from './helpers.ts'
 
 const defaults = { electionTimeoutMs: 1000, heartbeatIntervalMs: 100 }
 
 /** Writes on one node, and returns the time from the response until another node has applied the command. */
-async function delayOf(
-  cluster: Pick<TestCluster, 'time' | 'sleep'>,
-  writer: TestNode,
-  watcher: TestNode,
-): Promise<number> {
+async function delayOf(cluster: TestCluster, writer: TestNode, watcher: TestNode): Promise<number> {
   await writer.propose('x')
   const [start, { applied }] = [cluster.time.now, writer.status()]
   while (watcher.status().applied < applied) await cluster.sleep(0.5)
@@ -58,27 +53,6 @@ for (const [load, writer, pauseMs] of [
     const announcements = appends.filter(({ to, entries }) => to === 3 && entries.length === 0)
     expect(announcements.length).toBeLessThanOrEqual(16 + (cluster.time.now - start) / 20)
   })
-
-hostTest(
-  'an idle host announces a commit at once, with the heartbeat that the group needs anyway',
-  async (cluster) => {
-    await cluster.bootstrap(groupNames(5))
-    const before = cluster.sentMessages()
-    for (const group of groupNames(5)) {
-      const leader = cluster.leader(group)!
-      expect(
-        await delayOf(
-          cluster,
-          leader,
-          cluster.replicas(group).find((node) => node !== leader)!,
-        ),
-      ).toBeLessThan(2)
-      await cluster.quiesced()
-    }
-    // Each of two followers gets an append and a heartbeat, and answers both.
-    expect(cluster.sentMessages() - before).toBe(5 * 2 * 4)
-  },
-)
 
 clusterTest('the timer of an idle node fires once per heartbeat interval', async (cluster) => {
   await cluster.bootstrap(3, defaults)

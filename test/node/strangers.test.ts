@@ -5,7 +5,6 @@ import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
 import { clusterTest, ListMachine, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
-import { hostTest } from '../support/host-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
 
@@ -140,17 +139,3 @@ clusterTest(
     for (const host of [2, 4, 5]) expect(cluster.host(host).revoked).toEqual(['former'])
   },
 )
-
-hostTest('the replicas of a revoked host are replaced, unless a group depends on it', async (cluster) => {
-  const [a] = await cluster.bootstrap(['g'])
-  await cluster.start('d')
-  await a.createGroup('pair', { hosts: ['a', 'c'] })
-  await (await a.group('g')).transferLeadership('c')
-  await expect(a.revoke('c')).rejects.toThrow('Group pair would have no quorum without host c')
-  await a.deleteGroup('pair')
-  await cluster.quiesced()
-  await a.revoke('c')
-  await cluster.until(() => a.groups()[0]?.hosts.join() === 'a,b,d')
-  await (await a.group('g')).propose('x')
-  expect(a.hosts().map(({ name }) => name)).toEqual(['a', 'b', 'd'])
-})

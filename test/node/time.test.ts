@@ -3,7 +3,6 @@ import type { ApplyContext, ClusterTime } from 'quorate/cluster'
 import { describe, expect } from 'vitest'
 import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
-import { type HostCluster, hostTest } from '../support/host-cluster.ts'
 
 const year = 365 * 86_400_000
 
@@ -17,10 +16,7 @@ class TimeMachine extends ListMachine {
 const machine = (): TimeMachine => new TimeMachine()
 
 /** Proposes a command, and returns its time as differences from the true time. Each member starts at about 0. */
-async function errors(
-  { time }: TestCluster | HostCluster,
-  node: Pick<TestNode, 'propose'>,
-): Promise<ClusterTime> {
+async function errors({ time }: TestCluster, node: TestNode): Promise<ClusterTime> {
   const { timestamp, elapsed } = (await node.propose('a')).result as ClusterTime
   return { timestamp: timestamp - wallEpoch - time.now, elapsed: elapsed - time.now }
 }
@@ -202,56 +198,4 @@ describe('elapsed time', () => {
     await cluster.sleep(1000)
     expect((await errors(cluster, leader)).elapsed).toEqual(near(elapsed))
   })
-})
-
-hostTest(
-  'groups use the time that the hosts agree on, and keep elapsed time in a rolling restart',
-  async (cluster) => {
-    cluster.options = { stateMachine: machine }
-    await cluster.bootstrap(['g'])
-    const leader = (): TestNode => cluster.leader('g') as TestNode
-    const { elapsed } = await errors(cluster, leader())
-    const wrong = cluster.machine(
-      leader()
-        .members()
-        .find(({ id }) => id === leader().id)?.name as string,
-    )
-    wrong.clock.wallOffsetMs = year
-    expect((await errors(cluster, leader())).timestamp).toEqual(near(0))
-    expect(wrong.logs).toEqual([expect.stringContaining('ms ahead of')])
-    await cluster.sleep(30_000)
-    for (const name of ['a', 'b', 'c']) {
-      await cluster.machine(name).host?.stop()
-      await cluster.start(name)
-      await cluster.sleep(3000)
-    }
-    expect(await errors(cluster, leader())).toEqual({ timestamp: near(0), elapsed: near(elapsed, 200) })
-  },
-)
-
-hostTest('groups follow corrected clocks backward, and each host logs a step once', async (cluster) => {
-  cluster.options = { stateMachine: machine }
-  const [groups, names] = [
-    ['g', 'h', 'i', 'j'],
-    ['a', 'b', 'c'],
-  ]
-  await cluster.bootstrap(groups)
-  const expectOffset = async (offset: number): Promise<void> => {
-    await cluster.sleep(3000)
-    for (const group of groups)
-      expect((await errors(cluster, cluster.replicas(group)[0] as TestNode)).timestamp).toEqual(
-        near(offset, 200),
-      )
-  }
-  for (const offset of [-year, year]) {
-    for (const name of names) cluster.machine(name).clock.wallOffsetMs = offset
-    await expectOffset(offset)
-  }
-  for (const name of names)
-    expect(loggedSteps(cluster.machine(name).logs.splice(0))).toEqual(['back', 'forward'])
-  await Promise.all(names.map(async (name) => cluster.machine(name).host?.stop()))
-  await Promise.all(names.map((name) => cluster.start(name)))
-  await expectOffset(0)
-  const counts = names.map((name) => loggedSteps(cluster.machine(name).logs).length)
-  expect(Math.max(...counts)).toBe(1)
 })
