@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
-import { defineMachine, map } from 'quorate/machines'
+import { defineMachine, type MachineNode, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
-import { describe, expect, vi } from 'vitest'
+import { describe, expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { start, take } from './cluster.ts'
 
