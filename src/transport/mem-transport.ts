@@ -223,11 +223,6 @@ export class MemTransport implements Transport {
     })
   }
 
-  /** Sends a request that gets no response. */
-  notify(to: NodeId, request: Uint8Array): void {
-    if (this.#handler !== null) this.#network.schedule(() => this.#deliverRequest(to, request, () => {}))
-  }
-
   /** Asks the node at `address` to describe its cluster. Rejects if it is not running or a link is cut. */
   async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     const network = this.#network

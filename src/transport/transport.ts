@@ -65,8 +65,8 @@ export interface Transport {
    * the request never reached the handler and never will; the caller can then retry it safely.
    * @param signal - Cancels the request, and replaces any timeout of the transport. It may be aborted already.
    * The caller may reuse the signal, so stop listening to it once the promise settles.
-   * @param isUrgent - Marks a small request that should not wait behind large ones. `RaftHost` sends heartbeats and votes
-   * this way. A transport may ignore it.
+   * @param isUrgent - Marks a small request that should not wait behind large ones. `RaftNode` sends its reports and
+   * hellos this way. A transport may ignore it.
    */
   request?(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent?: boolean): Promise<Uint8Array>
   /**
@@ -75,11 +75,6 @@ export interface Transport {
    * progress. Without this method, a link must carry 1 MiB within four election timeouts.
    */
   isInTransit?(to: NodeId, signal: AbortSignal): boolean
-  /**
-   * Like `request`, but without a response: the result of the peer's handler is discarded. It never throws. Report a known
-   * loss with {@link TransportHandler.unreachable}. `RaftHost` sends most batches this way, or as requests if it is missing.
-   */
-  notify?(to: NodeId, request: Uint8Array, isUrgent: boolean): void
   /**
    * Asks the node at `address` to describe its cluster, and resolves with the result of that node's
    * {@link TransportHandler.describe}. It works before `start`, and is authenticated like any connection.

@@ -27,8 +27,6 @@ export const FrameType = {
   pong: 5,
   /** The result of the handler's `describe`. The only frame on a discovery stream. Sent by the listener. */
   description: 6,
-  /** The body of a request that gets no response. Sent by the dialer. */
-  notification: 7,
   /** A part of a download or an upload on an admin stream, or a message on a client stream. */
   data: 8,
 } as const
@@ -50,7 +48,6 @@ export function messageLimits(maxMessageBytes: number): FrameLimits {
   return {
     [FrameType.message]: maxMessageBytes,
     [FrameType.request]: maxMessageBytes + 4,
-    [FrameType.notification]: maxMessageBytes,
     [FrameType.ping]: 4,
   }
 }

@@ -99,11 +99,6 @@ export class Peer {
     return this.#streams.some((stream) => stream.isInTransit(signal))
   }
 
-  notify(request: Uint8Array, isUrgent: boolean): void {
-    const stream = isUrgent ? this.#control : this.#bulk
-    if (!stream.send(FrameType.notification, [request])) this.#stats.dropped++
-  }
-
   /** Drops all connections after an address change. */
   reset(error: TransportError): void {
     for (const stream of this.#streams) stream.reset(error)

@@ -486,8 +486,7 @@ class MessageReceiver {
   onFrame(type: number, payload: Buffer): void {
     this.#stats.recordReceived(payload.length)
     if (type === FrameType.message) this.#receive(payload)
-    else if (type === FrameType.notification) void this.#handleRequest(payload, null)
-    else if (payload.length >= 4) void this.#handleRequest(payload.subarray(4), payload)
+    else if (payload.length >= 4) void this.#handleRequest(payload)
   }
 
   /** Delivers the MsgSnap in a request on a snapshot stream, and responds with the outcome. */
@@ -526,8 +525,9 @@ class MessageReceiver {
     return false
   }
 
-  /** @param payload - starts with the id of the request; `null` for a notification */
-  async #handleRequest(request: Buffer, payload: Buffer | null): Promise<void> {
+  /** @param payload - starts with the id of the request */
+  async #handleRequest(payload: Buffer): Promise<void> {
+    const request = payload.subarray(4)
     const { handler, options, addresses, registry } = this.#context
     let response: Uint8Array | null = null
     // Bound the memory that a peer's requests can hold.
@@ -552,7 +552,6 @@ class MessageReceiver {
       active.bytes -= request.length
       if (--active.count === 0) this.#activeRequests.delete(owner)
     }
-    if (payload === null) return
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(
         `Cannot send a response of ${response.length} bytes to node ${this.#peer}; the limit is ${options.maxMessageBytes}`,

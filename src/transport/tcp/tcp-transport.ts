@@ -158,11 +158,6 @@ export class TcpTransport implements Transport {
     return this.#peers.get(to)?.isInTransit(signal) ?? false
   }
 
-  /** Sends a request that gets no response. Does nothing unless the transport is running. */
-  notify(to: NodeId, request: Uint8Array, isUrgent: boolean): void {
-    if (this.#isRunning() && to !== this.#context.self) this.#peerFor(to).notify(request, isUrgent)
-  }
-
   /**
    * Asks the node at `address` (`host:port`) to describe its cluster, over a new connection. Works before `start`.
    * @throws TransportError if the node is unreachable or the handshake fails; see `isPermanent`
