@@ -1,8 +1,7 @@
 /**
  * The seeded bugs: realistic protocol mistakes, each written as a search-and-replace on one source file.
  *
- * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. Those with H and a number need a RaftHost, and
- * those with C are in clients.
+ * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. Those with C are in clients.
  * The others are in the core or its simulated environment.
  */
 
@@ -1533,7 +1532,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N190',
     description: "the leader's snapshot is restored while a view of the database is open",
     file: 'src/node/snapshots/snapshots.ts',
-    find: '(this.#isTaking || applier.isSerializing) && applier.database !== null',
+    find: 'this.#isTaking && applier.database !== null',
     replace: 'false',
   },
   {
@@ -1784,14 +1783,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/machines/migrations.test.ts'],
   },
   {
-    id: 'N199',
-    description: "a group's initial state is restored while a view of the database is open",
-    file: 'src/node/state/applier.ts',
-    find: '      await this.#serializing\n',
-    replace: '',
-    suites: ['test/host/versions.test.ts'],
-  },
-  {
     id: 'N26',
     description: 'a member accepts messages from a removed node',
     file: 'src/node/formation/message-filter.ts',
@@ -1816,44 +1807,12 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/storage/wal/transient-errors.test.ts'],
   },
   {
-    id: 'H63',
-    description: 'a replica whose peers have all moved does not look for them in the catalog',
-    file: 'src/host/replicas.ts',
-    find: 'replica.running?.greet(id)',
-    replace: '',
-    suites: ['test/host/unattended.test.ts'],
-  },
-  {
     id: 'N127',
     description: 'after a pause, a holder reads its signal before the timer of its expired lease has fired',
     file: 'src/machines/built-in/waiting.ts',
     find: "if (read('aborted') === false) check()",
     replace: '',
     suites: ['test/machines/leases.test.ts'],
-  },
-  {
-    id: 'H75',
-    description: 'keepalives go on covering a replica in a role or term that it has left',
-    file: 'src/host/replica-ticker.ts',
-    find: '    this.#withdraw()\n    peers.uncoverAllExcept(core.leader)\n',
-    replace: '    peers.uncoverAllExcept(core.leader)\n',
-    suites: ['test/host/quiescence.test.ts'],
-  },
-  {
-    id: 'H77',
-    description: 'keepalives go on covering a leader whose disk hangs',
-    file: 'src/host/replica-ticker.ts',
-    find: '    if (work.isSilent) this.#withdraw()\n',
-    replace: '',
-    suites: ['test/host/overload.test.ts'],
-  },
-  {
-    id: 'H93',
-    description: 'a command with high priority waits for its group to be resumed like any other',
-    file: 'src/node/requests/proposals.ts',
-    find: "lane === 'high' ? 'high-priority' : 'proposal'",
-    replace: "'proposal'",
-    suites: ['test/host/overload.test.ts'],
   },
   // The snapshot must end fewer entries behind a submission than that has commands, which a simulation rarely produces.
   {
@@ -1904,22 +1863,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: ' && !formation.hasRun(id))',
     replace: ')',
     suites: ['test/server/repair.test.ts'],
-  },
-  {
-    id: 'N152',
-    description: 'a host that was replaced sets aside the only copy of a group',
-    file: 'src/node/operations/old-data.ts',
-    find: 'directory.mayHoldOnlyCopy()',
-    replace: 'false',
-    suites: ['test/server/repair.test.ts'],
-  },
-  {
-    id: 'N68',
-    description: 'a host accepts the group traffic of an old copy of another host',
-    file: 'src/host/multiplexer.ts',
-    find: 'this.#catalog?.checkIncarnation(peer, incarnation) === false',
-    replace: 'false',
-    suites: ['test/host/clones.test.ts'],
   },
   {
     id: 'N181',
@@ -2007,118 +1950,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/server/repair.ts',
     find: 'isSameCluster(record.cluster, cluster)',
     replace: 'true',
-    suites: ['test/server/repair.test.ts'],
-  },
-  {
-    id: 'H27',
-    description: 'a new host is ready between two attempts to repair a group',
-    file: 'src/host/readiness.ts',
-    find: 'mayRetry: isAtRisk',
-    replace: 'mayRetry: false',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H28',
-    description: 'a new host that has stalled is ready without its replicas',
-    file: 'src/host/readiness.ts',
-    find: "observed.get(config.name as string)?.state !== 'serving'",
-    replace: 'false',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H29',
-    description: 'a new host is ready while another host is down, before a group is repaired',
-    file: 'src/host/readiness.ts',
-    find: '!isAtRisk || replicas.length <= 2',
-    replace: 'true',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H30',
-    description: 'a host that restarts is ready before its replicas have caught up',
-    file: 'src/node/embedding.ts',
-    find: "await reads.barrier('linearizable', tasks.backgroundContext(5 * config.electionTimeoutMs))",
-    replace: '',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H31',
-    description: 'a replacement takes itself for a host that has been ready',
-    file: 'src/host/readiness.ts',
-    find: '!client.member.hasBeenReady()',
-    replace: 'false',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H32',
-    description: 'the time limit of a new host includes the transfer of snapshots',
-    file: 'src/host/readiness.ts',
-    find: "obstacle === 'copy' || this.#replicas.isReceivingSnapshot",
-    replace: 'false',
-    suites: ['test/host/placement.test.ts'],
-  },
-  {
-    id: 'H71',
-    description: 'a dormant replica takes a peer at another index for one that agrees',
-    file: 'src/host/dormancy.ts',
-    find: 'if (theirs === position) {',
-    replace: 'if (true) {',
-    suites: ['test/host/quiescence.test.ts'],
-  },
-  {
-    id: 'H72',
-    description: 'a replica stays dormant although its last entries may have been acknowledged',
-    file: 'src/host/dormancy.ts',
-    find: 'commit < lastIndex ||',
-    replace: '',
-    suites: ['test/host/quiescence.test.ts'],
-  },
-  {
-    id: 'H64',
-    description: 'the target of a group without a quorum is changed when its host is dead',
-    file: 'src/host/placement.ts',
-    find: '!isNew && !hasQuorum(group)',
-    replace: 'false',
-    suites: ['test/host/plan.test.ts'],
-  },
-  {
-    id: 'H78b',
-    description: 'a group grows to four replicas while one is down, and has no host left to replace it',
-    file: 'src/host/placement.ts',
-    find: 'hosts.length % 2 === 0 && !hosts.every(this.#works)',
-    replace: 'false',
-    suites: ['test/host/plan.test.ts'],
-  },
-  {
-    id: 'H78',
-    description: 'a replica moves to a host that is leaving',
-    file: 'src/host/placement.ts',
-    find: "state !== 'serving' || isLeaving || hosts.includes(name)",
-    replace: "state !== 'serving' || hosts.includes(name)",
-    suites: ['test/host/plan.test.ts'],
-  },
-  {
-    id: 'H79',
-    description: 'a leaving host gives up its replica although the rest of the group has no quorum',
-    file: 'src/host/placement.ts',
-    find: 'if (isSafe) this.hosts = rest',
-    replace: 'this.hosts = rest',
-    suites: ['test/host/plan.test.ts'],
-  },
-  {
-    id: 'N77',
-    description: 'a host gives up a lost replica although its group has no quorum',
-    file: 'src/host/reclaimer.ts',
-    find: '2 * (voters.get(group.name) ?? 0) > activeHosts(group).length',
-    replace: 'true',
-    suites: ['test/server/repair.test.ts'],
-  },
-  {
-    id: 'N78',
-    description: 'a host deletes a corrupt replica that has been replaced',
-    file: 'src/host/replicas.ts',
-    find: 'if (wasCorrupt) {',
-    replace: 'if (false) {',
     suites: ['test/server/repair.test.ts'],
   },
   {
@@ -2355,14 +2186,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/versions.test.ts'],
   },
   {
-    id: 'N88',
-    description: 'the replicas of a new group keep their own initial states',
-    file: 'src/node/state/applier.ts',
-    find: '    await this.#restoreMachine(new ChunkReader([new Uint8Array(snapshot)]), state.version)\n',
-    replace: '',
-    suites: ['test/host/versions.test.ts'],
-  },
-  {
     id: 'N89',
     description: 'a version is activated although a member was added after the confirmation',
     file: 'src/node/state/applier.ts',
@@ -2534,271 +2357,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
   },
 ]
 
-/** Bugs that only hosts with several groups reveal. */
-export const hostMutants: readonly Mutant[] = [
-  // Creation.
-  {
-    id: 'H01',
-    description: 'a group whose name exists is created again',
-    file: 'src/host/catalog.ts',
-    find: 'if (this.#groups.has(name))\n',
-    replace: 'if (false)\n',
-  },
-  {
-    id: 'H02',
-    description: 'replica ids are assigned again after a group is deleted',
-    file: 'src/host/catalog.ts',
-    find: '        this.#deleted.add(group.name)\n',
-    replace:
-      '        this.#deleted.add(group.name)\n        this.#nextId = Math.max(firstReplicaId - 1, ...[...this.#groups.values()].flatMap((one) => one.replicas.map(({ id }) => id))) + 1\n',
-  },
-  {
-    id: 'H03',
-    description: 'a host that has lost its data keeps the ids of its earlier replicas',
-    file: 'src/host/replicas.ts',
-    find: "host.id === this.#hostId && state !== 'leaving'",
-    replace: "host.name === this.#options.name && state !== 'leaving'",
-  },
-  {
-    id: 'H04',
-    description: 'a database is created before its log, so a crash can orphan it',
-    file: 'src/host/replicas.ts',
-    find: 'if (storage.metadata() === null) await createReplicaLog({ ...options, id, storage })',
-    replace: '',
-  },
-
-  // Deletion.
-  {
-    id: 'H05',
-    description: 'the name of a deleted group is accepted without `reuseName`',
-    file: 'src/host/catalog.ts',
-    find: 'this.#deleted.has(name) && !reuseName',
-    replace: 'false',
-  },
-  {
-    id: 'H06',
-    description: 'the log of a deleted replica is kept',
-    file: 'src/host/replicas.ts',
-    find: 'await this.#callbacks.storage.deleteLog(logName(replica))',
-    replace: '',
-  },
-  {
-    id: 'H07',
-    description: 'a deletion is not recorded before the database is deleted',
-    file: 'src/host/replicas.ts',
-    find: 'await markDeleted(this.#callbacks.storage.log(logName(replica)))',
-    replace: 'await Promise.resolve()',
-  },
-  {
-    id: 'H08',
-    description: 'a restarted host deletes the replicas that its catalog has not replayed yet',
-    file: 'src/host/replicas.ts',
-    find: 'this.#catalog.hasAssigned(id) && ',
-    replace: '',
-  },
-
-  // Quiescence.
-  {
-    id: 'H09',
-    description: 'a leader keeps its lease while keepalives replace its ticks',
-    file: 'src/node/runtime/ticker.ts',
-    find: 'if (overdue > limit) core.timing.releaseLease()',
-    replace: 'if (overdue > limit && limit > 0) core.timing.releaseLease()',
-  },
-  {
-    id: 'H10',
-    description: "quiesced followers do not resume when their leader's host fails",
-    file: 'src/host/multiplexer.ts',
-    find: 'if (route === host) ticker.peerInterrupted(',
-    replace: 'if (false) ticker.peerInterrupted(',
-  },
-  {
-    id: 'H11',
-    description: 'keepalives go on covering a replica that has stopped',
-    file: 'src/host/multiplexer.ts',
-    find: "this.#endpoints.get(to)?.ticker.peerInterrupted(from, 'up')",
-    replace: '',
-  },
-  {
-    id: 'H12',
-    description: 'a restarted replica stays dormant, although it is behind or has work',
-    file: 'src/host/replicas.ts',
-    find: 'this.dormancy.add(group, started, ticker)',
-    replace: '',
-  },
-  {
-    id: 'H13',
-    description: 'a leader quiesces without waiting for a follower that is behind',
-    file: 'src/host/replica-ticker.ts',
-    find: 'progress.filter(({ id }) => id !== self && peers.isActive(id))',
-    replace: 'progress.filter(({ id, match }) => id !== self && match === lastIndex)',
-  },
-  {
-    id: 'H14',
-    description: 'a leader does not flag its heartbeats, so no group quiesces',
-    file: 'src/host/replica-ticker.ts',
-    find: 'core.leader === id && quiesceAfterMs !== Infinity',
-    replace: 'false',
-  },
-  {
-    id: 'H76',
-    description: 'keepalives count for CheckQuorum although they cover no quorum',
-    file: 'src/host/replica-ticker.ts',
-    find: 'return 2 * voters.filter((id) => id === this.#options.id || counts(id)).length > voters.length',
-    replace: 'return this.#parts.core.leader === this.#options.id',
-  },
-
-  // Moves.
-  {
-    id: 'H15',
-    description: 'the old replica is deleted before it is removed from the group',
-    file: 'src/host/mover.ts',
-    find: 'for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)',
-    replace: '',
-  },
-  {
-    id: 'H16',
-    description: 'a move continues with a learner instead of a voter',
-    file: 'src/host/mover.ts',
-    find: '{ add: id, name: host.name }',
-    replace: "{ add: id, name: host.name, as: 'learner' }",
-  },
-  {
-    id: 'H17',
-    description: 'a cancelled move leaves the new replica in the group',
-    file: 'src/host/catalog.ts',
-    find: "const replicas = group.replicas.map((replica) =>\n      replica.state === 'joining'",
-    replace:
-      "const replicas = group.replicas.filter((one) => one.state !== 'joining' || target.includes(one.host.name)).map((replica) =>\n      replica.state === 'joining'",
-  },
-  {
-    id: 'H18',
-    description: 'a replica is deleted as soon as it is leaving',
-    file: 'src/host/replicas.ts',
-    find: 'findReplica(this.#catalog.groups.get(group), id) === undefined',
-    replace: "(findReplica(this.#catalog.groups.get(group), id)?.state ?? 'leaving') === 'leaving'",
-  },
-  {
-    id: 'H19',
-    description: 'the replicas of a host that has lost its data are not replaced',
-    file: 'src/host/catalog.ts',
-    find: "if (!isKept && group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))",
-    replace: '',
-  },
-  {
-    id: 'H26',
-    description: 'a new host is ready while the dead replica that it replaces is still a voter',
-    file: 'src/host/readiness.ts',
-    find: "replicas.some(({ state, isWorking }) => state === 'leaving' && !isWorking)",
-    replace: 'false',
-  },
-  {
-    id: 'H60',
-    description: 'a new replica becomes a voter before it has restored the state',
-    file: 'src/node/operations/admin.ts',
-    find: 'if (confirmed < round.applied) {',
-    replace: 'if (false) {',
-  },
-  {
-    id: 'H61',
-    description: 'a replica is placed on a host whose removal precedes it in the log',
-    file: 'src/host/catalog.ts',
-    find: 'return removed === undefined',
-    replace: 'return removed === undefined || true',
-  },
-  {
-    id: 'H62',
-    description: 'the leader removes a host on which a replica has just been placed',
-    file: 'src/node/operations/admin.ts',
-    find: 'assertCanRemove !== null && removed.length > 0',
-    replace: 'assertCanRemove !== null && false',
-  },
-
-  // The shared WAL.
-  {
-    id: 'H20',
-    description: 'the manifest omits the tombstones, so a deleted log returns',
-    file: 'src/storage/wal/segment-writer.ts',
-    find: 'this.#index.neededTombstones()',
-    replace: '[] as number[]',
-  },
-  {
-    id: 'H21',
-    description: '`deleteLog` resolves before the tombstone is durable',
-    file: 'src/storage/wal/shared-wal.ts',
-    find: 'await committer.enqueue(change)',
-    replace: 'committer.enqueue(change).catch(() => {})',
-  },
-  {
-    id: 'H22',
-    description: 'a segment is dropped before the compaction that frees it is durable',
-    file: 'src/storage/wal/group-commit.ts',
-    find: 'group.seal(index.active as Segment, this.#compacted,',
-    replace: 'group.seal(index.active as Segment, null,',
-  },
-  {
-    id: 'H23',
-    description: 'the first record of a segment omits the states of its logs',
-    file: 'src/storage/wal/segment-writer.ts',
-    find: '      pending.prepareForNewSegment()\n',
-    replace: '',
-  },
-  {
-    id: 'H24',
-    description: 'idle logs keep old segments from being deleted',
-    file: 'src/storage/wal/relocator.ts',
-    find: 'if (segment !== null) this.#running = this.#run(segment)',
-    replace: '',
-  },
-  {
-    id: 'H25',
-    description: 'the snapshot files of a deleted log are kept',
-    file: 'src/storage/wal/shared-wal.ts',
-    find: 'if (committer.isOpen) await this.snapshots.destroy()',
-    replace: '',
-  },
-  {
-    id: 'H90',
-    description: 'a restored catalog derives the next replica id from the live replicas',
-    file: 'src/host/catalog.ts',
-    find: 'this.#nextId = state.nextId',
-    replace:
-      'this.#nextId = Math.max(firstReplicaId, ...state.groups.flatMap(({ replicas }) => replicas.map(({ id }) => id + 1)))',
-  },
-  {
-    id: 'H91',
-    description: 'a restored catalog forgets the names of deleted groups',
-    file: 'src/host/catalog.ts',
-    find: 'this.#deleted = new Set(state.deleted)',
-    replace: 'this.#deleted = new Set()',
-  },
-  {
-    id: 'H92',
-    description: 'a catalog that installs a snapshot counts its earlier replicas twice',
-    file: 'src/host/catalog.ts',
-    find: '    this.#load.clear()\n',
-    replace: '',
-  },
-  {
-    id: 'H80',
-    description: 'each active group sends its own heartbeats',
-    file: 'src/host/replica-ticker.ts',
-    find: 'const wasTicking = this.#isTicking',
-    replace: `if (lastIndex > this.#announced) this.#heartbeatsUntil = now + this.#options.quiesceAfterMs
-    const wasTicking = this.#isTicking`,
-  },
-  {
-    id: 'H81',
-    description: 'the entries that wait for the disk of a host have no limit',
-    file: 'src/node/runtime/write-queue.ts',
-    find: 'this.#options.buffered.unwrittenBytes >= this.#options.limits.maxUnwrittenBytes',
-    replace: 'false',
-  },
-]
-
 export const mutants: readonly (Mutant | SuiteMutant)[] = [
   ...rawNodeMutants,
   ...fullStackMutants,
-  ...hostMutants,
   ...suiteMutants,
 ]

@@ -1,7 +1,7 @@
 /** Searches for a simulator run that fails with a mutant and passes without it. */
 
 import type { SimulatorName } from '../sim/simulators.ts'
-import { fullStackMutants, hostMutants, type Mutant } from './catalog.ts'
+import { fullStackMutants, type Mutant } from './catalog.ts'
 import type { Run } from './detections.ts'
 import { assertNoUndefinedName } from './inject.ts'
 import type { SimulatorThread } from './thread.ts'
@@ -23,8 +23,7 @@ export class Search {
 
   constructor(mutant: Mutant, recorded: Run | undefined, firstSeed: number) {
     this.#mutant = mutant
-    const isFullStack = fullStackMutants.includes(mutant)
-    this.#simulator = hostMutants.includes(mutant) ? 'hosts' : isFullStack ? 'nodes' : 'raw-node'
+    this.#simulator = fullStackMutants.includes(mutant) ? 'nodes' : 'raw-node'
     this.#recorded = recorded
     this.#queue = recorded === undefined ? [] : [recorded]
     this.nextSeed = firstSeed
