@@ -7,10 +7,11 @@ import { getSystemErrorMap } from 'node:util'
 import { type BackupInfo, decodeBackup } from '../node/snapshots/backup-format.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync, syncDirectory } from '../storage/fs/steps.ts'
-import { maxUploadBytes } from '../transport/tcp/admin-stream.ts'
 import type { Invocation, Outcome } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { formatBytes, type Progress, type Terminal, wrap } from './terminal.ts'
+
+const readBytes = 2 ** 19
 
 export function describeBackup({ clusterId, index, version, bytes, createdAt }: BackupInfo): string {
   return `${formatBytes(bytes)} from cluster ${clusterId} at index ${index}, application version ${version}, taken at ${new Date(createdAt).toISOString()}`
@@ -73,8 +74,7 @@ export function readBackup<Result>(
   return terminal.showProgress(label, (progress) => {
     progress.total = statSync(file).size
     async function* chunks(): AsyncGenerator<Uint8Array, void> {
-      // Each chunk of an upload costs a round trip. A stream may join two chunks into one.
-      const options = { signal: terminal.signal, highWaterMark: maxUploadBytes / 2 }
+      const options = { signal: terminal.signal, highWaterMark: readBytes }
       for await (const chunk of createReadStream(file, options) as AsyncIterable<Buffer>) {
         progress.done += chunk.length
         yield chunk

@@ -99,7 +99,7 @@ export class Client {
     endpoint: string,
     request: AdminRequest<Type>,
     signal: AbortSignal = this.#signal,
-  ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result'], Uint8Array | undefined> {
+  ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result']> {
     const timeoutMs = this.#timeoutMs
     const bytes = yield* requestAdmin(
       this.#context,
@@ -117,18 +117,11 @@ export class Client {
   async call<Type extends AdminType>(
     endpoint: string,
     request: AdminRequest<Type>,
-    upload?: AsyncIterator<Uint8Array, void>,
   ): Promise<AdminRequests[Type]['result']> {
     const stream = this.stream(endpoint, request)
-    try {
-      let step = await stream.next()
-      while (step.done !== true) step = await stream.next((await upload?.next())?.value ?? new Uint8Array())
-      return step.value
-    } finally {
-      // If one side has failed, the other is still open.
-      await stream.return(null)
-      await upload?.return?.()
-    }
+    let step = await stream.next()
+    while (step.done !== true) step = await stream.next()
+    return step.value
   }
 
   /** Returns the view of the member at an address, or the reason why there is none. */
@@ -166,7 +159,7 @@ export class Client {
       const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
       await Promise.all(
         unasked.map(async (endpoint) => {
-          // `--timeout` may be minutes, for the sake of a move. A member that is down must not delay every command that long.
+          // `--timeout` may be minutes, for the sake of an evacuation. A member that is down must not delay every command that long.
           const view = await this.ask(endpoint, maxSurveyMs)
           if (view instanceof CommandError) return void errors.set(endpoint, view)
           // A member may respond at several addresses, and a copy of it at another.

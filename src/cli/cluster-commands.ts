@@ -1,4 +1,4 @@
-/** The commands for a running cluster of nodes or hosts. */
+/** The commands for a running cluster. */
 
 import { setTimeout } from 'node:timers/promises'
 import { isVoterCount } from '../node/api/members.ts'
@@ -6,7 +6,7 @@ import type { MemberView } from '../server/admin-protocol.ts'
 import { saveBackup } from './backup-file.ts'
 import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
-import { connect, findMember, firstEndpoint, reach, reachReplica } from './connect.ts'
+import { connect, findMember, firstEndpoint, reach } from './connect.ts'
 import { diagnose } from './diagnosis.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
@@ -125,7 +125,7 @@ export const clusterCommands: Commands = {
     options: ['yes', ...connectionOptions],
     summary: 'Remove a live or dead member for good',
     details:
-      'Afterwards its machine may be switched off. The cluster refuses a removal that would cost it its quorum, and that of a host with replicas. To add a member, start it with `join`.',
+      'Afterwards its machine may be switched off. The cluster refuses a removal that would cost it its quorum. To add a member, start it with `join`.',
     example: 'member remove app-2',
     async run(invocation) {
       const [name] = invocation.args
@@ -193,14 +193,14 @@ export const clusterCommands: Commands = {
   evacuate: {
     args: ['NAMES'],
     options: connectionOptions,
-    summary: 'Move all votes and replicas off members, before a scale-down',
+    summary: 'Move all votes off members, before a scale-down',
     details:
-      'NAMES are separated by commas. The members keep running, and are given no votes or replicas until a restart or `undrain`. Stop them for good only after the command has succeeded.',
+      'NAMES are separated by commas. The members keep running, and are given no votes until a restart or `undrain`. Stop them for good only after the command has succeeded.',
     example: 'evacuate app-3,app-4',
     async run(invocation) {
       const names = invocation.args[0].split(',')
       const { client, views } = await connect(invocation)
-      const endpoints = names.map((name) => reach(views, [findMember(views[0], name).name]))
+      const endpoints = names.map((name) => reach(views, name))
       if (
         views[0].members.every(
           ({ name, isAlive, isLeaving }) => names.includes(name) || isLeaving || !isAlive,
@@ -215,9 +215,7 @@ export const clusterCommands: Commands = {
       )
       return {
         json: { evacuated: names },
-        lines: wrap(
-          `No ${views[0].groups === null ? 'vote' : 'replica or vote'} is left on ${names.join(', ')}, which may now be stopped for good.`,
-        ),
+        lines: wrap(`No vote is left on ${names.join(', ')}, which may now be stopped for good.`),
       }
     },
   },
@@ -225,38 +223,29 @@ export const clusterCommands: Commands = {
   undrain: {
     args: ['NAMES'],
     options: connectionOptions,
-    summary: 'Undo `drain` or `evacuate`',
-    details:
-      'NAMES are separated by commas. It moves nothing back to a host; run `group move` and `balance` for that.',
+    summary: 'Undo `evacuate`',
+    details: 'NAMES are separated by commas.',
     example: 'undrain app-0',
     async run(invocation) {
       const names = invocation.args[0].split(',')
       const { client, views } = await connect(invocation)
-      const endpoints = names.map((name) => reach(views, [findMember(views[0], name).name]))
+      const endpoints = names.map((name) => reach(views, name))
       await Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'undrain' })))
-      const effect = views[0].groups === null ? 'vote again.' : 'lead groups again. See `quorate balance`.'
-      return { json: { undrained: names }, lines: wrap(`${names.join(', ')} may ${effect}`) }
+      return { json: { undrained: names }, lines: wrap(`${names.join(', ')} may vote again.`) }
     },
   },
 
   'transfer-leader': {
     args: ['[NAME]'],
-    options: ['group', ...connectionOptions],
+    options: connectionOptions,
     summary: 'Make another voter the leader',
-    details:
-      'Without a name, the first voter that is ready takes over. For hosts, pass --group, or see `drain` and `balance`.',
+    details: 'Without a name, the first voter that is ready takes over.',
     example: 'transfer-leader app-1',
     async run(invocation) {
       const name = invocation.args.at(0)
-      const { group } = invocation.values
       const { client, views } = await connect(invocation)
-      if (group === undefined && views[0].groups !== null)
-        throw usageError(
-          'Each group of these hosts has its own leader. Pass --group, or use `quorate drain` or `quorate balance`',
-        )
       if (name !== undefined) findMember(views[0], name)
-      const endpoint = group === undefined ? views[0].endpoint : await reachReplica(client, views, group)
-      const leader = await client.call(endpoint, { type: 'transferLeadership', name, group })
+      const leader = await client.call(views[0].endpoint, { type: 'transferLeadership', name })
       return { json: { leader }, lines: [`${leader} is the leader.`] }
     },
   },
@@ -266,13 +255,11 @@ export const clusterCommands: Commands = {
     options: ['local', 'yes', ...connectionOptions],
     summary: 'Save a consistent backup, and verify it',
     details:
-      'The backup includes every write that completed before the command. FILE appears only once it is complete. The member needs disk space for one more copy of its state. For hosts, see `group backup`.',
+      'The backup includes every write that completed before the command. FILE appears only once it is complete. The member needs disk space for one more copy of its state.',
     example: 'backup app.backup',
     async run(invocation) {
       const isLocal = invocation.values.local === true
       const { client, views } = await connect(invocation)
-      if (views[0].groups !== null)
-        throw usageError('The members are hosts. Save each group with `quorate group backup GROUP FILE`')
       // Some state machines pause their commands during a snapshot, which matters least on a follower.
       const follower = views.find(({ name, leader, health }) => health === 'ready' && name !== leader)
       const endpoint = isLocal ? firstEndpoint(client) : (follower ?? views[0]).endpoint
@@ -347,12 +334,11 @@ async function handOver(
   name: string,
 ): Promise<string> {
   const { endpoint } = views.find((view) => view.name !== name && view.leader !== null) ?? views[0]
-  const [{ leader, groups, members }] = views
+  const [{ leader, members }] = views
   // With a voter down, the removal may be refused, and must then have changed nothing.
   const areAllUp = members.every(
     (member) => member.role === 'learner' || views.some((view) => view.name === member.name),
   )
-  if (leader === name && groups === null && areAllUp)
-    await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})
+  if (leader === name && areAllUp) await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})
   return endpoint
 }

@@ -14,22 +14,17 @@ export type OptionName =
   | 'yes'
   | 'watch'
   | 'local'
-  | 'group'
   | 'machine'
   | 'token'
   | 'backup'
   | 'prefix'
   | 'after'
   | 'limit'
-  | 'from'
-  | 'to'
   | 'name'
   | 'records'
-  | 'log'
-  | 'all'
 
 export type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
-type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all'
+type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records'
 
 export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
 
@@ -55,19 +50,14 @@ export const options: Readonly<Record<OptionName, Option>> = {
   yes: { help: 'Do not ask for confirmation' },
   watch: { help: 'Redraw the status every second' },
   local: { help: "Use the first endpoint's state, without a quorum" },
-  group: { value: 'GROUP', help: 'The group, in a cluster of hosts' },
   machine: { value: 'NAME', help: 'The name in the `machines` option, if several would fit' },
   token: { value: 'TOKEN', help: 'Affect only the holder with this token' },
   backup: { value: 'FILE', help: 'Read this backup instead of a running cluster' },
   prefix: { value: 'TEXT', help: 'Print only the keys that start with this text' },
   after: { value: 'KEY', help: 'Print only the keys that follow this one' },
   limit: { value: 'COUNT', help: 'The maximum number of rows, up to 10000 (100)' },
-  from: { value: 'HOST', help: 'The host that gives up its replica. It may be down' },
-  to: { value: 'HOST', help: 'The host that gets a replica' },
   name: { value: 'NAME', help: 'The `name` with which the member will start' },
   records: { help: 'Also print each record of the log' },
-  log: { value: 'GROUP', help: 'Show only the log of this group, on a host' },
-  all: { help: 'List all logs of a host, not only the 50 largest' },
 }
 
 export interface Invocation {

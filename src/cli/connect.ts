@@ -41,30 +41,15 @@ export function findMember({ members }: Reached, name: string): MemberStatus {
   )
 }
 
-/** Returns the endpoint of one of the named members, preferably of one that is ready. */
-export function reach(views: Views, names: readonly string[]): string {
-  const named = views.filter(({ name }) => names.includes(name))
-  const view = named.find(({ health }) => health === 'ready') ?? named[0]
+/** @throws CommandError if no member has the name, or that member has not responded */
+export function reach(views: Views, name: string): string {
+  const { isAlive } = findMember(views[0], name)
+  const view = views.find((candidate) => candidate.name === name)
   if (view !== undefined) return view.endpoint
-  const advice = views[0].members.some(({ name, isAlive }) => isAlive && names.includes(name))
+  const advice = isAlive
     ? "If the members' addresses do not work from here, pass one that does in --endpoints"
     : 'The other members cannot either. See `quorate status`'
-  throw new CommandError('ERR_TRANSPORT_CONNECTION', `Cannot reach ${names.join(' or ')}. ${advice}`)
-}
-
-/** Returns the endpoint of a host that has a replica of the group. */
-export async function reachReplica(client: Client, views: Views, group: string): Promise<string> {
-  const groups = await client.call(views[0].endpoint, { type: 'listGroups' })
-  const hosts = groups.find(({ name }) => name === group)?.hosts
-  if (hosts === undefined)
-    throw new CommandError('ERR_GROUP', `No group is named ${group}. See \`quorate group list\``)
-  const isStale = (host: string): boolean =>
-    views.some(
-      ({ name, groups: own }) =>
-        name === host && own?.degraded.some((other) => other.name === group && other.stale !== null),
-    )
-  const serving = hosts.filter((host) => !isStale(host))
-  return reach(views, serving.length > 0 ? serving : hosts)
+  throw new CommandError('ERR_TRANSPORT_CONNECTION', `Cannot reach ${name}. ${advice}`)
 }
 
 export function firstEndpoint(client: Client): string {

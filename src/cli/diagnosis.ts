@@ -1,6 +1,5 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
-import type { DegradedGroup } from '../host/host-health.ts'
 import type { Health } from '../node/api/health.ts'
 import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
@@ -21,8 +20,6 @@ export interface Diagnosis {
   readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
   readonly members: readonly MemberStatus[]
-  /** The names of the hosts' groups that cannot serve requests, although the catalog can. */
-  readonly groupsWithoutQuorum: readonly string[]
   /** The most urgent first. */
   readonly findings: readonly Finding[]
 }
@@ -32,9 +29,6 @@ const maxJobFindings = 10
 /** A member that has created the cluster alone has no peers in its options, and would create another. */
 const startEmpty = 'with an empty directory, and with a running member in `join`'
 const addAgain = `Stop it. To add it again, start it ${startEmpty}.`
-/** A local backup asks only the first endpoint, which may be down or have no replica of the group. */
-const saveGroups =
-  'save each group with `quorate group backup GROUP FILE --local --endpoints ADDRESS`, where ADDRESS is that of a host with a replica'
 
 const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shut-out'>, Finding>> = {
   starting: {
@@ -59,26 +53,6 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
 
-type GroupState = NonNullable<DegradedGroup['underReplicated']>
-
-const groupFindings: Readonly<Record<GroupState, Finding>> = {
-  'no-quorum': {
-    problem: 'without a quorum',
-    nextStep: `Start their hosts again. If those are lost, ${saveGroups}. Then run \`quorate group delete GROUP\` and \`quorate group restore GROUP FILE\`.`,
-  },
-  'no-spare-host': {
-    problem: 'with a missing replica and no host for another',
-    nextStep:
-      'Start the missing host, or add hosts. `quorate group list` shows how many replicas each group should have. After a scale-down, lower that number with `host.setReplicas`.',
-  },
-  waiting: {
-    problem: 'with a missing replica',
-    nextStep:
-      'Start the missing host, or move each replica with `quorate group move GROUP --from HOST --to HOST`.',
-  },
-  copying: { problem: 'being copied to a new replica', nextStep: 'Wait until that is complete.' },
-}
-
 export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Diagnosis {
   const [best] = views
   const ofCluster = views.filter(({ clusterId }) => clusterId === best.clusterId)
@@ -101,17 +75,10 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     return isJoining ? { ...member, health: 'starting' as const } : member
   })
   const evacuated = new Set(own.filter(({ isEvacuated }) => isEvacuated).map(({ name }) => name))
-  // A host that is cut off from the leader takes all other hosts for dead.
-  const degraded = own
-    .filter(({ leader }) => leader !== null || best.leader === null)
-    .flatMap(({ groups }) => groups?.degraded ?? [])
-  const groupsWithoutQuorum = best.leader === null ? [] : groupsIn('no-quorum', degraded)
   const conflicts = otherClusters(views)
   const findings = [
     ...conflicts,
     ...copies.map((copy) => ofCopy(copy, members)),
-    // Nothing can move off a host while its groups have no quorum, so this precedes the advice to replace the host.
-    ...(best.leader === null ? [] : ofGroups(['no-quorum'], degraded)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
       nextStep: 'Check again in a few seconds.',
@@ -119,11 +86,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     ...(best.leader === null
       ? withoutLeader(best, members)
       : members.flatMap((member) => ofMember(best, member, evacuated.has(member.name)))),
-    ...(best.leader === null ? ofGroups(['no-quorum'], degraded) : []),
-    ...ofGroups(['no-spare-host', 'waiting', 'copying'], degraded),
-    ...ofHosts(own),
     ...ofVersions(best),
-    ...(best.leader === null ? [] : ofJobs(best.groups === null ? [best] : own)),
+    ...(best.leader === null ? [] : ofJobs(best)),
   ]
   const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
   if (diverged.length > 0)
@@ -135,11 +99,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   if (failing.length > 0)
     findings.push({
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
-      nextStep: `Search the logs for "could not take a snapshot", which has the cause${best.groups === null ? '' : ' and the group'}. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
+      nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
-  for (const problem of new Set(
-    (best.groups === null ? [best] : own).flatMap((view) => view.failedMigrations),
-  ))
+  for (const problem of best.failedMigrations)
     findings.push({
       problem,
       nextStep:
@@ -158,9 +120,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
         problem: `${name} has been removed, but is still running.`,
         nextStep: addAgain,
       })
-  if (conflicts.length > 0) return { verdict: 'split', members, groupsWithoutQuorum, findings }
-  if (best.leader === null) return { verdict: 'unavailable', members, groupsWithoutQuorum, findings }
-  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, groupsWithoutQuorum, findings }
+  if (conflicts.length > 0) return { verdict: 'split', members, findings }
+  if (best.leader === null) return { verdict: 'unavailable', members, findings }
+  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings }
 }
 
 /** Returns a finding if the members that responded do not all belong to one cluster. */
@@ -207,9 +169,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
   const down = voters.filter(({ isAlive }) => !isAlive).map(({ name }) => name)
   if (2 * down.length >= voters.length) {
     const recovery =
-      best.groups === null
-        ? 'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
-        : `${saveGroups}. Then stop all hosts, start them with empty directories, and run \`quorate group restore GROUP FILE\``
+      'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,
@@ -233,12 +193,7 @@ function ofMember(
   isEvacuated: boolean,
 ): Finding[] {
   if (health === null) {
-    const replace =
-      best.groups !== null
-        ? 'start a new host. Once `quorate group list` shows no group on the old one, run'
-        : role === 'voter'
-          ? 'start a new member, and then run'
-          : 'run'
+    const replace = role === 'voter' ? 'start a new member, and then run' : 'run'
     const isLast = role === 'voter' && best.failureTolerance <= 0
     return [
       {
@@ -254,7 +209,7 @@ function ofMember(
   }
   if (isEvacuated)
     findings.push({
-      problem: `${name} has been evacuated, and is given no ${best.groups === null ? 'vote' : 'replicas'}.`,
+      problem: `${name} has been evacuated, and is given no vote.`,
       nextStep: `Stop it for good, or run \`quorate undrain ${name}\`.`,
     })
   else if (isLeaving) {
@@ -276,75 +231,22 @@ function ofMember(
   return findings
 }
 
-function listGroups(names: readonly string[]): string {
-  return `${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''}`
-}
-
-function groupsIn(state: GroupState, degraded: readonly DegradedGroup[]): string[] {
-  return [...new Set(degraded.filter((group) => group.underReplicated === state).map(({ name }) => name))]
-}
-
-function ofGroups(states: readonly GroupState[], degraded: readonly DegradedGroup[]): Finding[] {
-  // A replica that has failed on a live host is reported with that host, with other advice.
-  const failed = new Set(degraded.filter(({ stale }) => stale === 'failed').map(({ name }) => name))
-  return states.flatMap((state) => {
-    const { problem, nextStep } = groupFindings[state]
-    const names = groupsIn(state, degraded).filter((name) => !failed.has(name))
-    return names.length === 0
-      ? []
-      : { problem: `${plural(names.length, 'group')} ${problem}: ${listGroups(names)}.`, nextStep }
+function ofJobs({ failingJobs }: Reached): Finding[] {
+  const findings = failingJobs.map(({ name, problem, error }) => {
+    const command = (verb: string): string => `\`quorate job ${verb} ${name}\``
+    const ifDeleted = `If no member schedules the job any more, run ${command('remove')}.`
+    return problem === 'failed'
+      ? {
+          problem: `The job ${name} has failed: ${error}`,
+          nextStep: `Correct the cause, which the members' logs show. The next successful run clears this report; ${command('trigger')} starts one. ${ifDeleted}`,
+        }
+      : {
+          problem: `The job ${name} is overdue.`,
+          nextStep: `${command('show')} shows whether a run is still in progress. ${ifDeleted}`,
+        }
   })
-}
-
-function ofHosts(views: readonly Reached[]): Finding[] {
-  const findings: Finding[] = []
-  for (const { name, groups } of views) {
-    if (groups?.isDraining === true)
-      findings.push({
-        problem: `${name} has been drained, and accepts no leadership.`,
-        nextStep: `Restart it, or run \`quorate undrain ${name}\`.`,
-      })
-    const stale =
-      groups?.degraded.filter(
-        (group) => group.stale !== null && (group.underReplicated === null || group.stale === 'failed'),
-      ) ?? []
-    if (stale.length > 0)
-      findings.push({
-        problem: `${name} has ${plural(stale.length, 'replica')} that cannot serve: ${listGroups(stale.map((group) => `${group.name} (${group.stale})`))}.`,
-        nextStep: stale.some((group) => group.stale === 'failed')
-          ? 'Its log has the error. Correct the cause, and restart it.'
-          : 'If this persists, check its log.',
-      })
-  }
-  return findings
-}
-
-/** On hosts, several views may have the same job. A replica that cannot serve has stale state, so its jobs only seem overdue. */
-function ofJobs(views: readonly Reached[]): Finding[] {
-  const findings = new Map<string, Finding>()
-  for (const { failingJobs, groups } of views)
-    for (const { group, machine, name, problem, error } of failingJobs) {
-      if (groups?.degraded.some((one) => one.name === group && one.stale !== null) === true) continue
-      const subject = `The job ${name}${group === undefined ? '' : ` of group ${group}`}`
-      const suffix = group === undefined ? '' : ` --group ${group}`
-      const command = (verb: string): string => `\`quorate job ${verb} ${name}${suffix}\``
-      const ifDeleted = `If no member schedules the job any more, run ${command('remove')}.`
-      findings.set(
-        JSON.stringify([group, machine, name]),
-        problem === 'failed'
-          ? {
-              problem: `${subject} has failed: ${error}`,
-              nextStep: `Correct the cause, which the members' logs show. The next successful run clears this report; ${command('trigger')} starts one. ${ifDeleted}`,
-            }
-          : {
-              problem: `${subject} is overdue.`,
-              nextStep: `${command('show')} shows whether a run is still in progress. ${ifDeleted}`,
-            },
-      )
-    }
-  const all = [...findings.values()]
   const rest = { problem: 'More jobs have failed or are overdue.', nextStep: 'Run `quorate job list`.' }
-  return all.length > maxJobFindings ? [...all.slice(0, maxJobFindings), rest] : all
+  return findings.length > maxJobFindings ? [...findings.slice(0, maxJobFindings), rest] : findings
 }
 
 function ofVersions(view: Reached): Finding[] {

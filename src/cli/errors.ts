@@ -31,12 +31,6 @@ const advice: Readonly<Record<string, string>> = {
   'too-many-voters': 'To have more voters, run `quorate voters COUNT`',
   'transferee-not-ready': `${checkStatus}, and retry when a voter is ready`,
   'version-blocked': 'Upgrade, start or remove those members',
-  'host-in-use':
-    'See `quorate group list` and `quorate group move`. If no other host is free, add one, or lower the number of replicas with `host.setReplicas`',
-  'already-hosted': 'See `quorate group list`',
-  'unknown-host': 'See `quorate member list`',
-  exists: 'Choose another name, or run `quorate group delete` first',
-  unknown: 'See `quorate group list`',
   ERR_OUTCOME_UNKNOWN: `The change may still take effect. ${checkStatus}; the command is safe to repeat`,
   ERR_CHANGE_INCOMPLETE: `${checkStatus}, and repeat the command`,
   ERR_TRANSPORT_HANDSHAKE:

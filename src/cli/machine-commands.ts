@@ -20,9 +20,8 @@ import { ChunkReader } from '../node/util/chunks.ts'
 import { readBackup } from './backup-file.ts'
 import { Client } from './client.ts'
 import { type Commands, connectionOptions, type Invocation, type OptionName } from './command.ts'
-import { firstEndpoint } from './connect.ts'
+import { connect, firstEndpoint } from './connect.ts'
 import { CommandError, usageError } from './errors.ts'
-import { findReplica } from './remote-machine.ts'
 import { escapeControls, printable, table as formatTable } from './terminal.ts'
 
 interface Source {
@@ -30,7 +29,7 @@ interface Source {
   rows(machine: string, table: string, range: TableRange): Promise<RowPage>
 }
 
-const sourceOptions: readonly OptionName[] = ['backup', 'local', 'group', ...connectionOptions]
+const sourceOptions: readonly OptionName[] = ['backup', 'local', ...connectionOptions]
 
 export const machineCommands: Commands = {
   'machine list': {
@@ -99,20 +98,27 @@ function toJson({ key, text, isTruncated }: StoredRow): object {
 }
 
 async function openSource(invocation: Invocation): Promise<Source> {
-  const { values, terminal } = invocation
-  const { backup, group, local: isLocal } = values
+  const { backup, local: isLocal } = invocation.values
   if (backup !== undefined) {
-    if (group !== undefined || isLocal === true) throw usageError('Pass --backup without --group and --local')
+    if (isLocal === true) throw usageError('Pass --backup without --local')
     return openBackup(backup, invocation)
   }
-  const local = isLocal === true ? new Client(values, terminal) : null
-  const { client, endpoint } =
-    local === null ? await findReplica(invocation) : { client: local, endpoint: firstEndpoint(local) }
+  const { client, endpoint } = await findSource(invocation)
   return {
-    machines: () => client.call(endpoint, { type: 'listTables', group, isLocal }),
+    machines: () => client.call(endpoint, { type: 'listTables', isLocal }),
     rows: (machine, table, range) =>
-      client.call(endpoint, { type: 'readRows', machine, table, range, group, isLocal }),
+      client.call(endpoint, { type: 'readRows', machine, table, range, isLocal }),
   }
+}
+
+async function findSource(invocation: Invocation): Promise<{ client: Client; endpoint: string }> {
+  const { values, terminal } = invocation
+  if (values.local === true) {
+    const client = new Client(values, terminal)
+    return { client, endpoint: firstEndpoint(client) }
+  }
+  const { client, views } = await connect(invocation)
+  return { client, endpoint: views[0].endpoint }
 }
 
 /** Holds the whole state in memory, as a member does. */

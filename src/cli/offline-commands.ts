@@ -19,7 +19,7 @@ import { plural, wrap } from './terminal.ts'
 export const offlineCommands: Commands = {
   inspect: {
     args: ['PATH'],
-    options: ['records', 'log', 'all'],
+    options: ['records'],
     summary: "Check a backup or a stopped member's directory",
     details: 'It changes nothing, and exits with 1 if the data is damaged.',
     example: 'inspect data/app-0',
@@ -43,7 +43,7 @@ export const offlineCommands: Commands = {
     requiredOptions: ['name'],
     summary: 'Create the first member of a new cluster from a backup',
     details:
-      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it. For hosts, see `group restore`.",
+      "DIRECTORY is the member's `directory` option, and must have no log. Restore only one member; the others join it.",
     example: 'restore app.backup data/app-0 --name app-0',
     async run({ args: [file, directory], values, terminal }) {
       const { name = '', cluster = terminal.io.env['QUORATE_CLUSTER'] || 'quorate' } = values
@@ -60,7 +60,7 @@ export const offlineCommands: Commands = {
         throw usageError(`Expected a backup file and then a directory, but ${file} is not a file`)
       const info = await readBackup(file, 'Verifying', terminal, verifyBackup)
       await terminal.confirm(
-        `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running. The directory will be for \`openNode\`; a host cannot use it.`,
+        `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running.`,
         values.yes === true,
       )
       try {
@@ -91,11 +91,7 @@ export const offlineCommands: Commands = {
     example: 'recover data/app-0',
     async run({ args: [path], values, terminal }) {
       if (!existsSync(path)) throw usageError(`${path} does not exist`)
-      const { identity, isShared, isIntact } = inspectDirectory(path, {})
-      if (isShared)
-        throw usageError(
-          `${path} belongs to a host. Start it, and save each group with \`quorate group backup GROUP FILE --local\`. Then stop all hosts, start them with empty directories, and run \`quorate group restore GROUP FILE\``,
-        )
+      const { identity, isIntact } = inspectDirectory(path, {})
       if (identity === null || !isIntact)
         throw new CommandError(
           'ERR_WAL_CORRUPT',
@@ -117,7 +113,7 @@ export const offlineCommands: Commands = {
 }
 
 function inspectDirectory(path: string, options: InspectOptions): Inspection {
-  // `openNode` and `openHost` keep the log in a subdirectory.
+  // `openNode` keeps the log in a subdirectory.
   const log = existsSync(join(path, 'raft')) ? join(path, 'raft') : path
   assertUnlocked(log)
   return runSync(nodeFileSystem, inspect(log, options))

@@ -1,22 +1,12 @@
 /** Finds the machines of a running cluster by their kind, and calls their commands and queries. */
 
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import type { Client } from './client.ts'
 import { connectionOptions, type Invocation, type OptionName } from './command.ts'
-import { connect, reachReplica } from './connect.ts'
+import { connect } from './connect.ts'
 import { CommandError, usageError } from './errors.ts'
 
 /** The options of a command that uses {@link findMachines}. */
-export const machineOptions: readonly OptionName[] = ['machine', 'group', ...connectionOptions]
-
-/** The member that serves the requests for the machines of a cluster, or of one of its groups. */
-export interface Replica {
-  readonly client: Client
-  readonly endpoint: string
-  readonly group?: string | undefined
-  /** Reads this member's state, which needs no quorum and may be stale. */
-  readonly isLocal?: boolean | undefined
-}
+export const machineOptions: readonly OptionName[] = ['machine', ...connectionOptions]
 
 export interface RemoteMachine {
   readonly name: string
@@ -24,19 +14,11 @@ export interface RemoteMachine {
   command<Result>(method: string, ...args: unknown[]): Promise<Result>
 }
 
-/** @throws CommandError if the members are hosts, and there is no `--group` */
-export async function findReplica(invocation: Invocation): Promise<Replica> {
-  const { group } = invocation.values
+/** Returns the cluster's machines of one kind, which may be none. */
+async function machinesOf(invocation: Invocation, kind: string): Promise<RemoteMachine[]> {
   const { client, views } = await connect(invocation)
-  if (group !== undefined) return { client, group, endpoint: await reachReplica(client, views, group) }
-  if (views[0].groups === null) return { client, endpoint: views[0].endpoint }
-  throw usageError('Each group of these hosts has its own machines. Pass --group')
-}
-
-/** Returns a member's machines of one kind, which may be none. */
-async function machinesOf(replica: Replica, kind: string): Promise<RemoteMachine[]> {
-  const { client, endpoint, group, isLocal } = replica
-  const machines = await client.call(endpoint, { type: 'listMachines', group })
+  const [{ endpoint }] = views
+  const machines = await client.call(endpoint, { type: 'listMachines' })
   return machines
     .filter((machine) => machine.kind === kind)
     .map(({ name }) => {
@@ -44,7 +26,7 @@ async function machinesOf(replica: Replica, kind: string): Promise<RemoteMachine
         (type: 'queryMachine' | 'commandMachine') =>
         async <Result>(method: string, ...args: unknown[]): Promise<Result> => {
           const call = stringifyValue([name, method, ...args])
-          return parseValue(await client.call(endpoint, { type, call, group, isLocal })) as Result
+          return parseValue(await client.call(endpoint, { type, call })) as Result
         }
       return { name, query: caller('queryMachine'), command: caller('commandMachine') }
     })
@@ -56,7 +38,7 @@ async function machinesOf(replica: Replica, kind: string): Promise<RemoteMachine
  */
 export async function findMachines(invocation: Invocation, kind: string): Promise<RemoteMachine[]> {
   const { machine } = invocation.values
-  const all = await machinesOf(await findReplica(invocation), kind)
+  const all = await machinesOf(invocation, kind)
   const selected = all.filter(({ name }) => name === (machine ?? name))
   if (selected.length > 0) return selected
   throw new CommandError(

@@ -6,7 +6,6 @@ import { clusterCommands } from './cluster-commands.ts'
 import { type Commands, type Invocation, type OptionName, options, type Values } from './command.ts'
 import { CommandError, exitCodes, toCommandError, usageError } from './errors.ts'
 import { commandHelp, generalHelp, usageOf } from './help.ts'
-import { hostCommands } from './host-commands.ts'
 import { jobCommands } from './job-commands.ts'
 import { lockCommands } from './lock-commands.ts'
 import { machineCommands } from './machine-commands.ts'
@@ -15,7 +14,6 @@ import { type Io, Terminal } from './terminal.ts'
 
 const sections = {
   'For a running cluster': clusterCommands,
-  'For a running cluster of hosts': hostCommands,
   'For machines': { ...jobCommands, ...lockCommands, ...machineCommands },
   'For a backup or a stopped member': offlineCommands,
 }

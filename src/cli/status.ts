@@ -12,16 +12,13 @@ const maxNameLength = 26
 
 export function formatStatus(
   { views, failures }: Survey,
-  { verdict, members, groupsWithoutQuorum, findings }: Diagnosis,
+  { verdict, members, findings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, createdAt, leader, version, formatLevel, groups }] = views
+  const [{ clusterId, createdAt, leader, version, formatLevel }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
-    degraded:
-      groupsWithoutQuorum.length === 0
-        ? tolerance
-        : `${groupsWithoutQuorum.length} of ${plural(groups?.count ?? 0, 'group')} cannot serve requests, for lack of a quorum.`,
+    degraded: tolerance,
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
     split: 'The members belong to more than one cluster. One of them follows.',
   }[verdict]
@@ -32,7 +29,6 @@ export function formatStatus(
       `created ${formatTime(createdAt ?? 0)}`,
       `application version ${version}`,
       ...(formatLevel > 1 ? [`format level ${formatLevel}`] : []),
-      ...(groups === null ? [] : [plural(groups.count, 'group')]),
     ]
     const hasZones = members.some(({ zone }) => zone !== null)
     const rows = members.map((member) => [
@@ -78,17 +74,15 @@ export function formatStatus(
 }
 
 function describeTolerance(
-  { failureTolerance, voterCount, toleratesZoneLoss, groups }: Reached,
+  { failureTolerance, voterCount, toleratesZoneLoss }: Reached,
   members: readonly MemberStatus[],
 ): string {
   const voters = members.filter(({ role }) => role === 'voter')
   const sentences = [
-    `The ${groups === null ? 'cluster' : 'catalog'} tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,
+    `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,
   ]
   if (toleratesZoneLoss !== null)
-    sentences.push(
-      `${groups === null ? 'It' : 'The cluster'} ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`,
-    )
+    sentences.push(`It ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`)
   if (voterCount !== null && voters.length < voterCount)
     sentences.push(
       `It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are promoted.`,

@@ -19,7 +19,6 @@ import { revokedError } from '../transport/tcp/errors.ts'
 export type Access = 'quorum' | 'local' | 'query'
 
 /**
- * @param node - The member, or the node of a host's catalog.
  * @param names - The names in the caller's certificate. Without certificates there are none, and nothing can be revoked.
  * @throws TransportError (`ERR_TRANSPORT_HANDSHAKE`) if one of the names is revoked
  * @throws RefusedError if this member cannot tell

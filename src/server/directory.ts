@@ -5,7 +5,7 @@ import { OptionsError, redacted } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import { WalError } from '../storage/fs/wal-error.ts'
-import type { WalOptions } from '../storage/wal/index.ts'
+import { type WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { checkCluster, checkName } from '../transport/tcp/options.ts'
 
 /** Identifies a member and its data. */
@@ -56,12 +56,9 @@ export function withAdvanced<Advanced extends object, Derived extends object>(
   return { ...advanced, ...derived }
 }
 
-export async function openStorage<Storage>(
-  open: (options: WalOptions) => Promise<Storage>,
-  options: WalOptions,
-): Promise<Storage> {
+export async function openStorage(options: WalOptions): Promise<WalStorage> {
   try {
-    return await open(options)
+    return await WalStorage.open(options)
   } catch (error) {
     if (!(error instanceof WalError) || error.code !== 'ERR_WAL_ID_MISMATCH') throw error
     const fix = 'Check the `name`, `directory` and `cluster` options'

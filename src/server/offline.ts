@@ -14,7 +14,7 @@ import * as restore from '../node/operations/restore.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync } from '../storage/fs/steps.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
-import { WalStorage } from '../storage/wal/wal-storage.ts'
+import type { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
 import { recordFile, writeRecord } from './member-record.ts'
 
@@ -141,7 +141,7 @@ async function withStorage<Value>(
       options.directory,
       `${walOptions.directory} does not exist`,
     )
-  const storage = await openStorage((wal) => WalStorage.open(wal), walOptions)
+  const storage = await openStorage(walOptions)
   try {
     return await action(storage)
   } finally {

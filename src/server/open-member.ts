@@ -1,4 +1,4 @@
-/** Opens the log and the transport of a node or a host, and closes them when it stops or fails to start. */
+/** Opens the log and the transport of a node, and closes them when it stops or fails to start. */
 
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -9,13 +9,14 @@ import { systemClock } from '../node/util/clock.ts'
 import { isEmpty } from '../node/cluster/metadata.ts'
 import { finalConfState } from '../node/operations/join.ts'
 import { createLog, type Log } from '../node/api/logger.ts'
-import type { RaftNodeOptions } from '../node/api/options.ts'
+import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
+import type { RaftNode } from '../node/raft-node.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
+import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
-import type { WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
 import type { Transport } from '../transport/transport.ts'
-import { type AdministeredMember, AdminService } from './admin-service.ts'
+import { AdminService } from './admin-service.ts'
 import {
   type DirectoryOptions,
   directoryOptionNames,
@@ -24,41 +25,21 @@ import {
   withAdvanced,
 } from './directory.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
-import { MemberDirectory, type MemberKind } from './repair.ts'
+import { MemberDirectory, nodeKind } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
 import { TlsLoader } from './tls-files.ts'
 
-type MemberOptions = DirectoryOptions &
-  NetworkOptions &
-  Pick<RaftNodeOptions<never, never, never, never>, 'expectedSize' | 'logger' | 'clock' | 'onStopped'>
+type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
 
-/** The options for `start`, except the storage. */
-type StartOptions<Options> = Omit<
-  Options,
-  'directory' | 'cluster' | 'wal' | Exclude<keyof NetworkOptions, 'members' | 'join'>
-> & {
-  readonly transport: Transport
-}
-
-/** What differs between a node and a host. */
-interface Opener<Options, Storage, Member> {
-  readonly optionNames: readonly string[]
-  validate(options: StartOptions<Options>): void
-  readonly openStorage: (options: WalOptions) => Promise<Storage>
-  kind(options: StartOptions<Options>): MemberKind<Storage, Member>
-}
+export type MemberOptions = DirectoryOptions & NetworkOptions & Omit<NodeOptions, 'storage' | 'transport'>
 
 const excluded = new Set(['id', 'bootstrap', 'storage', 'name', 'random'])
 
-export async function openMember<
-  Options extends MemberOptions,
-  Storage extends Pick<WalStorage, 'torn' | 'close'>,
-  Member,
->(options: Options, opener: Opener<Options, Storage, Member>): Promise<Member> {
+export async function openMember(options: MemberOptions): Promise<RaftNode<never, unknown, never, unknown>> {
   const optionNames = [
     ...directoryOptionNames,
     ...tcpOptionNames,
-    ...opener.optionNames.filter((name) => !excluded.has(name)),
+    ...nodeOptionNames().filter((name) => !excluded.has(name)),
   ]
   if (!isObject(options))
     throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
@@ -72,9 +53,9 @@ export async function openMember<
   const network = await createNetwork(options, walOptions.cluster, log, admin)
   const { transport } = network
   // Invalid options must not leave a directory behind.
-  const shared = Object.entries(options).filter(([option]) => opener.optionNames.includes(option))
-  const startOptions = { ...Object.fromEntries(shared), transport } as StartOptions<Options>
-  opener.validate(startOptions)
+  const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
+  const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
+  resolveNodeOptions({ ...startOptions, storage: new MemStorage() })
 
   const isNew = !existsSync(walOptions.directory)
   const closing = new AbortController()
@@ -90,7 +71,7 @@ export async function openMember<
       await onStopped?.()
     }
   }
-  const kind = opener.kind({ ...startOptions, onStopped: closeAndNotify })
+  const kind = nodeKind({ ...startOptions, onStopped: closeAndNotify })
   const data = new MemberDirectory({
     path: walOptions.directory,
     name,
@@ -98,7 +79,7 @@ export async function openMember<
     log,
     async open() {
       const onWarning = (err: Error): void => void log('warn', err.message, { err })
-      const storage = await openStorage(opener.openStorage, { ...walOptions, onWarning })
+      const storage = await openStorage({ ...walOptions, onWarning })
       if (storage.torn !== null)
         log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
       return storage
@@ -128,7 +109,7 @@ export async function openMember<
   try {
     await network.adminPort?.startForAdmin()
     const member = await data.start({ ...kind, start })
-    admin.member = member as AdministeredMember
+    admin.member = member
     return member
   } catch (error) {
     // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial

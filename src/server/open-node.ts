@@ -1,13 +1,10 @@
 import type { Machines } from '../machines/definition.ts'
 import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
-import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
+import type { RaftNodeOptions } from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { MemStorage } from '../storage/mem-storage.ts'
-import { WalStorage } from '../storage/wal/wal-storage.ts'
 import type { DirectoryOptions } from './directory.ts'
 import type { NetworkOptions } from './network.ts'
-import { openMember } from './open-member.ts'
-import { type MemberKind, nodeKind } from './repair.ts'
+import { type MemberOptions, openMember } from './open-member.ts'
 
 /** Options of {@link openNode}. Besides the directory and the network, they are those of `RaftNode.start`. */
 export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = never>
@@ -67,15 +64,6 @@ export function openNode<Command, Result, Query = void, QueryResult = never>(
 export function openNode<M extends Machines>(
   options: WithMachines<OpenNodeOptions<never, never>, M>,
 ): Promise<MachineNode<M>>
-export async function openNode<Command, Result, Query, QueryResult>(
-  input: unknown,
-): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-  const options = expandMachines(input, 'node') as OpenNodeOptions<Command, Result, Query, QueryResult>
-  return openMember(options, {
-    optionNames: nodeOptionNames(),
-    validate: (resolved) => resolveNodeOptions({ ...resolved, storage: new MemStorage() }),
-    openStorage: (walOptions) => WalStorage.open(walOptions),
-    kind: (resolved): MemberKind<WalStorage, RaftNode<Command, Result, Query, QueryResult>> =>
-      nodeKind(resolved),
-  })
+export async function openNode(options: unknown): Promise<unknown> {
+  return openMember(expandMachines(options, 'node') as MemberOptions)
 }

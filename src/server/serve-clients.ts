@@ -3,7 +3,6 @@
 import { ClientConnection } from '../client/service.ts'
 import { listMachines } from '../machines/admin.ts'
 import type { MachineHandle } from '../machines/call.ts'
-import { RaftNode } from '../node/raft-node.ts'
 import type { ClientHandler } from '../transport/tcp/client-handler.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
 import type { AdminService } from './admin-service.ts'
@@ -12,7 +11,7 @@ export function serveClients(admin: Pick<AdminService, 'member' | 'node'>): Clie
   return () => {
     const { member, node } = admin
     if (member === null || node === null) return 'starting'
-    if (!(member instanceof RaftNode) || listMachines(member).length === 0) return 'unsupported'
+    if (listMachines(member).length === 0) return 'unsupported'
     const serving = { machines: member as MachineHandle, node: member, config: node.config }
     return (channel, name, names) =>
       new ClientConnection(serving, channel, {

@@ -125,7 +125,6 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     ['{"type":"revoke","name":{}}', 'not a name'],
     ['{"type":"removeMember"}', 'a membership change'],
     ['{"type":"transferLeadership","timeoutMs":"x"}', 'timeoutMs'],
-    ['{"type":"drain"}', 'has no groups'],
     [' '.repeat(2 ** 20), ''],
   ] as const) {
     const socket = await open()

@@ -253,7 +253,7 @@ test.each([
   ['status --timeout soon', 'number of seconds'],
   ['status --local', 'status has no option --local'],
   ['member', 'Use member list, member promote, member remove, member revoke'],
-  ['group move g --to a', 'Usage: quorate group move GROUP --from HOST --to HOST'],
+  ['restore app.backup data', 'Usage: quorate restore FILE DIRECTORY --name NAME'],
   ['status --endpoints CLOSED', 'ECONNREFUSED'],
   ['status --endpoints HTTP', 'did not send a quorate handshake'],
 ])('refuses `%s` in one line', async (line, expected) => {

@@ -34,10 +34,7 @@ async function operator(name: string) {
     quorate(...line.split(' '), '--endpoints', address, '--timeout', timeout, ...credentials)
 }
 
-describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) => {
-  const open = (member: Member) => (kind === 'node' ? member.open() : member.openHost())
-  const backup = (file: string): string => (kind === 'node' ? `backup ${file}` : `group backup g ${file}`)
-
+describe('a revoked operator', () => {
   /** Starts the voter `a`, and prepares a learner `b` that loses the messages which `network.drops` selects. */
   async function setUp() {
     const a = await Member.create('a', { tls: await issue('quorate://quorate/a') })
@@ -49,7 +46,7 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
       transport: (tcp: Transport) => interceptInput(tcp, (message) => network.drops(message)),
     })
     const file = join(temporaryDirectory(), 'backup')
-    return { a, b, network, file, leader: await open(a), former: await operator('former') }
+    return { a, b, network, file, leader: await a.open(), former: await operator('former') }
   }
 
   test.each([
@@ -63,13 +60,13 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
     const { a, b, network, file, leader, former } = await setUp()
     await leader.revoke('former')
     network.drops = drops
-    const joined = await open(b)
+    const joined = await b.open()
     await vi.waitFor(
       () => expect(joined.clusterStatus().members.map(({ name }) => name)).toEqual(known),
       30_000,
     )
 
-    for (const line of ['member revoke victim --yes', 'member list', `${backup(file)} --local`]) {
+    for (const line of ['member revoke victim --yes', 'member list', `backup ${file} --local`]) {
       const { out, error } = await former(b, line, '2')
       expect([out, error]).toEqual([
         '',
@@ -88,19 +85,16 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
 
   test('changes nothing through a member that is behind', async () => {
     const { b, network, file, leader, former } = await setUp()
-    const behind = await open(b)
-    if ('createGroup' in leader) await leader.createGroup('g', { hosts: ['b'] })
-    await vi.waitFor(async () => expect((await former(b, `${backup(file)}.1`)).code).toBe(0), 30_000)
+    await b.open()
+    await vi.waitFor(async () => expect((await former(b, `backup ${file}.1`)).code).toBe(0), 30_000)
     network.drops = ({ type }) => type === 'MsgApp'
     await leader.revoke('former')
 
-    const changes = kind === 'node' ? [] : ['drain b', 'group delete g --yes']
-    const lines = ['member revoke victim --yes', backup(file), ...changes]
+    const lines = ['member revoke victim --yes', `backup ${file}`]
     for (const { code, error } of await Promise.all(lines.map((line) => former(b, line, '1'))))
       expect([code, error]).toEqual([1, expect.stringContaining('is not applied yet')])
     expect(leader.clusterStatus().revoked).toEqual(['former'])
     expect(existsSync(file)).toBe(false)
-    expect(behind.metrics()).not.toMatchObject({ isDraining: true })
 
     // The member learns of the revocation while this command is in progress.
     const waiting = former(b, 'member revoke victim --yes')
@@ -113,18 +107,16 @@ describe.each(['node', 'host'] as const)('a revoked operator of a %s', (kind) =>
 
   test('stays out after a restart without a quorum, where the others get the status and a local backup', async () => {
     const { b, file, leader, former } = await setUp()
-    const survivor = await open(b)
-    if ('createGroup' in leader) await leader.createGroup('g', { hosts: ['b'] })
-    if ('group' in survivor) await (await survivor.group('g')).propose(1)
+    const survivor = await b.open()
     await survivor.revoke('former')
     await leader.stop({ transfer: false })
     await survivor.stop({ transfer: false })
-    await open(b)
+    await b.open()
 
     const current = await operator('current')
     expect((await current(b, 'member list')).out).toContain('Revoked: former')
-    expect(await current(b, `${backup(file)} --local`)).toMatchObject({ code: 0 })
-    for (const line of ['status', `${backup(file)} --local --yes`])
+    expect(await current(b, `backup ${file} --local`)).toMatchObject({ code: 0 })
+    for (const line of ['status', `backup ${file} --local --yes`])
       expect((await former(b, line)).error).toContain('former has been revoked')
   })
 })

@@ -7,7 +7,6 @@ import { systemClock } from '../../src/node/util/clock.ts'
 import {
   counter,
   freeAddress,
-  type Host,
   interceptInput,
   Member,
   type Node,
@@ -15,8 +14,6 @@ import {
   unsyncedFileSystem,
 } from '../server/nodes.ts'
 import { runCommand } from '../support/command.ts'
-
-type Instance<Kind> = Kind extends 'host' ? Host : Node
 
 /** Holds up operations while it is closed. */
 class Gate {
@@ -39,8 +36,8 @@ class Gate {
 }
 
 /** The machine of one member. Its faults outlive restarts. */
-class Machine<Kind extends 'node' | 'host'> {
-  instance!: Instance<Kind>
+class Machine {
+  instance!: Node
   readonly disk = new Gate()
   readonly apply = new Gate()
   readonly restore = new Gate()
@@ -48,34 +45,28 @@ class Machine<Kind extends 'node' | 'host'> {
   canSendRequests = true
   clockErrorMs = 0
   readonly member: Member
-  readonly #kind: Kind
 
-  constructor(kind: Kind, member: Member) {
-    this.#kind = kind
+  constructor(member: Member) {
     this.member = member
   }
 
-  async start(options: object = {}): Promise<Instance<Kind>> {
-    const stateMachine = () => {
-      const machine = counter()
-      return {
-        ...machine,
-        apply: (...args: Parameters<typeof machine.apply>) => this.apply.pass(() => machine.apply(...args)),
-        restore: (...args: [never, never]) => this.restore.pass(() => machine.restore?.(...args)),
-      }
+  async start(options: object = {}): Promise<Node> {
+    const machine = counter()
+    const stateMachine = {
+      ...machine,
+      apply: (...args: Parameters<typeof machine.apply>) => this.apply.pass(() => machine.apply(...args)),
+      restore: (...args: [never, never]) => this.restore.pass(() => machine.restore?.(...args)),
     }
     const call: typeof unsyncedFileSystem.call = (...args) =>
       void this.disk.pass(() => unsyncedFileSystem.call(...args))
     const all = {
-      stateMachine: this.#kind === 'host' ? stateMachine : stateMachine(),
+      stateMachine,
       clock: { ...systemClock, wallTime: () => Date.now() + this.clockErrorMs },
       wal: { segmentSize: 65_536, fileSystem: { ...unsyncedFileSystem, call } },
       transport: (tcp: Transport) => this.#intercept(tcp),
       ...options,
     } as never
-    this.instance = (await (this.#kind === 'host'
-      ? this.member.openHost(all)
-      : this.member.open(all))) as never
+    this.instance = await this.member.open(all)
     return this.instance
   }
 
@@ -84,7 +75,7 @@ class Machine<Kind extends 'node' | 'host'> {
   }
 
   /** Stops a member whose disk or state machine hangs. Those operations end only after it has stopped, as with its process. */
-  async kill(this: Machine<'node'>): Promise<void> {
+  async kill(): Promise<void> {
     const stopped = this.stop()
     await vi.waitFor(() => expect(this.instance.status().state).toBe('stopped'), 30_000)
     for (const gate of [this.disk, this.apply]) gate.open()
@@ -108,15 +99,13 @@ class Machine<Kind extends 'node' | 'host'> {
   }
 }
 
-export class Deployment<Kind extends 'node' | 'host'> {
+export class Deployment {
   /** The operator's `QUORATE_ENDPOINTS`. */
   endpoints: string[] = []
-  readonly #kind: Kind
   readonly #options: Partial<Options>
   #advice = ''
 
-  constructor(kind: Kind, options: Partial<Options> = {}) {
-    this.#kind = kind
+  constructor(options: Partial<Options> = {}) {
     this.#options = { electionTimeoutMs: 250, ...options }
   }
 
@@ -126,27 +115,27 @@ export class Deployment<Kind extends 'node' | 'host'> {
     for (const name of names) members[name] = await freeAddress()
     this.endpoints = Object.values(members)
     const machines = await Promise.all(names.map((name) => this.#create(name, { members })))
-    return machines as { [Index in keyof Names]: Machine<Kind> }
+    return machines as { [Index in keyof Names]: Machine }
   }
 
   /** Starts initial members, and waits until the cluster is healthy. */
   async bootstrap<const Names extends readonly string[]>(
     ...names: Names
-  ): Promise<{ [Index in keyof Names]: Machine<Kind> }> {
+  ): Promise<{ [Index in keyof Names]: Machine }> {
     const machines = await this.plan(...names)
     await Promise.all(machines.map((machine) => machine.start()))
     await this.untilHealthy()
     return machines
   }
 
-  async join(name: string, options: Partial<Options> = {}): Promise<Machine<Kind>> {
+  async join(name: string, options: Partial<Options> = {}): Promise<Machine> {
     const machine = await this.#create(name, { join: this.endpoints, ...options })
     await machine.start()
     return machine
   }
 
-  async #create(name: string, options: Partial<Options>): Promise<Machine<Kind>> {
-    return new Machine(this.#kind, await Member.create(name, { ...this.#options, ...options }))
+  async #create(name: string, options: Partial<Options>): Promise<Machine> {
+    return new Machine(await Member.create(name, { ...this.#options, ...options }))
   }
 
   /** Returns the output of a command, which must succeed unless it is `status`, in one line. */

@@ -16,7 +16,7 @@ function mockName(name: string, addresses: readonly string[]): void {
 
 test('status finds the cluster although the first address of a name is an empty node', async ({ skip }) => {
   skip(process.platform === 'darwin', 'requires the loopback addresses 127.0.0.2 and 127.0.0.3')
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.bootstrap('a')
   const port = a.member.address.split(':')[1]
   const empty = await Member.create('b', {
@@ -36,7 +36,7 @@ test('status finds the cluster although the first address of a name is an empty 
 })
 
 test('status shows that a member that is down has other credentials', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')
   await c.stop()
   void c.start({ secret: 'a secret that the others do not have' }).catch(() => {})

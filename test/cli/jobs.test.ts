@@ -1,6 +1,6 @@
 /** The commands for jobs, and their reports in the status, against members on real sockets. */
 
-import { type MachineHost, type MachineNode, scheduler } from 'quorate/machines'
+import { type MachineNode, scheduler } from 'quorate/machines'
 import { expect, test, vi } from 'vitest'
 import { systemClock } from '../../src/node/util/clock.ts'
 import { Member } from '../server/nodes.ts'
@@ -10,11 +10,11 @@ const machines = { jobs: scheduler() }
 const yearly = { everyMs: 365 * 86_400_000, maxAttempts: 1 }
 const waiting = { timeout: 60_000, interval: 50 }
 
-async function open(method: 'open' | 'openHost' = 'open') {
+async function open() {
   const member = await Member.create('a')
   const time = { offsetMs: 0 }
   const clock = { ...systemClock, wallTime: () => Date.now() + time.offsetMs }
-  const instance = await member[method]({ stateMachine: undefined, machines, clock } as never)
+  const instance = await member.open({ stateMachine: undefined, machines, clock } as never)
   const run = (line: string) => quorate(...line.split(' '), '--endpoints', member.address, '--timeout', '30')
   /** Waits until the output of a command, without its line breaks, contains all the texts. */
   const expectOutput = (line: string, ...texts: string[]) =>
@@ -23,7 +23,6 @@ async function open(method: 'open' | 'openHost' = 'open') {
       for (const text of texts) expect(out).toContain(text)
     }, waiting)
   return {
-    instance,
     time,
     run,
     expectOutput,
@@ -75,11 +74,8 @@ test('the status names a failed job until it succeeds, and the member stays read
   await expectOutput('status', 'HEALTHY')
 })
 
-test('the status names overdue jobs of a group until they are removed', async () => {
-  const { instance, time, run, expectOutput } = await open('openHost')
-  const host = instance as unknown as MachineHost<typeof machines>
-  await host.createGroup('g')
-  const { jobs } = (await host.group('g')).machines
+test('the status names overdue jobs until they are removed', async () => {
+  const { jobs, time, run, expectOutput } = await open()
   const names = Array.from({ length: 11 }, (_, i) => `old-${i}`)
   const cancels = names.map((name) => jobs.schedule(name, yearly, () => {}))
   await vi.waitFor(async () => expect(await jobs.list()).toHaveLength(11), waiting)
@@ -87,12 +83,12 @@ test('the status names overdue jobs of a group until they are removed', async ()
   time.offsetMs = 2 * yearly.everyMs
   await expectOutput(
     'status',
-    'The job old-0 of group g is overdue.',
-    '`quorate job show old-0 --group g` shows whether a run is still in progress.',
-    'If no member schedules the job any more, run `quorate job remove old-0 --group g`.',
+    'The job old-0 is overdue.',
+    '`quorate job show old-0` shows whether a run is still in progress.',
+    'If no member schedules the job any more, run `quorate job remove old-0`.',
     'More jobs have failed or are overdue. Next: Run `quorate job list`.',
   )
-  await expectOutput('job show old-0 --group g', 'Next slot')
-  for (const name of names) await run(`job remove ${name} --group g --yes`)
+  await expectOutput('job show old-0', 'Next slot')
+  for (const name of names) await run(`job remove ${name} --yes`)
   expect((await run('status')).out).not.toContain('job')
 })

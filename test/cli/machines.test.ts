@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defineMachine, locks, type MachineHost, type MachineNode, map, table } from 'quorate/machines'
+import { defineMachine, locks, type MachineNode, map, table } from 'quorate/machines'
 import { expect, test, vi } from 'vitest'
 import { bootstrapCluster, Member } from '../server/nodes.ts'
 import { quorate } from '../support/command.ts'
@@ -145,20 +145,4 @@ test('says so if the members have their own state machine', async () => {
   expect((await run('machine list')).out).toBe('There are no machines.\n')
   expect((await run('lock list')).error).toContain('has no locks()')
   expect((await run(`machine list --backup ${file}`)).error).toContain('their own `stateMachine`')
-})
-
-test('on hosts, shows the locks and the rows of one group, and of its backup', async () => {
-  const member = await Member.create('a')
-  const host = (await member.openHost(options)) as unknown as MachineHost<typeof machines>
-  const { run, json } = runner(member)
-  await host.createGroup('g')
-  const { mutexes, flags } = (await host.group('g')).machines
-  await Promise.all([mutexes.acquire('x'), flags.set('k', 1)])
-  expect(await json('lock release x --group g --yes')).toMatchObject({ released: [{ member: 'a' }] })
-  const file = join(temporaryDirectory(), 'g.backup')
-  await run(`group backup g ${file}`)
-  for (const source of ['--group g', `--backup ${file}`])
-    expect(await json(`machine rows flags state.values ${source}`)).toMatchObject({
-      rows: [{ key: 'k', value: 1 }],
-    })
 })

@@ -10,7 +10,7 @@ const checkAgain = 'Check again in a few seconds.'
 
 describe('a member that is not ready', () => {
   async function withLearner() {
-    const cluster = new Deployment('node')
+    const cluster = new Deployment()
     const [a] = await cluster.bootstrap('a')
     const b = await cluster.join('b', { role: 'learner' })
     await cluster.untilHealthy()
@@ -140,7 +140,7 @@ describe('a member that is not ready', () => {
 })
 
 test('`voters` returns once the excess voters have been demoted', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const machines = await cluster.bootstrap('a', 'b', 'c')
   const out = await cluster.run('voters 1')
   const name = /The voters are now: (\w)\./.exec(out)?.[1] ?? expect.unreachable(out)
@@ -151,7 +151,7 @@ test('`voters` returns once the excess voters have been demoted', async () => {
 })
 
 test('an evacuated node is stopped for good, or undrained', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
   expect(await cluster.run('evacuate c')).toContain('No vote is left on c')
   await cluster.untilAdvice('c has been evacuated', 'Stop it for good, or run `quorate undrain c`.')
@@ -168,7 +168,7 @@ test('an evacuated node is stopped for good, or undrained', async () => {
 })
 
 test('`evacuate` does not blame the endpoints for a member that is down', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')
   await c.stop()
   await vi.waitFor(
@@ -178,7 +178,7 @@ test('`evacuate` does not blame the endpoints for a member that is down', async 
 })
 
 test('the member that stays after an evacuation may restart while the others stop', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const machines = await cluster.bootstrap('a', 'b', 'c')
   const [a] = machines
   await a.instance.transferLeadership('c')
@@ -191,7 +191,7 @@ test('the member that stays after an evacuation may restart while the others sto
 })
 
 test('a voter that is gone for good is replaced', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')
   await c.stop()
   await cluster.untilAdvice(
@@ -204,7 +204,7 @@ test('a voter that is gone for good is replaced', async () => {
 })
 
 test('a cluster gets a leader once its members run and reach each other', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a, b] = await cluster.plan('a', 'b')
   await a.start()
   await cluster.untilAdvice(
@@ -224,7 +224,7 @@ test('a cluster gets a leader once its members run and reach each other', async 
 })
 
 test('a lost quorum returns with its voters, or is recovered from a survivor', async () => {
-  const cluster = new Deployment('node', { electionTimeoutMs: 500 })
+  const cluster = new Deployment({ electionTimeoutMs: 500 })
   const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
   await a.instance.propose(7)
   const advice =
@@ -252,7 +252,7 @@ test('a lost quorum returns with its voters, or is recovered from a survivor', a
 })
 
 test('of two clusters, the one that was not restored is stopped', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.bootstrap('a')
   const file = join(temporaryDirectory(), 'backup')
   await cluster.run(`backup ${file}`)
@@ -269,7 +269,7 @@ test('of two clusters, the one that was not restored is stopped', async () => {
 })
 
 test('a member whose state has diverged is replaced', async () => {
-  const cluster = new Deployment('node', { electionTimeoutMs: 500, checksumIntervalMs: 100 })
+  const cluster = new Deployment({ electionTimeoutMs: 500, checksumIntervalMs: 100 })
   const withChecksum = (error = 0) => {
     const machine = counter()
     const checksum = () => String(Number(machine.query?.(null, { version: 1 })) + error)
@@ -297,7 +297,7 @@ test('a member whose state has diverged is replaced', async () => {
 })
 
 test('the report of failing snapshots ends with a backup', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.plan('a')
   const stateMachine = counter()
   await (await a.start({ stateMachine })).propose(1)
@@ -314,7 +314,7 @@ test('the report of failing snapshots ends with a backup', async () => {
 })
 
 test('an upgrade is completed and activated', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.bootstrap('a')
   const b = await cluster.join('b', { role: 'learner' })
   const c = await cluster.join('c', { role: 'learner' })
@@ -337,7 +337,7 @@ test('an upgrade is completed and activated', async () => {
 })
 
 test('a voter leaves once another member has taken over', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.bootstrap('a')
   await a.instance.propose(7)
   const left = a.instance.leave()
@@ -350,7 +350,7 @@ test('a voter leaves once another member has taken over', async () => {
 })
 
 test('a member that is leaving stops once the leader has cleared it', async () => {
-  const cluster = new Deployment('node')
+  const cluster = new Deployment()
   const [a] = await cluster.bootstrap('a')
   const b = await cluster.join('b', { role: 'learner' })
   await cluster.untilHealthy()

@@ -55,7 +55,6 @@ const leader: Reached = {
   failingJobs: [],
   snapshotFailures: 0,
   failedMigrations: [],
-  groups: null,
 }
 
 const format = (survey: Survey): string =>

@@ -1,12 +1,12 @@
 /**
  * Starts a member in each of three `node:cluster` workers, all with the same port, and prints their outcomes as JSON.
- * Usage: `cluster-process openNode|openHost|TcpTransport DIRECTORY PORT`
+ * Usage: `cluster-process openNode|TcpTransport DIRECTORY PORT`
  */
 
 import cluster from 'node:cluster'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { openHost, openNode } from 'quorate/node'
+import { openNode } from 'quorate/node'
 import { TcpTransport } from 'quorate/tcp'
 
 /** The address of a member that started, or else its error. */
@@ -22,7 +22,6 @@ async function start(name: string): Promise<string | null | undefined> {
   const stateMachine = { apply() {}, snapshot: () => new Uint8Array(1), restore() {} }
   const options = { name, directory: join(root, name), listen: `127.0.0.1:${port}`, logger: false } as const
   if (kind === 'openNode') await openNode({ ...options, stateMachine })
-  else if (kind === 'openHost') await openHost({ ...options, stateMachine: () => stateMachine })
   else {
     const transport = new TcpTransport({ cluster: 'test', listen: { port: Number(port) } })
     await transport.start(1, { receive() {}, unreachable() {}, snapshotSent() {} })

@@ -17,7 +17,7 @@ async function runWorkers(kind: string, directory: string, port: number): Promis
   return JSON.parse(stdout) as Outcome[]
 }
 
-test.each(['openNode', 'openHost', 'TcpTransport'])('%s gets a port in only one worker', async (kind) => {
+test.each(['openNode', 'TcpTransport'])('%s gets a port in only one worker', async (kind) => {
   const directory = temporaryDirectory()
   const outcomes = await runWorkers(kind, directory, (await freePorts(1))[0]!)
   const refusal = { code: 'ERR_TRANSPORT_LISTEN', message: expect.stringContaining('node:cluster') as string }

@@ -2,8 +2,7 @@
 
 import type { Transport, TransportMessage } from 'quorate'
 import type { RaftNode, StateMachine } from 'quorate/cluster'
-import type { RaftHost } from 'quorate/host'
-import { openHost, type OpenHostOptions, openNode, type OpenNodeOptions } from 'quorate/node'
+import { openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
@@ -13,8 +12,6 @@ import { temporaryDirectory } from '../support/temporary.ts'
 
 export type Node = RaftNode<number, number, null, number>
 export type Options = OpenNodeOptions<number, number, null, number>
-export type Host = RaftHost<number, number, null, number>
-export type HostOptions = OpenHostOptions<number, number, null, number>
 
 export const secret = 'correct horse battery staple'
 
@@ -73,12 +70,6 @@ export class Member {
     const node = await openNode({ stateMachine: counter(), ...this.#allOptions(), ...options })
     onTestFinished(() => node.stop({ transfer: false }))
     return node
-  }
-
-  async openHost(options: Partial<HostOptions> = {}): Promise<Host> {
-    const host = await openHost({ ...this.#allOptions(), stateMachine: counter, ...options } as HostOptions)
-    onTestFinished(() => host.stop({ transfer: false }))
-    return host
   }
 
   #allOptions(): Partial<Options> & Pick<Options, 'name' | 'directory'> {

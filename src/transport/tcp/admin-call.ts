@@ -11,8 +11,6 @@ export interface AdminCall {
   readonly signal: AbortSignal
   /** Sends a part of a download, and waits until the dialer has made room for more. */
   readonly send: (data: Uint8Array) => Promise<void>
-  /** The parts of an upload. The dialer sends each one when it is read. */
-  readonly upload: AsyncIterable<Uint8Array>
 }
 
 /** Returns the response to a request. It must not reject. */

@@ -3,11 +3,9 @@
  *
  * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response` frame, and a `pong`
  * at each ping interval in between. The dialer cancels the request by closing the connection.
- *
- * In an upload, each `data` frame of the listener asks for one of the dialer, so at most one part is ever buffered.
  */
 
-import { EventEmitter, once } from 'node:events'
+import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { formatAddress, type PeerAddress } from './address.ts'
 import type { AdminHandler } from './admin-call.ts'
@@ -19,13 +17,10 @@ import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 /** Each connection may hold a staged backup. */
 export const maxAdminConnections = 16
 
-/** The limit for one part of an upload. */
-export const maxUploadBytes: number = 2 ** 20
-
 const maxRequestBytes = 4096
 const maxResponseBytes = 64 * 2 ** 20
 
-/** A dialer that reads or uploads nothing for this long is disconnected, so that it does not keep a staged backup forever. */
+/** A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup forever. */
 const readTimeoutMs = 60_000
 
 /**
@@ -48,42 +43,29 @@ export function serveAdminStream(
     if (isRevoked() && type !== FrameType.response) socket.destroy()
     return socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
   }
-  const waitFor = (emitter: EventEmitter, event: string): Promise<unknown[]> => {
-    const stalled = setTimeout(() => socket.destroy(), readTimeoutMs)
-    return once(emitter, event, { signal }).finally(() => clearTimeout(stalled))
-  }
   const send = async (data: Uint8Array): Promise<void> => {
     signal.throwIfAborted()
     if (write(FrameType.data, data)) return
-    await waitFor(socket, 'drain')
-  }
-  async function* upload(): AsyncGenerator<Uint8Array> {
-    for (;;) {
-      write(FrameType.data, new Uint8Array())
-      const [part] = (await waitFor(frames, String(FrameType.data))) as [Uint8Array]
-      if (part.length === 0) return
-      yield part
-    }
+    const stalled = setTimeout(() => socket.destroy(), readTimeoutMs)
+    await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
   let timer = setTimeout(() => socket.destroy(), options.connectTimeoutMs)
   const respond = async (request: Uint8Array): Promise<void> => {
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
     timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
-    const response = await handler({ request, caller, names, signal, send, upload: upload() })
+    const response = await handler({ request, caller, names, signal, send })
     clearInterval(timer)
     write(FrameType.response, response)
     socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()
   }
-  // A second request, or a part that was not asked for, has no listener and is dropped.
-  const frames = new EventEmitter().once(
-    String(FrameType.request),
-    (request: Buffer) => void respond(request),
-  )
-  const reader = new FrameReader(
-    { [FrameType.request]: maxRequestBytes, [FrameType.data]: maxUploadBytes },
-    (type, payload) => void frames.emit(String(type), payload),
-  )
+  let hasRequest = false
+  const reader = new FrameReader({ [FrameType.request]: maxRequestBytes }, (_, request) => {
+    // A connection carries one request. Any further one is dropped.
+    if (hasRequest) return
+    hasRequest = true
+    void respond(request)
+  })
   const read = (chunk: Buffer): void => {
     try {
       reader.push(chunk)
@@ -106,8 +88,7 @@ export function serveAdminStream(
 }
 
 /**
- * Sends a request over a new connection. Yields the parts of a download, and returns the response. In an upload, pass each
- * part to `next`, and an empty one at the end.
+ * Sends a request over a new connection. Yields the parts of a download, and returns the response.
  * @param silenceMs - The time for which the listener may send nothing.
  * @throws TransportError. `mayHaveArrived` tells whether the listener may have received the request
  * @throws the abort reason of `signal`
@@ -118,7 +99,7 @@ export async function* requestAdmin(
   request: Uint8Array,
   silenceMs: number,
   signal: AbortSignal,
-): AsyncGenerator<Uint8Array, Uint8Array, Uint8Array | undefined> {
+): AsyncGenerator<Uint8Array, Uint8Array> {
   signal.throwIfAborted()
   let abort = (): void => {}
   const onAbort = (): void => abort()
@@ -154,7 +135,7 @@ async function* readResponse(
   socket: Socket,
   head: Buffer,
   silenceMs: number,
-): AsyncGenerator<Uint8Array, Uint8Array, Uint8Array | undefined> {
+): AsyncGenerator<Uint8Array, Uint8Array> {
   const frames: { readonly type: number; readonly payload: Buffer }[] = []
   const limits = {
     [FrameType.data]: maxResponseBytes,
@@ -167,8 +148,7 @@ async function* readResponse(
     reader.push(chunk)
     for (const { type, payload } of frames.splice(0)) {
       if (type === FrameType.response) return payload
-      const part = type === FrameType.data ? yield payload : undefined
-      if (part !== undefined) socket.write(Buffer.concat([encodeHeader(FrameType.data, [part]), part]))
+      if (type === FrameType.data) yield payload
     }
     const timer = setTimeout(() => socket.destroy(new Error(`no response for ${silenceMs} ms`)), silenceMs)
     chunk = (await chunks.next().finally(() => clearTimeout(timer))).value

@@ -27,7 +27,7 @@ export const FrameType = {
   pong: 5,
   /** The result of the handler's `describe`. The only frame on a discovery stream. Sent by the listener. */
   description: 6,
-  /** A part of a download or an upload on an admin stream, or a message on a client stream. */
+  /** A part of a download on an admin stream, or a message on a client stream. */
   data: 8,
 } as const
 
