@@ -6,7 +6,7 @@ import { builtInApplication } from '../node-sim/counters.ts'
 import { run as runFullStack } from '../node-sim/run.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
-import { groupsFor, type SimulatorName } from '../sim/simulators.ts'
+import type { SimulatorName } from '../sim/simulators.ts'
 import type { Run } from './detections.ts'
 
 export interface Request {
@@ -28,7 +28,7 @@ async function simulate({ simulator, run }: Request): Promise<Result> {
   const { seed, settings } = run
   if (simulator === 'raw-node')
     return toResult(run, simulateRawNode({ ...randomConfig(settings), seed, faultPhaseMs }))
-  const chosen = fullStack.randomConfig(settings, run.faults, groupsFor(simulator, settings))
+  const chosen = fullStack.randomConfig(settings, run.faults)
   const machine = run.machine ?? chosen.machine
   const faults = fullStack.faultKinds.filter((kind) => chosen.faults[kind] > 0)
   const config = { ...chosen, seed, machine, faultPhaseMs }

@@ -55,7 +55,7 @@ export interface Application {
    * randomness, and then give other results.
    */
   readonly isRepeatable?: boolean
-  /** Checks the liveness of the application after the faults, on one member of a healed cluster or group. */
+  /** Checks the liveness of the application after the faults, on one member of a healed cluster. */
   readonly checkRecovery?: (machine: Machine) => Promise<void>
 }
 

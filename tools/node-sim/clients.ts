@@ -4,40 +4,15 @@ import { describeCause } from '../../src/core/errors.ts'
 import type { RequestId } from '../../src/node/state/envelope.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../src/node/api/errors.ts'
 import type { CallOptions } from '../../src/node/api/options.ts'
-import type { ProposeOptions, RaftNode, ReadOptions } from '../../src/node/raft-node.ts'
+import type { ProposeOptions, ReadOptions } from '../../src/node/raft-node.ts'
 import type { Session } from '../../src/node/operations/session.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
-import type { Application } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
+import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'
-import type { Process } from './process.ts'
-import { type ObservedMachine, probe, type TaggedQuery } from './observed-machine.ts'
+import { probe } from './observed-machine.ts'
+import type { RunningProcess } from './process.ts'
 import type { World } from './world.ts'
-
-export type SimulatedNode = RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>
-
-/** A running node that clients may call. */
-export interface Target extends Pick<Process, 'number' | 'clock' | 'call'> {
-  readonly node: SimulatedNode
-  readonly machine: ObservedMachine
-  /** `null` until the node takes part in a cluster. */
-  readonly history: History | null
-}
-
-/** The nodes of one cluster or one group. */
-interface Service {
-  readonly world: World
-  readonly app: Application
-  readonly histories: readonly History[]
-  readonly running: readonly Target[]
-  /** The nodes that consider themselves leaders. */
-  readonly leaders: readonly Target[]
-}
-
-/** A cluster of single nodes, or a group, with its clients. */
-export interface Cluster extends Pick<Service, 'running' | 'leaders'> {
-  readonly clients: Clients
-}
 
 /** The session of a client that numbers its own requests, and may send them to any node. */
 interface RemoteSession {
@@ -57,7 +32,7 @@ interface Client {
   /** The computer whose node the client calls first, if that is running. */
   readonly computer?: number | undefined
   remote?: RemoteSession
-  local?: { readonly target: Target; readonly session: Session<TaggedCommand, unknown> }
+  local?: { readonly target: RunningProcess; readonly session: Session<TaggedCommand, unknown> }
 }
 
 /** One call of the workload. It stays with one cluster, so that it reads its own writes. */
@@ -75,19 +50,19 @@ interface Proposal {
 }
 
 export class Clients {
-  readonly #service: Service
+  readonly #deployment: Deployment
   readonly #world: World
   /** The sessions that all clients use concurrently. They are never closed. */
   readonly #shared: {
     remote?: RemoteSession
-    readonly local: WeakMap<Target, Session<TaggedCommand, unknown>>
+    readonly local: WeakMap<RunningProcess, Session<TaggedCommand, unknown>>
   } = { local: new WeakMap() }
   #isStopped = false
   #turns = 0
 
-  constructor(service: Service) {
-    this.#service = service
-    this.#world = service.world
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment
+    this.#world = deployment.world
   }
 
   start(): void {
@@ -108,7 +83,7 @@ export class Clients {
   }
 
   /** Proposes a command to one node, without retries. Returns whether it was applied. */
-  async proposeOnce(target: Target, value: unknown): Promise<boolean> {
+  async proposeOnce(target: RunningProcess, value: unknown): Promise<boolean> {
     const proposal = this.#newProposal({ client: { rng: this.#world.rng }, history: null }, value)
     try {
       await this.#attempt(proposal, target, () => target.node.propose(proposal.command))
@@ -125,8 +100,7 @@ export class Clients {
   async stop(): Promise<void> {
     this.#isStopped = true
     if (await this.#world.waitFor(() => this.#turns === 0, 600_000)) return
-    const advice = 'It must return after a few calls, and may await only the methods of its client'
-    this.#world.violated('RequestCompletion', `the workload did not return. ${advice}`)
+    this.#world.violated('RequestCompletion', 'the workload did not return')
   }
 
   async #runWorkload(client: Client): Promise<void> {
@@ -145,7 +119,7 @@ export class Clients {
     }
     this.#turns++
     try {
-      await this.#service.app.workload({
+      await this.#deployment.app.workload({
         propose: (command) => handled(this.#propose(turn, command)),
         read: (query) => handled(this.#read(turn, query)),
         sleep: (ms) => this.#world.sleep(ms),
@@ -161,7 +135,7 @@ export class Clients {
   #newProposal(turn: Turn, value: unknown): Proposal {
     const command = {
       id: this.#world.nextCommandId++,
-      bytes: this.#service.app.codecs.command.encode(value).slice(),
+      bytes: this.#deployment.app.codecs.command.encode(value).slice(),
     }
     return { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
   }
@@ -185,7 +159,7 @@ export class Clients {
     return outcome
   }
 
-  async #proposeInSession(proposal: Proposal, target: Target): Promise<unknown> {
+  async #proposeInSession(proposal: Proposal, target: RunningProcess): Promise<unknown> {
     const { turn, command } = proposal
     const isShared = turn.client.rng.below(2) === 0
     const shared = this.#shared.local
@@ -218,7 +192,7 @@ export class Clients {
     }
   }
 
-  async #proposeWithRequestId(proposal: Proposal, first: Target): Promise<unknown> {
+  async #proposeWithRequestId(proposal: Proposal, first: RunningProcess): Promise<unknown> {
     const { turn, command } = proposal
     const { client } = turn
     const owner = client.rng.below(2) === 0 ? client : this.#shared
@@ -257,7 +231,7 @@ export class Clients {
     }
   }
 
-  async #proposeWithKey(proposal: Proposal, first: Target): Promise<unknown> {
+  async #proposeWithKey(proposal: Proposal, first: RunningProcess): Promise<unknown> {
     const idempotencyKey = `key-${proposal.command.id}`
     const { commands } = first.history as History
     commands.keyed.add(proposal.command.id)
@@ -284,7 +258,11 @@ export class Clients {
   }
 
   /** Proposes a command to several nodes of a cluster, sometimes even after it has succeeded. */
-  async #retry(proposal: Proposal, { history }: Target, identify: () => ProposeOptions): Promise<unknown> {
+  async #retry(
+    proposal: Proposal,
+    { history }: RunningProcess,
+    identify: () => ProposeOptions,
+  ): Promise<unknown> {
     const { turn, command } = proposal
     const { rng } = turn.client
     let success: { readonly outcome: unknown } | null = null
@@ -318,7 +296,7 @@ export class Clients {
     throw unknown ?? refusal
   }
 
-  async #openSession(turn: Turn, target: Target): Promise<Session<TaggedCommand, unknown>> {
+  async #openSession(turn: Turn, target: RunningProcess): Promise<Session<TaggedCommand, unknown>> {
     const session = await this.#call(turn, target, 'openSession()', (options) =>
       target.node.openSession(options),
     )
@@ -326,7 +304,11 @@ export class Clients {
     return session
   }
 
-  #callInBackground(target: Target, name: string, call: (options: CallOptions) => Promise<unknown>): void {
+  #callInBackground(
+    target: RunningProcess,
+    name: string,
+    call: (options: CallOptions) => Promise<unknown>,
+  ): void {
     const timeoutMs = this.#world.config.node.timeoutMs as number
     target
       .call(name, timeoutMs, () => call({ timeoutMs }))
@@ -339,7 +321,7 @@ export class Clients {
   /** Checks one attempt, and returns the result of the command or its `CommandRejectedError`. */
   #attempt(
     { turn, command, floors, startedAt }: Proposal,
-    target: Target,
+    target: RunningProcess,
     propose: (options: CallOptions) => Promise<{ readonly result: unknown }>,
   ): Promise<unknown> {
     const { number, machine } = target
@@ -370,7 +352,7 @@ export class Clients {
 
   /** Reads from every node, at a time when a stale read is likely. */
   probeAllNodes(rng: Rng): void {
-    for (const target of this.#service.running) {
+    for (const target of this.#deployment.running) {
       if (target.history === null) continue
       const floors = this.#floors()
       const read = (consistency: ReadOptions['consistency'], required = floors): void =>
@@ -393,9 +375,9 @@ export class Clients {
     return this.#world.config.node.leases === true && this.#world.clocks.areLeasesSafe
   }
 
-  #refused({ history }: Target, { id }: TaggedCommand, { message }: RefusedError): void {
+  #refused({ history }: RunningProcess, { id }: TaggedCommand, { message }: RefusedError): void {
     // A node that has no cluster yet may join any of them.
-    for (const { commands } of history === null ? this.#service.histories : [history])
+    for (const { commands } of history === null ? this.#deployment.histories : [history])
       commands.refused(id, message)
   }
 
@@ -411,7 +393,7 @@ export class Clients {
   /** Makes a call on a node, and sometimes aborts it. */
   async #call<T>(
     turn: Turn,
-    target: Target,
+    target: RunningProcess,
     name: string,
     call: (options: CallOptions) => Promise<T>,
   ): Promise<T> {
@@ -431,24 +413,24 @@ export class Clients {
     }
   }
 
-  #pickTarget(turn: Turn): Target {
+  #pickTarget(turn: Turn): RunningProcess {
     const { rng, computer } = turn.client
-    const isEligible = ({ history }: Target): boolean => history === (turn.history ?? history)
+    const isEligible = ({ history }: RunningProcess): boolean => history === (turn.history ?? history)
     const target =
-      this.#service.running.find((one) => one.number === computer && isEligible(one)) ??
+      this.#deployment.running.find((one) => one.number === computer && isEligible(one)) ??
       this.#pick(rng, isEligible)
     if (target === undefined) throw new RefusedError('stopped', 'No node is running')
     return target
   }
 
   /** Prefers leaders, since a deposed one is the most likely to give a wrong response. */
-  #pick(rng: Rng, isEligible: (target: Target) => boolean): Target | undefined {
-    const leaders = rng.below(3) === 0 ? this.#service.leaders.filter(isEligible) : []
-    return rng.pick(leaders.length > 0 ? leaders : this.#service.running.filter(isEligible))
+  #pick(rng: Rng, isEligible: (target: RunningProcess) => boolean): RunningProcess | undefined {
+    const leaders = rng.below(3) === 0 ? this.#deployment.leaders.filter(isEligible) : []
+    return rng.pick(leaders.length > 0 ? leaders : this.#deployment.running.filter(isEligible))
   }
 
   #floors(): ReadonlyMap<CommandLog, number> {
-    return new Map(this.#service.histories.map(({ commands }) => [commands, commands.observed]))
+    return new Map(this.#deployment.histories.map(({ commands }) => [commands, commands.observed]))
   }
 }
 

@@ -1,96 +1,17 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
-import { defaultHostLimits, type HostLimits } from '../../src/host/limits.ts'
-import type { RaftHostOptions } from '../../src/host/options.ts'
+import { defaultLimits, type Limits } from '../../src/node/api/internals.ts'
 import type { RaftNodeOptions } from '../../src/node/api/options.ts'
 import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../sim-common/env/faults.ts'
 import type { NetworkConfig } from '../sim-common/env/network.ts'
 import { Rng } from '../sim-common/env/rng.ts'
 import { randomLimits } from './limits.ts'
 
-/** A kind of fault, operator action or operator mistake. docs/internals/simulator.md describes each kind. */
-export type FaultKind =
-  | 'drop'
-  | 'duplicate'
-  | 'straggle'
-  | 'replay'
-  | 'lateRequest'
-  | 'cutAfterRequest'
-  | 'filter'
-  | 'clog'
-  | 'slowLink'
-  | 'partition'
-  | 'powerLoss'
-  | 'powerLossInIo'
-  | 'crash'
-  | 'crashInRestore'
-  | 'restart'
-  | 'pause'
-  | 'pausedLeader'
-  | 'slowLeader'
-  | 'skew'
-  | 'clockJump'
-  | 'slowApply'
-  | 'stalledApply'
-  | 'slowSnapshot'
-  | 'failedSnapshot'
-  | 'snapshotOverlap'
-  | 'slowDisk'
-  | 'stalledDisk'
-  | 'fullDisk'
-  | 'noDescriptors'
-  | 'failedOpen'
-  | 'failedSync'
-  | 'shortWrite'
-  | 'corruptSnapshot'
-  | 'corruptLog'
-  | 'clone'
-  | 'oldDisk'
-  | 'powerLossInRepair'
-  | 'missingVolume'
-  | 'burst'
-  | 'readProbe'
-  | 'upgrade'
-  | 'rollback'
-  | 'membership'
-  | 'transfer'
-  | 'snapshot'
-  | 'backup'
-  | 'newAddress'
-  | 'scale'
-  | 'redeploy'
-  | 'deleteAll'
-  | 'zoneOutage'
-  | 'machineDeath'
-  | 'leave'
-  | 'lateInitialMember'
-  | 'wrongBootstrap'
-  | 'wipe'
-  | 'recovery'
-  | 'forgery'
-  | 'revocation'
-  | 'dnsChange'
-  | 'createGroup'
-  | 'deleteGroup'
-  | 'stopGroup'
-  | 'moveReplica'
-  | 'addHost'
-  | 'wipeHost'
-  | 'deadHost'
-  | 'removeHost'
-  | 'leaveHost'
-  | 'failedRestore'
-  | 'balanceLeaders'
-  | 'drain'
-  | 'failedMachine'
-  | 'powerLossInDeletion'
-  | 'powerLossInReclamation'
-
 const perEvent = { unit: 'ppm', rates: [1_000, 3_000, 10_000, 30_000, 100_000] } as const
 const frequent = { unit: 'interval', rates: [8_000, 4_000, 2_000, 1_000] } as const
 const occasional = { unit: 'interval', rates: [20_000, 10_000, 4_000] } as const
 
-const commonSpecs = {
+const specs = {
   drop: perEvent,
   duplicate: perEvent,
   straggle: perEvent,
@@ -143,10 +64,7 @@ const commonSpecs = {
   /** The number of rollouts that would fit in the fault phase. A slow one mixes the releases for longer. */
   upgrade: { unit: 'degree', rates: [30, 10, 3] },
   rollback: { unit: 'interval', rates: [4_000, 2_000, 1_000] },
-} as const
 
-const nodeSpecs = {
-  ...commonSpecs,
   membership: frequent,
   transfer: frequent,
   snapshot: frequent,
@@ -172,38 +90,11 @@ const nodeSpecs = {
   snapshotOverlap: { unit: 'interval', rates: [4_000, 2_000, 1_500] },
 } as const
 
-const hostSpecs = {
-  ...commonSpecs,
-  transfer: frequent,
-  snapshot: frequent,
-  backup: frequent,
-  newAddress: occasional,
-  lateInitialMember: nodeSpecs.lateInitialMember,
-  createGroup: frequent,
-  deleteGroup: frequent,
-  stopGroup: frequent,
-  moveReplica: { unit: 'interval', rates: [4_000, 2_000, 1_000, 400] },
-  addHost: occasional,
-  wipeHost: { unit: 'interval', rates: [8_000, 4_000, 1_000] },
-  deadHost: occasional,
-  removeHost: frequent,
-  leaveHost: frequent,
-  revocation: { unit: 'interval', rates: [8_000, 4_000] },
-  failedRestore: { unit: 'ppm', rates: [200_000, 700_000] },
-  balanceLeaders: frequent,
-  drain: occasional,
-  failedMachine: frequent,
-  powerLossInDeletion: { unit: 'ppm', rates: [100_000, 400_000] },
-  powerLossInReclamation: { unit: 'ppm', rates: [30_000, 100_000, 300_000] },
-  slowLeader: nodeSpecs.slowLeader,
-  snapshotOverlap: nodeSpecs.snapshotOverlap,
-} as const
+/** A kind of fault, operator action or operator mistake. docs/internals/simulator.md describes each kind. */
+export type FaultKind = keyof typeof specs
 
-export const faultSpecs: FaultSpecs<FaultKind> = { ...nodeSpecs, ...hostSpecs }
-
-/** The fault kinds that apply to single nodes, and those that apply to hosts. */
-export const nodeFaultKinds: readonly FaultKind[] = kindsOf(nodeSpecs)
-export const hostFaultKinds: readonly FaultKind[] = kindsOf(hostSpecs)
+export const faultSpecs: FaultSpecs<FaultKind> = specs
+export const faultKinds: readonly FaultKind[] = kindsOf(specs)
 
 /** The kinds that keep a cluster from making progress while they last. */
 const disruptiveKinds: readonly FaultKind[] = [
@@ -251,11 +142,11 @@ export const harmlessKinds: readonly FaultKind[] = [
 
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
 const combinations: readonly (readonly FaultKind[])[] = [
-  ['corruptLog', 'powerLossInRepair', 'wipeHost'],
-  ['revocation', 'forgery', 'membership', 'removeHost', 'moveReplica'],
+  ['corruptLog', 'powerLossInRepair'],
+  ['revocation', 'forgery', 'membership'],
   ['upgrade', 'backup', 'failedMachine', 'stalledApply'],
   ['upgrade', 'rollback', 'corruptSnapshot', 'snapshot'],
-  ['addHost', 'moveReplica', 'failedRestore', 'membership', 'clockJump'],
+  ['membership', 'clockJump'],
   ['clone', 'oldDisk', 'powerLossInIo', 'fullDisk'],
   ['lateRequest', 'transfer', 'stalledApply', 'snapshot'],
   ['failedSync', 'powerLoss', 'wipe'],
@@ -264,16 +155,13 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['slowLeader', 'backup'],
 ]
 
-/** All fault kinds. */
-export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
-
 /** A variant of the built-in state machine: synchronous, asynchronous, a `DurableStateMachine`, or a map, locks and a scheduler. */
 export type MachineKind = 'sync' | 'async' | 'disk' | 'machines'
 
 export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk', 'machines']
 
 /** The resource that a run without faults exhausts. See `load.ts`. */
-export type LoadKind = 'slowApply' | 'slowLink' | 'stalledDisk' | 'manyGroups'
+export type LoadKind = 'slowApply' | 'slowLink' | 'stalledDisk'
 
 type NodeSettings = Omit<
   RaftNodeOptions<never, never, never, never>,
@@ -293,8 +181,6 @@ export interface OrchestratorSettings {
 /** Plain data that, together with the application, determines a run. */
 export interface Config extends NetworkConfig {
   readonly voters: number
-  /** The number of groups that the hosts start with, or 0 to run single nodes. */
-  readonly groups: number
   readonly clients: number
   readonly machine: MachineKind
   /** Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns. */
@@ -314,13 +200,9 @@ export interface Config extends NetworkConfig {
   readonly cacheSize: number
   /** The limit of the transport. */
   readonly maxMessageBytes: number
-  readonly limits: HostLimits
+  readonly limits: Limits
   readonly orchestrator: OrchestratorSettings
   readonly node: NodeSettings
-  readonly host: Pick<
-    RaftHostOptions<never, never>,
-    'autopilot' | 'quiesceAfterMs' | 'stalledMoveTimeoutMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
-  >
 }
 
 /**
@@ -332,12 +214,10 @@ export interface Config extends NetworkConfig {
 export function randomConfig(
   seed: number,
   kinds: readonly FaultKind[] | null = null,
-  groups = 0,
   isBuiltIn = true,
 ): Config {
   const rng = new Rng(seed).fork('full stack')
-  const specs: FaultSpecs<string> = groups === 0 ? nodeSpecs : hostSpecs
-  const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
+  const faults = { ...swarmRates(faultSpecs, rng.fork('faults')) }
   const isLoadRun =
     isBuiltIn && (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
   // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
@@ -347,8 +227,7 @@ export function randomConfig(
   // Most runs have no combination.
   const combination = combinations[sizes.fork('combination').below(24)]
   const service = rng.fork('orchestrator')
-  const isOrchestrated =
-    service.below(3) === 0 && groups === 0 && !isBusy && !isLoadRun && combination === undefined
+  const isOrchestrated = service.below(3) === 0 && !isBusy && !isLoadRun && combination === undefined
   const isCalm = isBusy || isOrchestrated || combination !== undefined
   for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
@@ -357,10 +236,8 @@ export function randomConfig(
     for (const kind of faultKinds) if (!harmlessKinds.includes(kind)) faults[kind] = 0
   for (const kind of orchestratorKinds)
     faults[kind] = isOrchestrated && service.below(3) > 0 ? service.pick(faultSpecs[kind].rates) : 0
-  // Hosts are lost only in runs without small groups, which should not be most runs.
-  if (groups > 0 && faults.wipeHost === 0) faults.revocation = 0
-  for (const kind of combination ?? []) faults[kind] = specs[kind]?.rates.at(-1) ?? 0
-  for (const kind of kinds === null ? [] : groups === 0 ? nodeFaultKinds : hostFaultKinds)
+  for (const kind of combination ?? []) faults[kind] = faultSpecs[kind].rates.at(-1) ?? 0
+  for (const kind of kinds === null ? [] : faultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = (rng.below(2) === 0 || combination?.includes('slowLeader') === true) && faults.skew === 0
@@ -384,11 +261,7 @@ export function randomConfig(
   const maxLogEntries = faults.snapshotOverlap > 0 ? 5 : Infinity
   const config: Config = {
     seed,
-    voters: Math.max(
-      combination === undefined ? 1 : 3,
-      rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
-    ),
-    groups,
+    voters: Math.max(combination === undefined ? 1 : 3, rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5])),
     clients: rng.pick(isBusy ? [32] : [2, 4, 8]),
     machine: rng.pick(['sync', seed % 4 === 0 ? 'machines' : 'sync', 'async', 'disk', 'disk']),
     isNamed,
@@ -396,11 +269,10 @@ export function randomConfig(
     faults,
     load: null,
     applyMs: 0,
-    thinkMs: rng.pick(isBusy ? [groups === 0 ? 30 : 100] : [50, 150, 300, 500]),
+    thinkMs: rng.pick(isBusy ? [30] : [50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
-    segmentSize:
-      (isBusy ? 8 : 1) * rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
+    segmentSize: (isBusy ? 8 : 1) * rng.pick([4096, 4096, 8192, 32_768]),
     cacheSize: rng.pick([0, 3_000, 2 ** 25]),
     minDelayMs: rng.pick(isDistant ? [15, 33] : [0, 1, 5]),
     meanDelayMs: rng.pick(isDistant ? [2] : [1, 2, 5, 10]),
@@ -423,18 +295,15 @@ export function randomConfig(
       heartbeatIntervalMs,
       electionTimeoutMs,
       leases,
-      autopilot: groups === 0 && isNamed && autopilot,
+      autopilot: isNamed && autopilot,
       ...(isOrchestrated && service.below(3) === 0 && { voterCount: service.pick([3, 5]) }),
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       joinTimeoutMs: rng.pick([3_000, 30_000]),
       maxPendingBytes,
       maxCommandBytes: hasSmallMessages ? 2048 : 2 ** 20,
-      // Checksums keep a group active, so their interval must be well above `quiesceAfterMs`.
-      checksumIntervalMs: rng.pick([groups === 0 ? 300 : 300_000, 1_000, 3_000, 300_000]),
+      checksumIntervalMs: rng.pick([300, 1_000, 3_000, 300_000]),
       snapshots: {
-        everyEntries:
-          (isBusy ? 10 : 1) *
-          Math.min(3 * maxLogEntries, rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40])),
+        everyEntries: (isBusy ? 10 : 1) * Math.min(3 * maxLogEntries, rng.pick([5, 15, 40, 150])),
         everyBytes,
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: Math.min(maxLogEntries, rng.pick([0, 0, 5, 50])),
@@ -450,33 +319,17 @@ export function randomConfig(
         maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
       },
     },
-    host: {
-      autopilot: rng
-        .fork('host autopilot')
-        .pick([
-          false,
-          {},
-          { voterTimeoutMs: 3 * electionTimeoutMs, removalTimeoutMs: 4 * electionTimeoutMs },
-          { voterTimeoutMs: 5 * electionTimeoutMs, removalTimeoutMs: 10 * electionTimeoutMs },
-        ]),
-      quiesceAfterMs: heartbeatIntervalMs * rng.pick([1, 3, 3]),
-      stalledMoveTimeoutMs: electionTimeoutMs * rng.fork('stalled move').pick([5, 15, 300]),
-      maxConcurrentSnapshots: rng.pick([1, 4]),
-      maxHostPendingBytes: rng.pick([4_000, 2 ** 28, 2 ** 28]),
-    },
   }
   return isLoadRun ? withLoad(config, rng.fork('load')) : config
 }
 
 /** Replaces the faults with a load, and the settings with ones that are close to the defaults. */
 function withLoad(config: Config, rng: Rng): Config {
-  const kinds = ['slowApply', 'slowApply', 'slowLink', 'stalledDisk'] as const
-  const load = rng.pick<LoadKind>(config.groups === 0 ? kinds : [...kinds, 'manyGroups', 'manyGroups'])
+  const load = rng.pick<LoadKind>(['slowApply', 'slowApply', 'slowLink', 'stalledDisk'])
   const { leases } = config.node
   return {
     ...config,
-    voters: config.groups === 0 ? rng.pick([3, 3, 5]) : 3,
-    groups: load === 'manyGroups' ? 24 : config.groups,
+    voters: rng.pick([3, 3, 5]),
     isNamed: true,
     faults: zeroRates(faultSpecs),
     load,
@@ -485,8 +338,7 @@ function withLoad(config: Config, rng: Rng): Config {
     segmentSize: 2 ** 18,
     fifo: true,
     maxMessageBytes: 2 ** 30,
-    limits: { ...defaultHostLimits, maxUnwrittenBytes: 50_000 },
+    limits: { ...defaultLimits, maxUnwrittenBytes: 50_000 },
     node: { heartbeatIntervalMs: 100, electionTimeoutMs: 1_000, timeoutMs: 3_000, leases, autopilot: false },
-    host: { autopilot: false, quiesceAfterMs: 2_000 },
   }
 }

@@ -8,18 +8,15 @@
  */
 
 import { InvariantError } from '../../src/core/errors.ts'
-import { catalogLogName } from '../../src/host/catalog-client.ts'
-import { RaftHost } from '../../src/host/raft-host.ts'
 import type { RaftNodeOptions } from '../../src/node/api/options.ts'
 import { isSameCluster } from '../../src/node/cluster/cluster-record.ts'
-import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { type Incarnation, outranks } from '../../src/node/cluster/incarnation.ts'
 import { RaftNode } from '../../src/node/raft-node.ts'
-import type { AsyncStorage, SharedStorage } from '../../src/storage/storage.ts'
 import type { SimulatedFileSystem } from '../sim-common/env/file-system.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
-import type { Computer, Deployment } from './computer.ts'
-import { isDamaged } from './disk.ts'
+import type { Computer } from './computer.ts'
+import type { Deployment } from './deployment.ts'
+import type { Disk } from './disk.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import { computerOf, formatAddress, SimulatedTransport } from './transport.ts'
 import { limitMs, toRandom, type World } from './world.ts'
@@ -33,7 +30,6 @@ export const copyCoverage: readonly string[] = [
   'a restore drill',
 ]
 
-type Member = RaftNode<unknown, unknown> | RaftHost<unknown, unknown>
 type Kind =
   | 'a cold clone'
   | 'a hot clone'
@@ -139,7 +135,7 @@ export class Copies {
     )
       computer.kill('crash')
     const files = computer.disk.files.durableCopy()
-    const copied = metadataOf(computer.disk.wal)
+    const copied = computer.disk.metadata
     if (copied?.incarnation === undefined) return
     world.note(`the disk of node ${computer.number} is copied`)
     // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a documented limit.
@@ -152,7 +148,7 @@ export class Copies {
     }
     const mayStart = (): boolean => kind === 'a current clone' || isOutranked(next)
     await world.waitFor(() => isOver() || mayStart(), 20 * electionTimeoutMs)
-    if (isOver() || !mayStart() || metadataOf(computer.disk.wal)?.storageId !== copied.storageId) return
+    if (isOver() || !mayStart() || computer.disk.metadata?.storageId !== copied.storageId) return
     world.note(`${kind} of node ${computer.number} starts`)
     // Between equal data, the earlier start wins, and the checkers can follow only the member. Older data must lose anyway.
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
@@ -187,13 +183,14 @@ export class Copies {
   }
 
   /** Returns the stored metadata of the other members if the computer is ready, and otherwise nothing. */
-  #peersOf(computer: Computer): readonly ReturnType<typeof metadataOf>[] {
-    const member = (computer.process?.service ?? null) as Member | null
-    const own = metadataOf(computer.disk.wal)
+  #peersOf(computer: Computer): readonly Disk['metadata'][] {
+    const member = computer.running?.node
+    const own = computer.disk.metadata
     if (member?.health() !== 'ready' || !own?.cluster) return []
     const { cluster } = own
-    const stored = this.#deployment.all.map(({ disk }) => metadataOf(disk.wal))
-    return ('hosts' in member ? member.hosts() : member.members())
+    const stored = this.#deployment.all.map(({ disk }) => disk.metadata)
+    return member
+      .members()
       .filter(({ id }) => id !== own.node)
       .map(
         ({ id }) =>
@@ -214,9 +211,9 @@ export class Copies {
     const { wire } = this.#deployment
     const { name, disk } = computer
     const number = computerOf(address)
-    const history = computer.process?.observer?.history ?? null
+    const history = computer.process?.history ?? null
     const observer = history && { history, identified() {}, sent() {}, received() {}, mustIgnore() {} }
-    const { node: id, incarnation } = metadataOf(disk.wal) as { node: number; incarnation: Incarnation }
+    const { node: id, incarnation } = disk.metadata as { node: number; incarnation: Incarnation }
     const log = (_: unknown, message: string): void =>
       world.log(() => `the copy of node ${computer.number}: ${message}`)
     return () => {
@@ -235,7 +232,7 @@ export class Copies {
         logger: { info: log, warn: log, error: log },
       } satisfies Partial<RaftNodeOptions<unknown, unknown, void, never>>
       const process = {
-        member: null as Member | null,
+        member: null as RaftNode<unknown, unknown> | null,
         hasFailed: false,
         kill(): void {
           clock.crash()
@@ -244,15 +241,8 @@ export class Copies {
         },
       }
       const run = async (): Promise<void> => {
-        const wal = await disk.openCopy(files)
-        process.member = await (isShared(wal)
-          ? RaftHost.start({
-              ...options,
-              name: name as string,
-              storage: wal,
-              stateMachine: () => stateMachine,
-            })
-          : RaftNode.start({ ...options, storage: wal as unknown as AsyncStorage, stateMachine }))
+        const storage = await disk.openCopy(files)
+        process.member = await RaftNode.start({ ...options, storage, stateMachine })
         await process.member.stopped
       }
       // The copy may have a corrupt snapshot, and has neither the database nor the version of the application.
@@ -264,15 +254,4 @@ export class Copies {
       return process
     }
   }
-}
-
-function isShared(wal: object): wal is SharedStorage {
-  return 'logs' in wal
-}
-
-/** Returns the identity of a node, or that of a host's catalog. */
-function metadataOf(wal: object | null): ReturnType<typeof readMetadata> {
-  if (wal === null || !isShared(wal)) return wal && readMetadata(wal as AsyncStorage, {})
-  const name = catalogLogName(wal)
-  return wal.logs().includes(name) && !isDamaged(wal.log(name)) ? readMetadata(wal.log(name), {}) : null
 }

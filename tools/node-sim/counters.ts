@@ -20,18 +20,15 @@ interface Addition {
 const keys = 4
 const hasChecksum = (seed: number): boolean => seed % 7 > 0
 
-export function builtInApplication({ seed, groups, machine: kind, load, node }: Config): Application {
+export function builtInApplication({ seed, machine: kind, load }: Config): Application {
   // A load consists of additions.
   if (kind === 'machines' && load === null) return machinesApplication(seed)
   const hasVersions = seed % 11 > 2
   const width = seed % 3 === 0 ? 600 : 8
-  // Only groups can be created from initial states that are serialized differently, if those fit in an entry or have a checksum.
-  const mayDiffer =
-    groups > 0 && (hasChecksum(seed) || keys * (width + 2) <= (node.maxCommandBytes ?? Infinity))
   const release =
     (number: 1 | 2): Application['stateMachine'] =>
     (disk) => {
-      const counters = new Counters(width + (mayDiffer ? number : 0))
+      const counters = new Counters(width)
       const machine = {
         ...inMemory(counters, seed),
         ...(hasVersions && number === 2 && version2(counters, seed)),

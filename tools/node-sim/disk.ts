@@ -1,20 +1,24 @@
 /** A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
 
+import { decodeText } from '../../src/codec/bytes.ts'
 import { isRaftError } from '../../src/core/errors.ts'
-import type { Term } from '../../src/core/types.ts'
+import type { NodeId, Term } from '../../src/core/types.ts'
 import { isCorruption } from '../../src/node/api/errors.ts'
 import type { Log } from '../../src/node/api/logger.ts'
+import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { notEmbedded } from '../../src/node/operations/start.ts'
+import { recordFile } from '../../src/server/member-record.ts'
 import { MemberDirectory, type MemberKind } from '../../src/server/repair.ts'
 import type { FileCall } from '../../src/storage/fs/file-system.ts'
 import type { AsyncStorage } from '../../src/storage/storage.ts'
 import type { WalOptions } from '../../src/storage/wal/wal-options.ts'
+import { WalStorage } from '../../src/storage/wal/wal-storage.ts'
 import type { LogImage } from '../sim-common/checkers/context.ts'
 import { SimulatedFileSystem } from '../sim-common/env/file-system.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { VirtualClock } from '../sim-common/env/virtual-clock.ts'
-import type { Database } from './database.ts'
+import { Database } from './database.ts'
 import { injectedFailure } from './observed-machine.ts'
 import { toRandom, type World } from './world.ts'
 
@@ -22,33 +26,29 @@ import { toRandom, type World } from './world.ts'
 type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'corruption'
 
 /** The process that uses a disk. */
-export interface DiskUser {
+interface DiskUser {
   readonly name: string | undefined
   readonly clock: VirtualClock
   killSoon(how: 'powerLoss', what: string): void
 }
 
-interface Wal {
-  readonly torn: unknown
-  close(): Promise<void>
-}
-
 const sectorSize = 512
-/** The numbers of consecutive bytes that `corruptLog` damages. */
-export const damageSizes: readonly number[] = [1, 1, sectorSize, 8 * sectorSize]
-export const directory = '/data/raft'
+/** The numbers of consecutive bytes that `checkCorruptedLog` damages. */
+const damageSizes: readonly number[] = [1, 1, sectorSize, 8 * sectorSize]
+const directory = '/data/raft'
 
-export abstract class Disk<W extends Wal = Wal> {
+export class Disk {
   readonly files: SimulatedFileSystem
+  database: Database = new Database()
   /** The faults that the current process has been exposed to. */
-  readonly exposedTo: Set<DiskFault> = new Set()
-  protected readonly world: World
-  protected readonly computer: number
+  readonly #exposedTo: Set<DiskFault> = new Set()
+  readonly #world: World
+  readonly #computer: number
   readonly #rng: Rng
   /** `null` while no process is running. Calls then complete at once and do not fail. */
   #user: DiskUser | null = null
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
-  protected storage: W | null = null
+  #storage: WalStorage | null = null
   #stalledUntil = 0
   /** The number of calls in progress that `slowDisk` or `stalledDisk` delays. */
   #delays = 0
@@ -61,10 +61,17 @@ export abstract class Disk<W extends Wal = Wal> {
   #setAsideAs: string | null = null
   /** Called when a repair is about to rename the directory. */
   onSetAside: () => void = () => {}
+  /** Called when a repair has replaced the log with an empty one. */
+  onReplaced: () => void = () => {}
+  /** The latest metadata that was parsed. The checkers ask for it after every event. */
+  #parsed: { readonly bytes: Uint8Array | null; readonly metadata: ReturnType<typeof readMetadata> } = {
+    bytes: null,
+    metadata: null,
+  }
 
   constructor(world: World, computer: number) {
-    this.world = world
-    this.computer = computer
+    this.#world = world
+    this.#computer = computer
     this.#rng = world.rng.fork('disk', computer)
     this.files = new SimulatedFileSystem({
       random: toRandom(this.#rng.fork('survival')),
@@ -76,7 +83,45 @@ export abstract class Disk<W extends Wal = Wal> {
     }
   }
 
-  get snapshotFiles(): readonly string[] {
+  /** The stored cluster identity. */
+  get cluster(): Cluster | null {
+    return this.metadata?.cluster ?? null
+  }
+
+  /** The id of the node whose log this is. */
+  get owner(): NodeId | null {
+    return this.metadata?.node ?? null
+  }
+
+  get metadata(): ReturnType<typeof readMetadata> {
+    const bytes = this.#storage?.metadata() ?? null
+    if (bytes !== this.#parsed.bytes)
+      this.#parsed = { bytes, metadata: readMetadata({ metadata: () => bytes }, {}) }
+    return this.#parsed.metadata
+  }
+
+  /** Whether the record from which a repair learns the cluster is stored, and is not from before a recovery. */
+  get hasRecord(): boolean {
+    const path = `${directory}/${recordFile}`
+    const { cluster } = this
+    return (
+      cluster !== null &&
+      this.files.paths().includes(path) &&
+      decodeText(this.#read(path)).includes(`"id":${cluster.id},`)
+    )
+  }
+
+  get hasObsoleteSnapshots(): boolean {
+    const snapshot = this.#storage?.snapshot()
+    return this.#snapshotFiles.length > (typeof snapshot === 'object' && snapshot.data.length > 0 ? 1 : 0)
+  }
+
+  /** The writes that the storage has acknowledged, or `null` if it has never been opened. */
+  get image(): LogImage | null {
+    return this.#storage && imageOf(this.#storage)
+  }
+
+  get #snapshotFiles(): readonly string[] {
     return this.files.paths().filter((path) => path.startsWith(`${directory}/snapshots/`))
   }
 
@@ -86,13 +131,17 @@ export abstract class Disk<W extends Wal = Wal> {
 
   /** Whether an injected fault is delaying a call, or would delay the next one. */
   get isDelayed(): boolean {
-    return this.#delays > 0 || this.world.time.scheduler.now < this.#stalledUntil
+    return this.#delays > 0 || this.#world.time.scheduler.now < this.#stalledUntil
   }
 
-  /** Starts a node or a host in the same way as `openNode` and `openHost`. A node without a name cannot repair itself. */
-  async start<Member>(user: DiskUser, kind: MemberKind<W, Member>, onOpened: () => void): Promise<Member> {
+  /** Starts a node in the same way as `openNode`. A node without a name cannot repair itself. */
+  async start<Member>(
+    user: DiskUser,
+    kind: MemberKind<WalStorage, Member>,
+    onOpened: () => void,
+  ): Promise<Member> {
     this.#use(user)
-    const open = async (): Promise<W> => {
+    const open = async (): Promise<WalStorage> => {
       const storage = await this.#open()
       onOpened()
       return storage
@@ -100,14 +149,14 @@ export abstract class Disk<W extends Wal = Wal> {
     const { name } = user
     if (name === undefined) return open().then((storage) => kind.start(() => storage, notEmbedded))
     const log: Log = (_, message) => {
-      this.world.log(() => `node ${this.computer}: ${message}`)
+      this.#world.log(() => `node ${this.#computer}: ${message}`)
       return true
     }
     return new MemberDirectory({ path: directory, name, fileSystem: this.files, log, open }).start(kind)
   }
 
   /** Opens the WAL for an operator's tool, after restoring any corrupt files. */
-  open(): Promise<W> {
+  open(): Promise<WalStorage> {
     this.restoreFiles()
     this.#use(null)
     return this.#open()
@@ -115,29 +164,29 @@ export abstract class Disk<W extends Wal = Wal> {
 
   #use(user: DiskUser | null): void {
     this.#user = user
-    this.exposedTo.clear()
-    if (this.files.capacity < Infinity) this.exposedTo.add('ENOSPC')
-    if (this.isCorrupt) this.exposedTo.add('corruption')
+    this.#exposedTo.clear()
+    if (this.files.capacity < Infinity) this.#exposedTo.add('ENOSPC')
+    if (this.isCorrupt) this.#exposedTo.add('corruption')
   }
 
   /** Opens the WAL, and checks that no acknowledged write is lost. */
-  async #open(): Promise<W> {
+  async #open(): Promise<WalStorage> {
     this.#forgetIfSetAside()
-    const storage = await this.openWal(this.#walOptions(this.files))
-    if (storage.torn !== null) this.world.cover('torn write dropped')
+    const storage = await WalStorage.open(this.#walOptions(this.files))
+    if (storage.torn !== null) this.#world.cover('torn write dropped')
     this.#checkRecovered(storage, 'a restart')
-    this.storage = storage
+    this.#storage = storage
     return storage
   }
 
   /** The latest storage, if any. */
-  get wal(): W | null {
-    return this.storage
+  get wal(): WalStorage | null {
+    return this.#storage
   }
 
   /** Opens the WAL in a copy of this disk. */
-  openCopy(files: SimulatedFileSystem): Promise<W> {
-    return this.openWal(this.#walOptions(files))
+  openCopy(files: SimulatedFileSystem): Promise<WalStorage> {
+    return WalStorage.open(this.#walOptions(files))
   }
 
   /** A power loss may have undone the renaming. */
@@ -145,19 +194,20 @@ export abstract class Disk<W extends Wal = Wal> {
     const path = this.#setAsideAs
     this.#setAsideAs = null
     if (path === null || !this.files.paths().some((file) => file.startsWith(`${path}/`))) return
-    this.world.cover('corrupt directory set aside')
+    this.#world.cover('corrupt directory set aside')
     this.#corrupted.clear()
-    this.logReplaced()
-    this.storage = null
+    this.database.mayBeIncomplete = true
+    this.onReplaced()
+    this.#storage = null
   }
 
   async close(): Promise<void> {
-    await this.storage?.close()
+    await this.#storage?.close()
   }
 
   /** Returns whether an injected fault justifies a storage error. */
   explains(error: unknown, isStarting: boolean): boolean {
-    const { exposedTo } = this
+    const exposedTo = this.#exposedTo
     const code = isRaftError(error) ? error.code : null
     return (
       (isCorruption(error) && exposedTo.has('corruption')) ||
@@ -171,9 +221,9 @@ export abstract class Disk<W extends Wal = Wal> {
     if (!(error instanceof Error)) return false
     if (error === injectedFailure) return true
     const code = isRaftError(error) ? error.code : null
-    if (code === 'ERR_WAL_CORRUPT') return this.world.config.faults.corruptSnapshot > 0
+    if (code === 'ERR_WAL_CORRUPT') return this.#world.config.faults.corruptSnapshot > 0
     return (
-      (code?.startsWith('ERR_WAL_') === true && this.exposedTo.size > 0) ||
+      (code?.startsWith('ERR_WAL_') === true && this.#exposedTo.size > 0) ||
       this.explainsFailedSnapshot(error.cause)
     )
   }
@@ -184,21 +234,23 @@ export abstract class Disk<W extends Wal = Wal> {
     this.#delays = 0
     this.#readers.clear()
     this.files[how]()
-    if (how === 'powerLoss') for (const database of this.allDatabases()) database.powerLoss(this.#rng)
+    if (how === 'powerLoss') this.database.powerLoss(this.#rng)
     if (how === 'powerLoss' && this.files.paths().includes(`${directory}.repair`))
-      this.world.cover('power loss during a repair')
+      this.#world.cover('power loss during a repair')
     this.#forgetIfSetAside()
   }
 
   wipe(): void {
     this.files.wipe()
-    this.storage = null
+    this.database = new Database()
+    this.#storage = null
     this.#corrupted.clear()
   }
 
   /** Makes the disk of a stopped process appear empty. Returns a function that brings back its contents, and only those. */
   unmount(): () => void {
-    const { files, storage } = this
+    const { files, database } = this
+    const storage = this.#storage
     const rename = (from: string, to: string): void => {
       files.callSync({ op: 'rename', from, to })
       files.callSync({
@@ -207,29 +259,29 @@ export abstract class Disk<W extends Wal = Wal> {
       })
       files.crash()
     }
-    const mountDatabases = this.unmountDatabases()
+    this.database = new Database()
     this.restoreFiles()
     rename('/data', '/volume')
-    this.storage = null
+    this.#storage = null
     return () => {
       rename('/data', '/unmounted')
       rename('/volume', '/data')
-      this.storage = storage
-      mountDatabases()
+      this.#storage = storage
+      this.database = database
     }
   }
 
   stall(ms: number): void {
-    this.#stalledUntil = this.world.time.scheduler.now + ms * 1000
+    this.#stalledUntil = this.#world.time.scheduler.now + ms * 1000
   }
 
   exhaustDescriptors(ms: number): void {
-    this.#noDescriptorsUntil = this.world.time.now + ms
+    this.#noDescriptorsUntil = this.#world.time.now + ms
   }
 
   fill(freeBytes: number): void {
     this.files.capacity = this.files.usedBytes + freeBytes
-    this.exposedTo.add('ENOSPC')
+    this.#exposedTo.add('ENOSPC')
   }
 
   heal(): void {
@@ -240,43 +292,39 @@ export abstract class Disk<W extends Wal = Wal> {
 
   /** Flips a bit in each complete snapshot file. */
   corruptSnapshots(rng: Rng): void {
-    for (const path of this.snapshotFiles) if (!path.endsWith('.tmp')) this.corrupt(path, rng)
+    for (const path of this.#snapshotFiles) if (!path.endsWith('.tmp')) this.#corrupt(path, rng)
   }
 
-  /**
-   * Flips a bit in the durable part of a segment, or one in each byte of an aligned range of `size` bytes. Returns whether
-   * the damage is in records, rather than the segment's header.
-   */
-  corruptLog(rng: Rng, size = 1): boolean {
-    const target = pickLogBits(this.files.durableCopy(), rng, size)
-    if (target === null || !this.files.paths().includes(target.path)) return false
-    this.corrupt(target.path, rng, target.bits)
-    return target.offset >= sectorSize
+  /** Flips a bit in the durable part of a segment. */
+  corruptLog(rng: Rng): void {
+    const target = pickLogBits(this.files.durableCopy(), rng, 1)
+    if (target !== null && this.files.paths().includes(target.path))
+      this.#corrupt(target.path, rng, target.bits)
   }
 
-  corrupt(path: string, rng: Rng, positions?: readonly number[]): void {
-    const bytes = this.read(path)
+  #corrupt(path: string, rng: Rng, positions?: readonly number[]): void {
+    const bytes = this.#read(path)
     if (bytes.length === 0 || this.#corrupted.has(path)) return
     const bits = positions ?? [rng.below(8 * bytes.length)]
     this.#corrupted.set(path, new Map(bits.map((bit) => [bit, bitAt(bytes, bit)])))
     for (const bit of bits) this.files.flipBit(path, bit)
-    this.exposedTo.add('corruption')
+    this.#exposedTo.add('corruption')
   }
 
   /** Undoes corruption, as if the operator had a copy of the files. */
-  restoreFiles(paths: readonly string[] = this.files.paths()): void {
-    for (const path of paths) {
+  restoreFiles(): void {
+    for (const path of this.files.paths()) {
       const bits = this.#corrupted.get(path)
       if (bits === undefined) continue
       this.#corrupted.delete(path)
-      const bytes = this.read(path)
+      const bytes = this.#read(path)
       // A file that is being deleted may have been truncated, and the end of a segment may have been written again.
       for (const [bit, value] of bits) if (bitAt(bytes, bit) === 1 - value) this.files.flipBit(path, bit)
     }
   }
 
   /** Returns the contents of a file, without injected faults. */
-  protected read(path: string): Uint8Array {
+  #read(path: string): Uint8Array {
     const user = this.#user
     this.#user = null
     const bytes = this.files.callSync({ op: 'readFile', path }) as Uint8Array
@@ -292,9 +340,9 @@ export abstract class Disk<W extends Wal = Wal> {
     if (target === null) return
     const { path, offset, bits } = target
     for (const bit of bits) copy.flipBit(path, bit)
-    let storage: W
+    let storage: WalStorage
     try {
-      storage = await this.openWal(this.#walOptions(copy))
+      storage = await WalStorage.open(this.#walOptions(copy))
     } catch (error) {
       if (isRaftError(error) && error.code.startsWith('ERR_WAL_')) return
       throw error
@@ -302,35 +350,23 @@ export abstract class Disk<W extends Wal = Wal> {
     this.#checkRecovered(storage, `damage to ${bits.length} bytes at ${offset} of ${path}`)
   }
 
-  /** Checks that a log retains every entry that its database may lose. An empty snapshot only marks a compaction. */
-  checkRetention(log: AsyncStorage, { syncedIndex }: Database): void {
-    const snapshot = log.snapshot()
+  /** Checks that the log retains every entry that the database may lose. An empty snapshot only marks a compaction. */
+  readonly checkCompaction = (): void => {
+    const snapshot = this.#storage?.snapshot()
+    const { syncedIndex } = this.database
     if (typeof snapshot === 'object' && snapshot.data.length === 0 && snapshot.index > syncedIndex)
-      this.world.violated(
+      this.#world.violated(
         'DurableState',
-        `node ${this.computer} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
+        `node ${this.#computer} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
       )
   }
 
-  protected abstract allDatabases(): Iterable<Database>
-
-  /** Replaces the databases with empty ones, and returns a function that undoes that. */
-  protected abstract unmountDatabases(): () => void
-
-  /** Called when a repair has renamed the directory of the WAL. */
-  protected abstract logReplaced(): void
-
-  protected abstract openWal(options: WalOptions): Promise<W>
-
-  /** Names an acknowledged write that a recovered storage lacks. */
-  protected abstract findLoss(acknowledged: W, recovered: W): string | null
-
-  #checkRecovered(storage: W, event: string): void {
-    const loss = this.storage && this.findLoss(this.storage, storage)
+  #checkRecovered(storage: WalStorage, event: string): void {
+    const loss = this.#storage && findLoss(this.#storage, storage)
     if (loss !== null)
-      this.world.violated(
+      this.#world.violated(
         'StorageDurability',
-        `after ${event}, the storage of node ${this.computer} has lost ${loss}`,
+        `after ${event}, the storage of node ${this.#computer} has lost ${loss}`,
       )
   }
 
@@ -338,12 +374,12 @@ export abstract class Disk<W extends Wal = Wal> {
     return {
       directory,
       cluster: 'simulated',
-      node: `host-${this.computer}`,
-      segmentSize: this.world.config.segmentSize,
-      cacheSize: this.world.config.cacheSize,
+      node: `host-${this.#computer}`,
+      segmentSize: this.#world.config.segmentSize,
+      cacheSize: this.#world.config.cacheSize,
       fileSystem,
       random: toRandom(this.#rng.fork('names', this.#rng.next())),
-      onWarning: ({ message }) => this.world.log(() => `node ${this.computer}: ${message}`),
+      onWarning: ({ message }) => this.#world.log(() => `node ${this.#computer}: ${message}`),
     }
   }
 
@@ -356,27 +392,23 @@ export abstract class Disk<W extends Wal = Wal> {
     }
     const user = this.#user
     if (user === null) return void Promise.resolve().then(run)
-    const { faults, config, time } = this.world
+    const { faults, config, time } = this.#world
     const rng = this.#rng
     const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'
     let delay = rng.exponential(isSync ? config.syncMs * 1000 : 50)
-    const isSlow = isSync && faults.shouldInject('slowDisk', rng, this.computer)
+    const isSlow = isSync && faults.shouldInject('slowDisk', rng, this.#computer)
     if (isSlow) delay *= 50
-    if (faults.shouldInject('powerLossInIo', rng, this.computer))
+    if (faults.shouldInject('powerLossInIo', rng, this.#computer))
       user.killSoon('powerLoss', 'loses power during I/O')
     if (
       call.op === 'rename' &&
       call.to === `${directory}.repair` &&
       // Most repairs happen at the restarts that follow the fault phase.
       rng.chance(config.faults.powerLossInRepair) &&
-      faults.tryInject('powerLossInRepair', this.computer, 0, rng.drawn)
+      faults.tryInject('powerLossInRepair', this.#computer, 0, rng.drawn)
     )
       user.clock.schedule(rng.exponential(8 * config.syncMs * 1000), () =>
         user.killSoon('powerLoss', 'loses power during a repair'),
-      )
-    if (isReclamation(call) && faults.shouldInject('powerLossInReclamation', rng, this.computer))
-      user.clock.schedule(rng.exponential(2 * config.syncMs * 1000), () =>
-        user.killSoon('powerLoss', 'loses power during reclamation'),
       )
     const stall = this.#stalledUntil - time.scheduler.now
     const delays = isSlow || stall > 0 ? 1 : 0
@@ -391,31 +423,31 @@ export abstract class Disk<W extends Wal = Wal> {
     if (call.op === 'read') this.#readers.set(call.file, path)
     else if (call.op === 'close') this.#readers.delete(call.file)
     else if (call.op === 'remove' && [...this.#readers.values()].includes(path))
-      this.world.violated(
+      this.#world.violated(
         'StorageDurability',
-        `node ${this.computer} deleted ${path} while it was being read`,
+        `node ${this.#computer} deleted ${path} while it was being read`,
       )
   }
 
   #fault(call: FileCall): string | number | undefined {
     if (this.#user === null) return undefined
-    const { faults, time } = this.world
+    const { faults, time } = this.#world
     const { op } = call
     let code: DiskFault | undefined
     if (op === 'open' || op === 'readFile' || op === 'list') {
-      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.computer))
+      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.#computer))
         code = 'EMFILE'
     } else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
-      if (faults.shouldInject('failedSync', this.#rng, this.computer)) {
-        this.world.note(`node ${this.computer}: ${op} fails with EIO`)
+      if (faults.shouldInject('failedSync', this.#rng, this.#computer)) {
+        this.#world.note(`node ${this.#computer}: ${op} fails with EIO`)
         code = 'EIO'
-      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.computer)) {
+      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#computer)) {
         // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as corruption.
         const toBoundary = sectorSize - (call.position % sectorSize)
         return Math.min(call.bytes.length, toBoundary + sectorSize * this.#rng.below(2))
       }
     }
-    if (code !== undefined) this.exposedTo.add(code)
+    if (code !== undefined) this.#exposedTo.add(code)
     return code
   }
 }
@@ -447,23 +479,7 @@ function pickLogBits(
   return { path, offset, bits }
 }
 
-/** Returns whether a call opens a segment in order to relocate its entries, replaces the manifest or deletes a segment. */
-function isReclamation(call: FileCall): boolean {
-  if (call.op === 'rename') return /manifest/i.test(call.to)
-  return (call.op === 'remove' || (call.op === 'open' && call.mode === 'read')) && call.path.endsWith('.wal')
-}
-
-/** Returns whether a shared WAL has marked a log as damaged, so that it cannot be read. */
-export function isDamaged(log: AsyncStorage): boolean {
-  try {
-    log.metadata()
-    return false
-  } catch {
-    return true
-  }
-}
-
-export function imageOf(storage: AsyncStorage): LogImage {
+function imageOf(storage: AsyncStorage): LogImage {
   return {
     get hardState() {
       return storage.hardState()
@@ -484,17 +500,8 @@ export function imageOf(storage: AsyncStorage): LogImage {
   }
 }
 
-/** Returns an image that outlives its log. */
-export function copyImage(image: LogImage): LogImage {
-  const { firstIndex, last } = image
-  const terms = Array.from({ length: last.index - firstIndex + 2 }, (_, i) => image.term(firstIndex - 1 + i))
-  const termAt: LogImage['term'] = (index) =>
-    index < firstIndex - 1 ? 'compacted' : (terms[index - firstIndex + 1] ?? 'unavailable')
-  return { ...image, term: termAt, holds: (index, term) => index < firstIndex - 1 || termAt(index) === term }
-}
-
 /** Names an acknowledged write that a recovered log lacks. It may also have writes that were in flight. */
-export function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): string | null {
+function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): string | null {
   const [before, after] = [imageOf(acknowledged), imageOf(recovered)]
   const { term = 0, vote = null } = before.hardState ?? {}
   if ((after.hardState?.term ?? 0) < term) return `term ${term}`

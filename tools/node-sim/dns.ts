@@ -22,13 +22,13 @@ export class Dns {
   /** The number of computers in the correct answer, until there is a cluster. */
   readonly #listed: number
 
-  constructor(world: World, all: readonly Computer[], hasCluster: () => boolean, maxSpares: number) {
+  constructor(world: World, all: readonly Computer[], hasCluster: () => boolean) {
     const { voters } = world.config
     this.#world = world
     this.#all = all
     this.#hasCluster = hasCluster
     this.#rng = world.rng.fork('dns')
-    this.candidates = world.faults.rate('dnsChange') === 0 ? 0 : voters + Math.min(voters - 1, maxSpares)
+    this.candidates = world.faults.rate('dnsChange') === 0 ? 0 : voters + Math.min(voters - 1, 2)
     this.#listed = this.#rng.pick([voters, Math.max(voters, this.candidates)])
   }
 

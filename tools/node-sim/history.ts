@@ -4,15 +4,13 @@ import { isMember, memberIds } from '../../src/core/conf-state.ts'
 import type { TraceEvent } from '../../src/core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../src/core/types.ts'
 import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
-import type { RaftNode } from '../../src/node/raft-node.ts'
 import type { ClusterContext, LogImage } from '../sim-common/checkers/context.ts'
 import { DurabilityChecker } from '../sim-common/checkers/durability.ts'
 import { Ledger } from '../sim-common/checkers/ledger.ts'
 import { LogChecker } from '../sim-common/checkers/logs.ts'
 import type { Application } from './application.ts'
-import { CommandLog, type TaggedCommand } from './command-log.ts'
+import { CommandLog } from './command-log.ts'
 import { describe } from './describe.ts'
-import type { TaggedQuery } from './observed-machine.ts'
 import { SystemLog } from './system-log.ts'
 import type { World } from './world.ts'
 
@@ -40,12 +38,7 @@ export class History {
   #confState: ConfState | null = null
   #confIndex: LogIndex = 0
 
-  constructor(
-    world: World,
-    app: Application,
-    cluster: Cluster,
-    usesLeases: boolean = world.config.node.leases === true,
-  ) {
+  constructor(world: World, app: Application, cluster: Cluster) {
     const context: ClusterContext = {
       durable: (id) => this.storages.get(id),
       elected: () => world.cover('leader elected'),
@@ -56,7 +49,7 @@ export class History {
     this.commands = new CommandLog(world, app)
     this.system = new SystemLog(world, this.commands)
     this.logs = new LogChecker(context, this.#ledger)
-    this.durability = new DurabilityChecker(context, this.logs, usesLeases)
+    this.durability = new DurabilityChecker(context, this.logs, world.config.node.leases === true)
     this.#world = world
   }
 
@@ -109,15 +102,6 @@ export class History {
     this.system.inherit(parent.system, contains)
   }
 
-  /** Starts this history at `position`, with the commands in a backup that `parent` took at `index`. */
-  restore(parent: History, index: LogIndex, position: EntryId): void {
-    this.#ledger.skipTo(position.index, position.term)
-    const contains = (entry: EntryId): boolean => entry.index <= index
-    this.commands.inherit(parent.commands, contains)
-    this.system.inherit(parent.system, contains)
-    this.#world.cover('group created from a backup')
-  }
-
   /** Checks a trace event of a node that runs on the computer `number`. */
   traced(event: TraceEvent, number: number): void {
     if (event.type === 'leaderElected') this.#world.log(() => `node ${number} leads term ${event.term}`)
@@ -149,26 +133,6 @@ export class History {
     this.#confState = confState
     this.#confIndex = index
   }
-}
-
-/** Checks the events of a node. `history` is called only once the node has a cluster. */
-export function followNode(
-  world: World,
-  node: RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>,
-  label: string,
-  history: () => History,
-): void {
-  node.on('membershipChanged', ({ index, confState, evicted }) => {
-    world.log(() => `${label} applied the configuration ${JSON.stringify(confState)} at index ${index}`)
-    history().configured(node.id, index, confState, evicted)
-  })
-  node.on('stateMismatch', ({ index }) =>
-    world.violated(
-      'DeterministicApply',
-      `${label} found that the checksums of two replicas differ at index ${index}`,
-    ),
-  )
-  node.on('snapshotInstalled', () => world.cover('snapshot installed'))
 }
 
 /** Returns whether two identities have the same initial members, and no initial member has different storages in them. */

@@ -1,10 +1,10 @@
 /** Chooses the internal limits of a run, so that a few hundred entries reach each of them. */
 
-import { defaultHostLimits, type HostLimits } from '../../src/host/limits.ts'
+import { defaultLimits, type Limits } from '../../src/node/api/internals.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 
 /** The low values of each limit. The type makes it an error to add a limit without listing it here. */
-const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name][] } = {
+const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = {
   maxSessions: [1, 2, 4, 8],
   maxResultsPerSession: [1, 2, 4],
   maxKeys: [1, 2, 4, 16],
@@ -39,36 +39,18 @@ const lowValues: { readonly [Name in keyof HostLimits]: readonly HostLimits[Name
   maxCachedResponses: [4, 16],
   maxUnwrittenBytes: [2_000, 20_000],
   maxUnappliedBytes: [1, 2_000],
-  linkWindowBytes: [500, 5_000],
-  maxQueuedBytes: [6_000, 30_000],
-  linkBatchBytes: [1, 300],
-  maxTickingReplicas: [0, 3],
-  minResumesPerTick: [1],
-  maxResumesPerTick: [1],
-  maxProbesPerTick: [1],
-  maxWakingReplicas: [1],
-  maxConcurrentStarts: [1, 2],
-  maxConcurrentMoveSteps: [1, 2],
-  maxConcurrentTransfers: [1],
-  maxJoiningReplicas: [1, 2],
-  maxReplicasPerCommand: [1, 2],
-  catalogSnapshots: [
-    { everyEntries: 2, trailingEntries: 0, minRatio: 0, maxRetainedBytes: 0 },
-    { everyEntries: 5, trailingEntries: 0, minRatio: 0 },
-    { everyEntries: 10, trailingEntries: 3 },
-  ],
 }
 
 /** The limits whose effect an application can observe: after the eviction of its key, a retry is applied again. */
 const keyLimits = new Set(['maxKeys', 'maxKeyBytes', 'keyRetentionMs'])
 
 /** Lowers each limit with probability 1/2, since one low limit can keep another from being reached. */
-export function randomLimits(rng: Rng, mayEvictKeys: boolean): HostLimits {
-  const limits: Record<string, unknown> = { ...defaultHostLimits }
+export function randomLimits(rng: Rng, mayEvictKeys: boolean): Limits {
+  const limits: Record<string, unknown> = { ...defaultLimits }
   for (const [name, values] of Object.entries<readonly unknown[]>(lowValues)) {
     const choices = rng.fork(name)
-    const isLow = choices.below(name === 'catalogSnapshots' ? 8 : 2) > 0
+    const isLow = choices.below(2) > 0
     if (isLow && (mayEvictKeys || !keyLimits.has(name))) limits[name] = choices.pick(values)
   }
-  return limits as unknown as HostLimits
+  return limits as unknown as Limits
 }

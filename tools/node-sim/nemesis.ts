@@ -5,12 +5,11 @@ import { partition, partitionStyles } from '../sim-common/env/partitions.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { Clients } from './clients.ts'
 import { leaseSafeSpeed } from './clocks.ts'
+import type { Computer } from './computer.ts'
 import type { FaultKind } from './config.ts'
-import type { Computer, Deployment } from './computer.ts'
+import type { Deployment } from './deployment.ts'
 import type { PacketType } from './transport.ts'
 import type { World } from './world.ts'
-
-type Callers = Pick<Clients, 'burst' | 'probeAllNodes'>
 
 const filteredTypes: readonly PacketType[] = [
   'MsgApp',
@@ -24,15 +23,7 @@ const filteredTypes: readonly PacketType[] = [
 ]
 
 /** The work that a snapshot transfer triggers, as far as the run enables it. */
-const overlappingKinds: readonly FaultKind[] = [
-  'snapshot',
-  'backup',
-  'transfer',
-  'membership',
-  'moveReplica',
-  'deleteGroup',
-  'stopGroup',
-]
+const overlappingKinds: readonly FaultKind[] = ['snapshot', 'backup', 'transfer', 'membership']
 
 /** The faults that strike either end of a snapshot transfer, as far as the run enables them. */
 const interruptingKinds: readonly FaultKind[] = ['crash', 'powerLoss', 'restart', 'stalledApply']
@@ -46,7 +37,7 @@ export function injectRepeatedly(
     world.faults.repeat(kind as FaultKind, world.time.scheduler, world.rng.fork(kind), inject)
 }
 
-export function startNemesis(deployment: Deployment, clients: Callers): void {
+export function startNemesis(deployment: Deployment, clients: Clients): void {
   const { world } = deployment
   const { network, filters } = deployment.wire
   const { electionTimeoutMs } = world.config.node
@@ -90,7 +81,7 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
     partition(rng) {
       const style = rng.pick(partitionStyles)
       const numbers = deployment.all.map(({ number }) => number)
-      const cut = partition(style, numbers, deployment.leaders[0]?.computer.number ?? 1, rng)
+      const cut = partition(style, numbers, deployment.leaders[0]?.number ?? 1, rng)
       const ms = rng.exponential(5 * electionTimeoutMs)
       world.note(`partition (${style}) for ${ms} ms: ${cut.map((link) => link.join('→')).join(' ')}`)
       cutFor(ms, cut)
@@ -117,14 +108,14 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
     crash: kill('crash', 'crashes'),
     restart(rng, target) {
       const { process } = pickComputer(rng, target)
-      if (!process?.service) return
+      if (!process?.node) return
       world.note(`node ${process.number} stops and restarts`)
       world.spawn(process.stop(rng.below(3) > 0))
     },
     pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
     // A leader that misses the election of its successor has only its own clock to tell that its lease has expired.
     pausedLeader(rng) {
-      const leader = deployment.leaders[0]?.computer.process
+      const leader = deployment.leaders[0]
       if (!leader) return
       const ms = rng.between(3, 5) * electionTimeoutMs
       world.note(`leader ${leader.number} is paused and disconnected for ${ms} ms`)
@@ -136,7 +127,7 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
     },
     // `checkQuorum` would soon make the leader step down, and so hide any use of its leadership without a confirmation.
     slowLeader(rng) {
-      const leader = deployment.leaders[0]?.computer.process
+      const leader = deployment.leaders[0]
       const ms = rng.between(3, 6) * electionTimeoutMs
       if (!leader || world.time.now + ms >= world.config.faultPhaseMs) return
       const factor = rng.pick([0.02, 0.02, 0.1, 0.2, leaseSafeSpeed])
@@ -184,7 +175,7 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
     noDescriptors: lasting('cannot open files', 1_500, ({ disk }, ms) => disk.exhaustDescriptors(ms)),
     corruptSnapshot(rng) {
       const computer = pickComputer(rng)
-      if (!computer.process?.service) return
+      if (!computer.process?.node) return
       world.note(`a bit flips in the snapshot of node ${computer.number}`)
       computer.disk.corruptSnapshots(rng)
       if (rng.below(4) === 0) computer.kill('crash')
@@ -200,7 +191,7 @@ export function startNemesis(deployment: Deployment, clients: Callers): void {
 /** Waits up to `ms` for the leader's successor, and then writes while it keeps reading from all nodes. */
 async function callDeposedLeader(
   deployment: Deployment,
-  clients: Callers,
+  clients: Clients,
   ms: number,
   rng: Rng,
 ): Promise<void> {
@@ -214,8 +205,7 @@ async function callDeposedLeader(
     if (round === 0) clients.burst(6, rng)
     else clients.probeAllNodes(rng)
     if (round === 2)
-      for (const kind of ['membership', 'backup'] as const)
-        world.faults.injectNow(kind, rng, leader.computer.number)
+      for (const kind of ['membership', 'backup'] as const) world.faults.injectNow(kind, rng, leader.number)
     await world.sleep(world.config.node.electionTimeoutMs / 4)
   }
 }
@@ -226,7 +216,7 @@ async function callDeposedLeader(
  */
 async function compactForwardedCommands(
   deployment: Deployment,
-  clients: Callers,
+  clients: Clients,
   follower: number,
   rng: Rng,
 ): Promise<void> {
@@ -234,7 +224,7 @@ async function compactForwardedCommands(
   const { minDelayMs, meanDelayMs, syncMs, node } = world.config
   const commitMs = 4 * (minDelayMs + meanDelayMs + syncMs)
   const injectAtLeader = (kind: FaultKind): void =>
-    world.faults.injectNow(kind, rng, deployment.leaders[0]?.computer.number)
+    world.faults.injectNow(kind, rng, deployment.leaders[0]?.number)
   world.note(`node ${follower} forwards commands before it responds to heartbeats again`)
   wire.filters.set(follower, 'MsgHeartbeatResp')
   await world.sleep(node.electionTimeoutMs / 2)
@@ -247,7 +237,7 @@ async function compactForwardedCommands(
 }
 
 /** Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too short to meet any. */
-function overlapTransfers({ world, wire, all }: Deployment, clients: Callers): void {
+function overlapTransfers({ world, wire, all }: Deployment, clients: Clients): void {
   const { electionTimeoutMs } = world.config.node
   const { minDelayMs, meanDelayMs, syncMs } = world.config
   const random = world.rng.fork('overlap')
@@ -260,7 +250,7 @@ function overlapTransfers({ world, wire, all }: Deployment, clients: Callers): v
         world.faults.injectNow(kind, rng, rng.pick([from, to, to]))
     const choice = rng.below(16)
     const receiver = all.find(({ number }) => number === to)
-    if (choice === 0 && receiver?.process?.service) {
+    if (choice === 0 && receiver?.process?.node) {
       world.note(`node ${to} stops and restarts while it receives a snapshot`)
       world.spawn(receiver.process.stop(false))
     } else if (choice <= 2) {

@@ -62,8 +62,6 @@ interface Owner {
   readonly commands: () => CommandLog
   /** Called halfway through a restore and at its end. */
   readonly duringRestore?: () => void
-  /** Throws to make a restore fail. */
-  readonly beforeRestore?: () => void
 }
 
 /** The record in which a database stores `position`, next to the records of the node. */
@@ -389,15 +387,14 @@ export class ObservedMachine {
     // `index` is that at which the state was serialized. A recovery stores that state at a later position in the log, and
     // deletes the entries. Until its next commit the database is then behind the log, although it has the same state.
     const isBehind = database.mayBeIncomplete || this.#committedIndex < database.recoveredAt
-    // The replicas of a new group restore the initial state of their first leader, which has index 1.
-    if (index > 1 && index <= this.#committedIndex && !isBehind)
+    // The initial state has index 0.
+    if (index > 0 && index <= this.#committedIndex && !isBehind)
       this.#world.violated(
         'DurableState',
         `node ${node} restored the snapshot at index ${index}, although its database is at index ${this.#committedIndex}`,
       )
     database.mayBeIncomplete = true
     await this.#delay()
-    this.#owner.beforeRestore?.()
     await this.#guard(
       'restore',
       () => machine.restoreFrom?.(this.#halves(data), context) ?? machine.restore?.(data, context),

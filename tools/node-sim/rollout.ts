@@ -67,7 +67,7 @@ export class Rollout {
   }
 
   /** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
-  start(all: readonly Computer[], clients: Pick<Clients, 'burst'>): void {
+  start(all: readonly Computer[], clients: Clients): void {
     const world = this.#world
     if (this.#previous === null) return
     const rng = world.rng.fork('rollout')
@@ -75,14 +75,14 @@ export class Rollout {
     const step = (): void => {
       if (!world.faults.isActive) return
       const old = all.filter(({ number }) => this.releaseOf(number) !== this.#next)
-      // The initial members of single nodes compare their initial states, which two releases may serialize differently.
+      // The initial members compare their initial states, which two releases may serialize differently.
       const candidates = old.filter(
-        ({ process }) => this.#next.previous?.isOptional === true || process?.service?.health() === 'ready',
+        ({ process }) => this.#next.previous?.isOptional === true || process?.node?.health() === 'ready',
       )
       if (candidates.length > 0) {
         const computer = rng.pick(candidates)
         this.#upgrade(computer.number)
-        if (computer.process?.service && rng.below(2) === 0) world.spawn(computer.process.stop(true))
+        if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
         else computer.kill('crash')
         world.after(700, () => world.faults.isActive && clients.burst(8, rng.fork('burst', rng.next())))
       }

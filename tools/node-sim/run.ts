@@ -2,9 +2,16 @@
 
 import { type Reduction, Shrinker } from '../sim-common/shrinker.ts'
 import type { Application } from './application.ts'
-import { type Config, type FaultKind, faultSpecs } from './config.ts'
-import { hostScenario } from './hosts/scenario.ts'
-import { nodeScenario } from './nodes/scenario.ts'
+import { Clients } from './clients.ts'
+import { type Config, type FaultKind, faultSpecs, type LoadKind } from './config.ts'
+import { Copies } from './copies.ts'
+import { Deployment } from './deployment.ts'
+import { Healing } from './healing.ts'
+import { Load } from './load.ts'
+import { startNemesis } from './nemesis.ts'
+import { Operator } from './operator.ts'
+import { Orchestrator } from './orchestrator.ts'
+import { startCorruption } from './repair.ts'
 import { type CallCounts, type Failure, World } from './world.ts'
 
 export interface RunResult {
@@ -31,12 +38,12 @@ export async function run(
   log: ((line: string) => void) | null = null,
 ): Promise<RunResult> {
   const world = new World(config, excludedFaults, log)
-  const scenario = (config.groups === 0 ? nodeScenario : hostScenario)(world, app)
+  const deployment = new Deployment(world, app)
   await world.run(async () => {
-    await scenario.run()
-    for (const { commands } of scenario.histories()) await commands.checkModel()
+    await (config.load === null ? runWithFaults(deployment) : runWithLoad(deployment, config.load))
+    for (const { commands } of deployment.histories) await commands.checkModel()
   })
-  scenario.discard()
+  for (const { process } of deployment.all) process?.machine.discard()
   const { failure, hash, time, faults, coverage, timeline } = world
   return {
     config,
@@ -45,7 +52,7 @@ export async function run(
     hash,
     simulatedMs: Math.floor(time.now),
     steps: time.scheduler.steps,
-    commits: scenario.histories().reduce((sum, { commits }) => sum + commits, 0),
+    commits: deployment.histories.reduce((sum, { commits }) => sum + commits, 0),
     calls: world.calls,
     faults: faults.counts,
     coverage,
@@ -54,6 +61,32 @@ export async function run(
       (name) => faultSpecs[name.split('-', 1)[0] as FaultKind].unit === 'interval',
     ),
   }
+}
+
+async function runWithFaults(deployment: Deployment): Promise<void> {
+  const { world, all, rollout } = deployment
+  const clients = new Clients(deployment)
+  const operator = new Operator(deployment)
+  const copies = new Copies(deployment)
+  const orchestrator = new Orchestrator(deployment, operator)
+  operator.start()
+  orchestrator.start()
+  copies.start()
+  clients.start()
+  startCorruption(deployment)
+  startNemesis(deployment, clients)
+  rollout.start(all, clients)
+  await world.sleep(world.config.faultPhaseMs)
+  await copies.stop()
+  rollout.finish(all)
+  await new Healing(deployment, operator, orchestrator, clients).run()
+  operator.checkRefusals()
+  operator.voters.checkCounts()
+}
+
+function runWithLoad(deployment: Deployment, kind: LoadKind): Promise<void> {
+  new Operator(deployment).start()
+  return new Load(deployment, new Clients(deployment)).run(kind)
 }
 
 /** Returns the smallest run found that violates the same invariant. */
@@ -72,7 +105,6 @@ function* reductions(shrinker: Shrinker<RunResult>): Reduction<RunResult> {
     yield* shrinker.shortenFaultPhase()
     yield* shrinker.disableFaultKinds()
     yield* shrinker.reduce('clients', 1)
-    yield* shrinker.reduce('groups', 1)
     yield* shrinker.reduce('voters', 1)
   }
   yield* shrinker.excludeFaults()

@@ -44,18 +44,12 @@ export interface RunOptions {
    */
   readonly voters?: number | undefined
   /**
-   * Runs `RaftHost`s that start with this many groups, each with its own state machines. The operator also creates, moves
-   * and deletes groups. With 0, the run has one cluster of single nodes.
-   * @defaultValue 0
-   */
-  readonly groups?: number | undefined
-  /**
    * The number of concurrent clients, at least 1.
    * @defaultValue 2 to 8, chosen by the seed
    */
   readonly clients?: number | undefined
   /**
-   * The kinds of faults to inject. Some apply only with `groups`, and some only without.
+   * The kinds of faults to inject.
    * @defaultValue about half of {@link faultKinds}, chosen by the seed
    */
   readonly faults?: readonly FaultKind[] | undefined
@@ -154,7 +148,7 @@ export class SimulationError extends RaftError {
   /** @internal */
   constructor({ config, failure, timeline, excludedFaults }: RunResult, isBuiltIn: boolean) {
     const { invariant, message, atMs, cause } = failure as Failure
-    const { seed, faultPhaseMs: durationMs, voters, groups, clients, machine } = config
+    const { seed, faultPhaseMs: durationMs, voters, clients, machine } = config
     const faults = faultKinds.filter((kind) => config.faults[kind] > 0)
     const excluded = excludedFaults.size > 0 && { excludedFaults: [...excludedFaults] }
     const replay = {
@@ -162,7 +156,6 @@ export class SimulationError extends RaftError {
       runs: 1,
       durationMs,
       voters,
-      ...(groups > 0 && { groups }),
       clients,
       ...(isBuiltIn && { machine }),
       faults,
@@ -279,7 +272,6 @@ function resolveOptions(input: AnyOptions) {
     runs: 1,
     durationMs: 10_000,
     voters: null,
-    groups: 0,
     clients: null,
     machine: null,
     faults: null,
@@ -299,7 +291,6 @@ function resolveOptions(input: AnyOptions) {
   assertInteger('runs', options.runs, 1)
   assertInteger('durationMs', options.durationMs, 0)
   assertInteger('voters', voters ?? 1, 1)
-  assertInteger('groups', options.groups, 0)
   assertInteger('clients', options.clients ?? 1, 1)
   if (seed >= 2 ** 32) throw new OptionsError('seed', 'less than 2^32', seed)
   if ((voters ?? 1) > 7) throw new OptionsError('voters', 'at most 7', voters)
@@ -340,9 +331,9 @@ function resolvePrevious(
 
 function configFor(
   seed: number,
-  { faults, voters, groups, clients, machine, durationMs, stateMachine, previous }: Resolved,
+  { faults, voters, clients, machine, durationMs, stateMachine, previous }: Resolved,
 ): Config {
-  const config = randomConfig(seed, faults, groups, stateMachine === null)
+  const config = randomConfig(seed, faults, stateMachine === null)
   return {
     ...config,
     // A rollout crashes nodes, so the checks that assume a run without crashes must know of it.

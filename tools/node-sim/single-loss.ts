@@ -1,48 +1,47 @@
 /** Checks that one lost packet or one connection reset in a healthy cluster delays a call by heartbeats, and not by a timeout. */
 
-import { type Cluster, isCallFailure, type Target } from './clients.ts'
-import type { Deployment } from './computer.ts'
+import { type Clients, isCallFailure } from './clients.ts'
+import type { Deployment } from './deployment.ts'
 import { probe } from './observed-machine.ts'
+import type { RunningProcess } from './process.ts'
 
 const rounds = 24
 /** The delay that a loss may add, in heartbeat intervals. An election timeout has ten. */
 const maxHeartbeats = 5
 
-export async function checkSingleLosses({ world, wire, all }: Deployment, cluster: Cluster): Promise<void> {
+export async function checkSingleLosses(deployment: Deployment, clients: Clients): Promise<void> {
+  const { world, wire } = deployment
   const { electionTimeoutMs } = world.config.node
   const heartbeatIntervalMs = world.config.node.heartbeatIntervalMs as number
   const timeoutMs = world.config.node.timeoutMs as number
   const rng = world.rng.fork('single loss')
   let names = 0
-  const succeeds = (target: Target, name: string, call: () => Promise<unknown>): Promise<boolean> =>
+  const succeeds = (target: RunningProcess, name: string, call: () => Promise<unknown>): Promise<boolean> =>
     target.call(name, timeoutMs, call).then(
       () => true,
       (error: unknown) => (isCallFailure(error) ? false : Promise.reject(error as Error)),
     )
-  const calls: Readonly<Record<string, (target: Target) => Promise<boolean>>> = {
-    'propose()': (target) => cluster.clients.proposeOnce(target, { key: 0, amount: 1, padding: '' }),
+  const calls: Readonly<Record<string, (target: RunningProcess) => Promise<boolean>>> = {
+    'propose()': (target) => clients.proposeOnce(target, { key: 0, amount: 1, padding: '' }),
     'read()': (target) =>
       succeeds(target, 'read()', () => target.node.read({ query: probe, floors: new Map() })),
     'revoke()': (target) =>
-      succeeds(target, 'revoke()', async () =>
-        all[target.number - 1]?.process?.service?.revoke(`lost-${names++}`, { timeoutMs }),
-      ),
+      succeeds(target, 'revoke()', () => target.node.revoke(`lost-${names++}`, { timeoutMs })),
   }
   wire.throttles.clear()
   for (let round = 0; round < rounds; round++) {
     const [name, call] = rng.pick(Object.entries(calls))
-    const target = rng.pick(cluster.running)
+    const target = rng.pick(deployment.running)
     const measure = async (): Promise<number> => {
       const startedAt = world.time.now
       return (await call(target)) ? world.time.now - startedAt : Infinity
     }
-    // A host notices an unacknowledged batch after an election timeout, which belongs to the previous loss.
+    // The timers that the previous loss has started must not affect this round.
     await world.sleep(1.5 * electionTimeoutMs)
     let packets = 0
     wire.intercept = () => ++packets > 0
     const usualMs = await measure()
     let remaining = rng.pick([0, rng.below(Math.max(1, packets))])
-    if (rng.below(3) === 0) await world.sleep(world.config.host.quiesceAfterMs ?? 0)
     let loss = 'no loss'
     wire.intercept = (from, to, type) => {
       if (remaining-- !== 0) return true

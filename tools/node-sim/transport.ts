@@ -46,7 +46,6 @@ export function computerOf(address: string): number {
   return Number.parseInt(address.slice('host-'.length), 10) || 0
 }
 
-/** On a host, the request is the payload of another. */
 function isSnapshotPart(bytes: Uint8Array): boolean {
   return Buffer.from(bytes.subarray(0, 300)).includes('"type":"snapshot"')
 }

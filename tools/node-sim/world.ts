@@ -41,8 +41,6 @@ export type Invariant =
   | 'SafeRemoval'
   | 'Availability'
   | 'OneProcess'
-  | 'GroupLifecycle'
-  | 'Quiescence'
   | 'StorageDurability'
   | 'RequestCompletion'
   | 'BoundedResources'
@@ -95,7 +93,7 @@ export class World {
   readonly observers: Set<() => void> = new Set()
   /** Called with the number of a computer while one of its state machines restores a snapshot. */
   onRestore: ((computer: number) => void) | null = null
-  /** The ids are unique across groups, because a restored group inherits the commands of another. */
+  /** The ids are unique across clusters, because a recovered cluster inherits the commands of another. */
   nextCommandId = 1
   /** Every evaluation of a command of machines, whether or not its effect has reached a log. */
   readonly evaluations: Evaluated[] = []

@@ -38,24 +38,14 @@ test('exits with 2 and runs nothing for an invalid seed', async () => {
 
 test.each([
   { simulator: 'nodes', flags: ['--machine', 'disk'], machine: 'disk' },
-  { simulator: 'raw-node', flags: ['--twice'], machine: undefined },
+  { simulator: 'raw-node', flags: ['--raw-node', '--twice'], machine: undefined },
 ] as const)(
   'reports the same $simulator totals with two workers as in one process, with $flags',
   async ({ simulator, flags, machine }) => {
     const sequential = emptyTotals(simulator)
     for (const seed of [1, 2])
       await runSeed(sequential, seed, { simulator, machine, seconds: 1, twice: false })
-    const text = await run(
-      '--seeds',
-      '2',
-      '--seconds',
-      '1',
-      '--workers',
-      '2',
-      '--json',
-      `--${simulator}`,
-      ...flags,
-    )
+    const text = await run('--seeds', '2', '--seconds', '1', '--workers', '2', '--json', ...flags)
     const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
     expect(seconds).toBeGreaterThan(0)
     expect(parallel).toEqual({ simulator, ...sequential })
@@ -91,14 +81,14 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   const mutant = {
     id: 'injected',
     description: 'apply throws',
-    file: 'src/sim/full-stack/counters.ts',
+    file: 'tools/node-sim/counters.ts',
     find: 'counters.add(command as Addition, context)',
     replace: "JSON.parse('{')",
   }
   await bundle(mutant, file, 'tools/sim/failing-seed.ts')
   const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'nodes', '1'])
   expect(stdout).toMatch(
-    /^✗ seed (\d+): UnexpectedError after [^]*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1 --nodes\n/,
+    /^✗ seed (\d+): UnexpectedError after [^]*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/,
   )
   expect(stdout).toContain('"clients":1')
   expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')

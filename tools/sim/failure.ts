@@ -8,7 +8,6 @@ import { shrink } from '../core-sim/shrink.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
 import { type RunOptions, simulate, SimulationError } from '../node-sim/index.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
-import { groupsFor } from './simulators.ts'
 
 /** The number of trailing events written to the trace file. */
 const maxTraceLines = 2000
@@ -29,7 +28,7 @@ export async function failureLines(
   const { seed, invariant, message, atMs } = failed
   const isRawNode = options.simulator === 'raw-node'
   const machine = options.machine === undefined ? '' : ` --machine ${options.machine}`
-  const flags = `${machine} --${options.simulator}${invariant === 'Determinism' ? ' --twice' : ''}`
+  const flags = `${machine}${isRawNode ? ' --raw-node' : ''}${invariant === 'Determinism' ? ' --twice' : ''}`
   const lines = [
     `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${message}`,
     `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}${flags}`,
@@ -51,7 +50,6 @@ async function fullStackLines(
     seed,
     durationMs: options.seconds * 1000,
     machine: options.machine,
-    groups: groupsFor(options.simulator, seed),
   }
   const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
   if (!(error instanceof SimulationError)) return [notReproduced]

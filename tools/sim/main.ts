@@ -10,8 +10,6 @@ import { type BatchOptions, runAll } from './pool.ts'
 import { reportLines } from './report.ts'
 
 interface Options extends Pick<SeedOptions, 'machine' | 'twice'> {
-  readonly nodes?: true
-  readonly hosts?: true
   readonly rawNode?: true
   readonly seeds?: number
   readonly seed?: number
@@ -27,14 +25,8 @@ const { stderr } = process
 const maxFullReports = 3
 
 const flags = createProgram('npm run sim --')
-  .description(
-    'Runs simulated clusters with random faults and checks every invariant. By default, each seed runs once with single RaftNodes and once with RaftHosts.',
-  )
-  .option('--nodes', 'run only single RaftNodes')
-  .option('--hosts', 'run only RaftHosts, which have several groups')
-  .addOption(
-    new Option('--raw-node', 'run the RawNode simulator instead').conflicts(['nodes', 'hosts', 'machine']),
-  )
+  .description('Runs simulated clusters with random faults and checks every invariant.')
+  .addOption(new Option('--raw-node', 'run the RawNode simulator instead of RaftNodes').conflicts('machine'))
   .option('--seeds <count>', 'number of seeds (default: 100, or 1 with --seed)', integerArg(1, 10_000_000))
   .option('--seed <integer>', 'first seed (default: 1)', seedArg)
   .option(
@@ -48,7 +40,7 @@ const flags = createProgram('npm run sim --')
   .option('--workers <count>', 'number of worker processes', integerArg(1, 256), availableParallelism())
   .option('--twice', 'run each seed twice and compare the traces', false)
   .option('--no-shrink', 'do not shrink failing runs')
-  .option('--json', 'print the summary of each batch as one line of JSON')
+  .option('--json', 'print the summary as one line of JSON')
   .addHelpText(
     'after',
     `
@@ -58,14 +50,16 @@ Exit code: 0 on success, 1 on a violation or missing coverage, 2 on invalid argu
   .parse()
   .opts<Options>()
 
-const selected = (['nodes', 'hosts'] as const).filter((name) => flags[name] ?? !(flags.nodes ?? flags.hosts))
-for (const simulator of flags.rawNode ? (['raw-node'] as const) : selected) {
-  const count = flags.seeds ?? (flags.seed === undefined ? 100 : 1)
-  const seconds = flags.seconds ?? (flags.rawNode ? 20 : 10)
-  if (!(await runBatch({ ...flags, simulator, first: flags.seed ?? 1, count, seconds }))) process.exitCode = 1
-}
+const hasPassed = await runBatch({
+  ...flags,
+  simulator: flags.rawNode ? 'raw-node' : 'nodes',
+  first: flags.seed ?? 1,
+  count: flags.seeds ?? (flags.seed === undefined ? 100 : 1),
+  seconds: flags.seconds ?? (flags.rawNode ? 20 : 10),
+})
+if (!hasPassed) process.exitCode = 1
 
-/** Runs the seeds on one simulator and prints the report. Returns whether the batch passed. */
+/** Runs the seeds and prints the report. Returns whether the batch passed. */
 async function runBatch(options: Options & BatchOptions): Promise<boolean> {
   const startTime = performance.now()
   const totals = await runAll(options, ({ seeds, failures }) => {

@@ -1,9 +1,8 @@
-/** A common interface to the simulators. The full-stack one runs either single nodes or hosts. */
+/** A common interface to the simulators. */
 
 import * as fullStackConfig from '../node-sim/config.ts'
 import { builtInApplication } from '../node-sim/counters.ts'
-import { requiredCoverage as hostCoverage } from '../node-sim/hosts/scenario.ts'
-import { requiredCoverage as nodeCoverage } from '../node-sim/nodes/scenario.ts'
+import { requiredCoverage as nodeCoverage } from '../node-sim/coverage.ts'
 import * as fullStack from '../node-sim/run.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { requiredCoverage } from '../core-sim/coverage.ts'
@@ -11,7 +10,7 @@ import { faultKinds } from '../core-sim/faults/faults.ts'
 import { shrink } from '../core-sim/shrink.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
 
-export type SimulatorName = 'nodes' | 'hosts' | 'raw-node'
+export type SimulatorName = 'nodes' | 'raw-node'
 
 interface SeedResult {
   readonly failure: { readonly invariant: string; readonly message: string; readonly atMs: number } | null
@@ -33,37 +32,23 @@ interface Simulator {
   run(seed: number, seconds: number, machine?: fullStackConfig.MachineKind): SeedResult | Promise<SeedResult>
 }
 
-/** Returns the `groups` option of `simulate` for a seed. */
-export function groupsFor(simulator: SimulatorName, seed: number): number {
-  return simulator === 'hosts' ? 2 + ((seed >>> 2) % 4) : 0
-}
-
-const runFullStack =
-  (simulator: SimulatorName): Simulator['run'] =>
-  async (seed, seconds, machine) => {
-    const chosen = fullStackConfig.randomConfig(seed, null, groupsFor(simulator, seed))
-    const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
-    const app = builtInApplication(config)
-    const result = await fullStack.run(config, app)
-    const { succeeded, rejected, refused, unknown } = result.calls
-    return {
-      ...result,
-      operations: succeeded + rejected + refused + unknown,
-      replays: async () => (await fullStack.run(config, app)).hash === result.hash,
-      shrink: async () => (await fullStack.shrink(result, app)).steps,
-    }
-  }
-
 export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
   nodes: {
-    faultKinds: fullStackConfig.nodeFaultKinds,
+    faultKinds: fullStackConfig.faultKinds,
     requiredCoverage: nodeCoverage,
-    run: runFullStack('nodes'),
-  },
-  hosts: {
-    faultKinds: fullStackConfig.hostFaultKinds,
-    requiredCoverage: hostCoverage,
-    run: runFullStack('hosts'),
+    async run(seed, seconds, machine) {
+      const chosen = fullStackConfig.randomConfig(seed)
+      const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
+      const app = builtInApplication(config)
+      const result = await fullStack.run(config, app)
+      const { succeeded, rejected, refused, unknown } = result.calls
+      return {
+        ...result,
+        operations: succeeded + rejected + refused + unknown,
+        replays: async () => (await fullStack.run(config, app)).hash === result.hash,
+        shrink: async () => (await fullStack.shrink(result, app)).steps,
+      }
+    },
   },
   'raw-node': {
     faultKinds,

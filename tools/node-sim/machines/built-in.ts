@@ -92,9 +92,9 @@ export function machinesApplication(seed: number): Application {
 
 /** The code of each member and each client. */
 function run(member: Member, process: MemberProcess): Promise<unknown> {
-  const { config, rng } = process.world
+  const { rng } = process.world
   // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a lease.
-  const isLeftToClients = config.groups === 0 && rng.fork('leases of clients').below(2) === 0
+  const isLeftToClients = rng.fork('leases of clients').below(2) === 0
   const leases = isLeftToClients && process.client === undefined ? [] : [takeLocks, runJob]
   return Promise.all([watchFromStart, watch, followMap, ...leases].map((task) => task(member, process)))
 }
@@ -105,7 +105,7 @@ interface Cursor {
   readonly cluster: object
 }
 
-/** The latest position that any member has reached, in whichever cluster or group. */
+/** The latest position that any member has reached, in whichever cluster. */
 const latestCursors = new WeakMap<World, Cursor>()
 
 async function watch(

@@ -255,8 +255,7 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   cancel()
 
   const point = 'job followed wrong clocks and their correction'
-  // One group of a run is enough.
-  if (world.config.faults.clockJump === 0 || world.coverage.has(point)) return
+  if (world.config.faults.clockJump === 0) return
   const onTime = new Set<number>()
   const checkRepetition = ({ slot, attempt }: JobRun): void => {
     if (onTime.has(slot) && attempt === 1)

@@ -59,8 +59,6 @@ export async function serveClients<M extends WithMarks>(
   { signal, sleep }: Pick<SimulatedMember<M>, 'signal' | 'sleep'>,
   { world, clock, rng, cluster, serving }: ServingProcess,
 ): Promise<void> {
-  // A host runs many groups, and serves no clients.
-  if (world.config.groups > 0) return
   while (!signal.aborted && serving.node.health() !== 'ready') await sleep(100)
   if (signal.aborted) return
   const commands = cluster()

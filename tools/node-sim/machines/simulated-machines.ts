@@ -34,7 +34,7 @@ export interface MachineWorkload<M extends Machines> {
   readonly random: WorkloadRandom
 }
 
-/** A node or a replica that has started. After a crash, none of its promises settle. */
+/** A node that has started. After a crash, none of its promises settle. */
 export interface SimulatedMember<M extends Machines> {
   /** Like `node.machines`. */
   readonly machines: MachineClients<M>
@@ -50,7 +50,7 @@ export interface MachineProcess {
   readonly world: World
   readonly clock: VirtualClock
   readonly rng: Rng
-  /** Returns the commands of the node's cluster or group. The object also identifies that cluster. */
+  /** Returns the commands of the node's cluster. The object also identifies that cluster. */
   readonly cluster: () => CommandLog
 }
 

@@ -1,46 +1,39 @@
 /** Bugs that the simulator found, each reproduced by a script instead of a seed. */
 
 import { expect, test } from 'vitest'
-import type { SimulatedNode } from '../clients.ts'
+import type { Computer } from '../computer.ts'
 import { type MachineKind, randomConfig } from '../config.ts'
 import { builtInApplication } from '../counters.ts'
-import {
-  type NodeComputer,
-  NodeDeployment,
-  type NodeProcess,
-  type RunningProcess,
-} from '../nodes/deployment.ts'
-import { Operator } from '../nodes/operator.ts'
-import { VoterChecks } from '../nodes/voters.ts'
+import { Deployment } from '../deployment.ts'
+import { Operator } from '../operator.ts'
+import type { Process, RunningProcess, SimulatedNode } from '../process.ts'
+import { VoterChecks } from '../voters.ts'
 import { World } from '../world.ts'
 
 interface Scenario {
-  readonly deployment: NodeDeployment
+  readonly deployment: Deployment
   readonly until: (condition: () => boolean) => Promise<void>
   /** Waits until the computers are running and ready. */
-  readonly ready: (...computers: NodeComputer[]) => Promise<void>
+  readonly ready: (...computers: Computer[]) => Promise<void>
 }
 
 /** Runs a script on three named initial members, without random faults and with all checks of the simulator. */
 async function runScript(
-  script: (
-    scenario: Scenario,
-    ...initialMembers: [NodeComputer, NodeComputer, NodeComputer]
-  ) => Promise<void>,
+  script: (scenario: Scenario, ...initialMembers: [Computer, Computer, Computer]) => Promise<void>,
   machine: MachineKind = 'sync',
 ): Promise<void> {
   const node = { electionTimeoutMs: 300, autopilot: false } as const
-  const config = { ...randomConfig(1, [], 0, false), isNamed: true, machine, node } as const
+  const config = { ...randomConfig(1, [], false), isNamed: true, machine, node } as const
   const world = new World(config, new Set(), null)
-  const deployment = new NodeDeployment(world, builtInApplication(config))
+  const deployment = new Deployment(world, builtInApplication(config))
   const until = async (condition: () => boolean): Promise<void> =>
     expect(await world.waitFor(condition, 10_000), String(condition)).toBe(true)
-  const ready = (...some: NodeComputer[]): Promise<void> =>
+  const ready = (...some: Computer[]): Promise<void> =>
     until(() => some.every(({ running }) => running?.node.health() === 'ready'))
   const initialMembers = [1, 2, 3].map((_, __, numbers) => deployment.add(numbers)) as [
-    NodeComputer,
-    NodeComputer,
-    NodeComputer,
+    Computer,
+    Computer,
+    Computer,
   ]
   await world.run(async () => {
     for (const computer of initialMembers) computer.start()
@@ -50,14 +43,14 @@ async function runScript(
   expect(world.failure).toBeNull()
 }
 
-const nodeOf = ({ running }: NodeComputer): SimulatedNode => running?.node as SimulatedNode
+const nodeOf = ({ running }: Computer): SimulatedNode => running?.node as SimulatedNode
 
-function turnOff(computer: NodeComputer): void {
+function turnOff(computer: Computer): void {
   computer.isOff = true
   computer.kill('crash')
 }
 
-function turnOn(computer: NodeComputer): void {
+function turnOn(computer: Computer): void {
   computer.isOff = false
   computer.start()
 }
@@ -82,7 +75,7 @@ test('a node whose response to its join is lost starts although it has been prom
   runScript(async ({ deployment, until, ready }, first) => {
     const joiner = deployment.add(null)
     joiner.start()
-    const { transport } = joiner.process as NodeProcess
+    const { transport } = joiner.process as Process
     const request = transport.request.bind(transport)
     transport.request = async (...join) => {
       transport.request = request
@@ -158,10 +151,10 @@ test('a voter that has left accounts for the lower number of voters after its co
 /** Starts a call that takes `settle` to finish, and pauses its process just after the call's timeout. */
 async function pauseAfterTimeout(
   { until }: Scenario,
-  { running }: NodeComputer,
+  { running }: Computer,
   settle: (resolve: () => void) => void,
 ): Promise<void> {
-  const member = running as NodeProcess
+  const member = running as Process
   let isSettled = false
   void member
     .call('call()', 300, () => new Promise<void>(settle))
@@ -175,7 +168,7 @@ async function pauseAfterTimeout(
 
 test('a call may settle just after a pause that began after its timeout', () =>
   runScript((scenario, first) => {
-    const { clock } = first.running as NodeProcess
+    const { clock } = first.running as Process
     return pauseAfterTimeout(scenario, first, (resolve) => clock.setTimer(320, () => clock.defer(resolve)))
   }))
 
@@ -187,7 +180,7 @@ test('a call that never settles is reported despite a pause', async () => {
 test('the simulated transport fails a request whose signal is already aborted', () =>
   runScript(async ({ deployment, until }, first, second) => {
     deployment.wire.filters.set(second.number, 'request')
-    const { transport } = first.process as NodeProcess
+    const { transport } = first.process as Process
     const errors: unknown[] = []
     for (let i = 0; i < 20; i++)
       transport

@@ -82,9 +82,9 @@ describe('an upgrade', () => {
     durationMs: 4_000,
   })
 
-  test.each([0, 2])('of a correct application passes with rollbacks and %i groups', async (groups) => {
+  test('of a correct application passes with rollbacks', async () => {
     const lines: string[] = []
-    await simulate({ ...base, ...tenths(), groups, faults: ['rollback'], log: (line) => lines.push(line) })
+    await simulate({ ...base, ...tenths(), faults: ['rollback'], log: (line) => lines.push(line) })
     expect(lines.join()).toMatch(/is upgraded.*version 2 of the application is in effect/)
   })
 

@@ -1,30 +1,32 @@
 /** The liveness checks that follow the fault phase. */
 
-import { isJoint } from '../../../src/core/conf-state.ts'
-import type { NodeId } from '../../../src/core/types.ts'
-import type { Member } from '../../../src/node/api/members.ts'
-import type { MembershipChange } from '../../../src/node/state/membership.ts'
-import type { Clients } from '../clients.ts'
-import { haveSameOrigin, type History } from '../history.ts'
-import { Copies } from '../copies.ts'
-import { endFaults } from '../nemesis.ts'
-import { firstPort } from '../transport.ts'
-import { limitMs, type World } from '../world.ts'
-import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { isJoint } from '../../src/core/conf-state.ts'
+import type { NodeId } from '../../src/core/types.ts'
+import type { Member } from '../../src/node/api/members.ts'
+import type { MembershipChange } from '../../src/node/state/membership.ts'
+import type { Clients } from './clients.ts'
+import type { Computer } from './computer.ts'
+import { Copies } from './copies.ts'
+import type { Deployment } from './deployment.ts'
+import { haveSameOrigin, type History } from './history.ts'
+import { endFaults } from './nemesis.ts'
 import type { Operator } from './operator.ts'
 import type { Orchestrator } from './orchestrator.ts'
+import type { RunningProcess } from './process.ts'
 import { awaitRepairs, missVolume } from './repair.ts'
+import { firstPort } from './transport.ts'
+import { limitMs, type World } from './world.ts'
 
 const timeoutMs = 2_000
 
 export class Healing {
-  readonly #deployment: NodeDeployment
+  readonly #deployment: Deployment
   readonly #world: World
   readonly #operator: Operator
   readonly #orchestrator: Orchestrator
   readonly #clients: Clients
 
-  constructor(deployment: NodeDeployment, operator: Operator, orchestrator: Orchestrator, clients: Clients) {
+  constructor(deployment: Deployment, operator: Operator, orchestrator: Orchestrator, clients: Clients) {
     this.#deployment = deployment
     this.#world = deployment.world
     this.#operator = operator
@@ -82,7 +84,7 @@ export class Healing {
   }
 
   /** Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide their loss. */
-  async #compactAlone(computer: NodeComputer): Promise<void> {
+  async #compactAlone(computer: Computer): Promise<void> {
     this.#world.note(`node ${computer.number} starts alone, takes a snapshot and stops`)
     computer.isOff = false
     computer.start()
@@ -133,7 +135,7 @@ export class Healing {
     if (await this.#world.retry(async () => !expectsQuorum() || commits())) {
       if (await commits()) return working
     } else this.#deployment.failLiveness('no leader commits entries')
-    const lastIndex = ({ disk }: NodeComputer): number => disk.image?.last.index ?? 0
+    const lastIndex = ({ disk }: Computer): number => disk.image?.last.index ?? 0
     for (const computer of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
       if (!(await this.#operator.recover(computer))) continue
       computer.start()
@@ -272,7 +274,7 @@ export class Healing {
   /** Every named node without a cluster must join on its own, in place of a member with its name if it was wiped. */
   async #awaitJoins(history: History): Promise<void> {
     const { all, histories } = this.#deployment
-    const hasJoined = ({ disk, running }: NodeComputer): boolean =>
+    const hasJoined = ({ disk, running }: Computer): boolean =>
       disk.cluster !== null || running?.node.health() === 'removed'
     const joining = all.filter(
       (computer) => !computer.isOff && !hasJoined(computer) && !this.#isRevoked(computer),
@@ -294,7 +296,7 @@ export class Healing {
 
   /** A named node must record its address. */
   async #checkAddresses(history: History): Promise<void> {
-    const isPending = ({ id, running, address }: NodeComputer): boolean =>
+    const isPending = ({ id, running, address }: Computer): boolean =>
       running?.node.members().find((member) => member.id === id)?.address !== address
     const members = this.#membersOf(history)
     if (!(await this.#world.waitFor(() => !members.some(isPending))))
@@ -325,14 +327,14 @@ export class Healing {
     computer.kill('crash')
   }
 
-  #membersOf(history: History): readonly NodeComputer[] {
+  #membersOf(history: History): readonly Computer[] {
     return this.#deployment.all.filter(
       (computer) => computer.history === history && history.members.includes(computer.id ?? 0),
     )
   }
 
   /** The members do not talk to such a node, so it learns nothing from them. */
-  #isRevoked({ name = '' }: NodeComputer): boolean {
+  #isRevoked({ name = '' }: Computer): boolean {
     return this.#deployment.wire.revoked.has(name)
   }
 
@@ -409,7 +411,7 @@ export class Healing {
   }
 
   /** Before and after a new snapshot, only the file to which the log refers may remain. A database needs none. */
-  async #checkSnapshotFilesOf({ number, running, disk }: NodeComputer): Promise<void> {
+  async #checkSnapshotFilesOf({ number, running, disk }: Computer): Promise<void> {
     if (running === null) return
     const check = async (): Promise<void> => {
       if (!(await this.#world.waitFor(() => !disk.hasObsoleteSnapshots)))

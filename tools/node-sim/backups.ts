@@ -1,18 +1,17 @@
 /** Takes online backups, and verifies each one by starting a node from it. */
 
-import { describeCause } from '../../../src/core/errors.ts'
-import { RaftNode } from '../../../src/node/raft-node.ts'
-import { restoreBackup } from '../../../src/node/operations/restore.ts'
-import type { Transport } from '../../../src/transport/transport.ts'
-import type { LogImage } from '../../sim-common/checkers/context.ts'
-import type { Rng } from '../../sim-common/env/rng.ts'
-import type { Target } from '../clients.ts'
-import type { Computer } from '../computer.ts'
-import type { History } from '../history.ts'
-import type { NodeDeployment } from './deployment.ts'
-import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
-import { NodeDisk } from './disk.ts'
-import { toRandom, type World } from '../world.ts'
+import { describeCause } from '../../src/core/errors.ts'
+import { RaftNode } from '../../src/node/raft-node.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import type { Transport } from '../../src/transport/transport.ts'
+import type { LogImage } from '../sim-common/checkers/context.ts'
+import type { Rng } from '../sim-common/env/rng.ts'
+import type { Deployment } from './deployment.ts'
+import { Disk } from './disk.ts'
+import type { History } from './history.ts'
+import { ObservedMachine, taggedCodec } from './observed-machine.ts'
+import type { RunningProcess } from './process.ts'
+import { toRandom, type World } from './world.ts'
 
 const timeoutMs = 3_000
 /** The number of the temporary computer in messages. */
@@ -25,14 +24,12 @@ const noPeers: Transport = {
   stop: () => Promise.resolve(),
 }
 
-type Source = Target & { readonly computer: Computer }
-
 /** Reads a backup slowly. Returns `null` if it fails, or if the reader abandons it. */
-export async function readBackup(
+async function readBackup(
   world: World,
-  process: Source,
+  process: RunningProcess,
   rng: Rng,
-  consistency: 'linearizable' | 'local' = 'linearizable',
+  consistency: 'linearizable' | 'local',
 ): Promise<Uint8Array[] | null> {
   const chunks: Uint8Array[] = []
   world.note(`the operator takes a ${consistency} backup of node ${process.number}`)
@@ -56,11 +53,7 @@ export async function readBackup(
 }
 
 /** A complete backup must include every call that preceded it, unless it is local. */
-export async function checkBackup(
-  deployment: Pick<NodeDeployment, 'world' | 'app'>,
-  process: Source,
-  rng: Rng,
-): Promise<void> {
+export async function checkBackup(deployment: Deployment, process: RunningProcess, rng: Rng): Promise<void> {
   const { world } = deployment
   const { commands } = process.history as History
   // Only a local backup starts on a node that is waiting for the leader's snapshot.
@@ -70,7 +63,7 @@ export async function checkBackup(
   if (chunks === null) return
   const clock = world.time.createClock()
   const random = toRandom(rng.fork('restore'))
-  const disk = new NodeDisk(world, scratchComputer)
+  const disk = new Disk(world, scratchComputer)
   const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
   const machine = new ObservedMachine(world, deployment.app, owner)
   // Timers and the code of a member would add to the commands of the cluster.

@@ -1,11 +1,12 @@
-/** Corrupt data and a missing volume on single nodes. A named node must repair itself whenever the others have a quorum. */
+/** Corrupt data and a missing volume. A named node must repair itself whenever the others have a quorum. */
 
-import type { History } from '../history.ts'
-import { injectRepeatedly } from '../nemesis.ts'
-import { limitMs } from '../world.ts'
-import type { NodeComputer, NodeDeployment } from './deployment.ts'
+import type { Computer } from './computer.ts'
+import type { Deployment } from './deployment.ts'
+import type { History } from './history.ts'
+import { injectRepeatedly } from './nemesis.ts'
+import { limitMs } from './world.ts'
 
-export function startCorruption(deployment: NodeDeployment): void {
+export function startCorruption(deployment: Deployment): void {
   const { world, all } = deployment
   injectRepeatedly(world, {
     corruptLog(rng) {
@@ -34,7 +35,7 @@ export function startCorruption(deployment: NodeDeployment): void {
 }
 
 /** Returns whether the other voters of a node's cluster have a quorum without an operator's help. */
-function mustRepair({ all, hasOperatorMistake, wire }: NodeDeployment, computer: NodeComputer): boolean {
+function mustRepair({ all, hasOperatorMistake, wire }: Deployment, computer: Computer): boolean {
   const { history, name } = computer
   if (history === null || name === undefined || hasOperatorMistake || wire.revoked.has(name)) return false
   const intact = all.filter(
@@ -52,23 +53,22 @@ function mustRepair({ all, hasOperatorMistake, wire }: NodeDeployment, computer:
 }
 
 /** Restarts the nodes with corrupt files, and waits until none of them is down because of those. */
-export async function awaitRepairs({ world, all }: NodeDeployment): Promise<void> {
+export async function awaitRepairs({ world, all }: Deployment): Promise<void> {
   const corrupt = all.filter(({ disk, isOff }) => disk.isCorrupt && !isOff)
   for (const computer of corrupt) computer.kill('crash')
-  const isDown = ({ disk, running, isOff }: NodeComputer): boolean =>
-    disk.isCorrupt && running === null && !isOff
+  const isDown = ({ disk, running, isOff }: Computer): boolean => disk.isCorrupt && running === null && !isOff
   if (!(await world.waitFor(() => !corrupt.some(isDown), 2 * limitMs)))
     world.violated('Liveness', `node ${corrupt.find(isDown)?.number} does not repair its corrupt data`)
 }
 
 /** Starts a member once without its volume, which replaces it. Back on that volume, it must rejoin once more. */
-export async function missVolume(deployment: NodeDeployment, history: History): Promise<void> {
+export async function missVolume(deployment: Deployment, history: History): Promise<void> {
   const { world, all, histories } = deployment
   const voters = all.filter(({ id, running }) => running !== null && history.isVoter(id ?? 0))
   if (!world.config.isNamed || voters.length < 3 || histories.length > 1) return
   const computer = world.rng.fork('volume').pick(voters)
   // The members that it first joined through may be gone.
   if (computer.contacts !== null) computer.contacts = voters
-  await computer.missVolume('ready', () => computer.leaveHistory())
+  await computer.missVolume('ready')
   world.cover('old data repaired')
 }

@@ -1,14 +1,16 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
-import { isJoint, isMember } from '../../../src/core/conf-state.ts'
-import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
-import { ShutdownTimeoutError } from '../../../src/node/api/errors.ts'
-import type { History } from '../history.ts'
-import type { World } from '../world.ts'
-import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { isJoint, isMember } from '../../src/core/conf-state.ts'
+import type { ConfState, LogIndex, NodeId } from '../../src/core/types.ts'
+import { ShutdownTimeoutError } from '../../src/node/api/errors.ts'
+import type { Computer } from './computer.ts'
+import type { Deployment } from './deployment.ts'
+import type { History } from './history.ts'
+import type { RunningProcess } from './process.ts'
+import type { World } from './world.ts'
 
 export class VoterChecks {
-  readonly #deployment: NodeDeployment
+  readonly #deployment: Deployment
   readonly #world: World
   /** The cluster that works after the faults, once that is known. */
   working: History | null = null
@@ -16,7 +18,7 @@ export class VoterChecks {
   readonly #leavers = new Set<RunningProcess>()
   #hasSetCount = false
 
-  constructor(deployment: NodeDeployment) {
+  constructor(deployment: Deployment) {
     this.#deployment = deployment
     this.#world = deployment.world
   }
@@ -94,10 +96,10 @@ export class VoterChecks {
   }
 
   /** Checks that the latest configuration of the replicas' cluster has a quorum. */
-  checkQuorum(replicas: readonly NodeComputer[], isDown: (computer: NodeComputer) => boolean): void {
+  checkQuorum(replicas: readonly Computer[], isDown: (computer: Computer) => boolean): void {
     const history = this.working ?? this.#deployment.histories[0]
     if (history === undefined || this.#hasQuorum(history, history.confState, isDown)) return
-    const numbers = (computers: readonly (NodeComputer | undefined)[]): string =>
+    const numbers = (computers: readonly (Computer | undefined)[]): string =>
       computers.map((one) => one?.number).join()
     const voters = history.members
       .filter((id) => history.isVoter(id))
@@ -109,7 +111,7 @@ export class VoterChecks {
   }
 
   /** Returns whether any node has a configuration without a quorum. It need not be committed to block the cluster. */
-  mayLackQuorum(isDown: (computer: NodeComputer) => boolean): boolean {
+  mayLackQuorum(isDown: (computer: Computer) => boolean): boolean {
     const { histories, running } = this.#deployment
     return (
       histories.some((history) => !this.#hasQuorum(history, history.confState, isDown)) ||
@@ -122,7 +124,7 @@ export class VoterChecks {
   #hasQuorum(
     history: History,
     { voters, votersOutgoing }: Pick<ConfState, 'voters' | 'votersOutgoing'>,
-    isDown: (computer: NodeComputer) => boolean,
+    isDown: (computer: Computer) => boolean,
   ): boolean {
     const isLost = (id: NodeId): boolean => {
       const computer = this.#deployment.find(id, history)
@@ -150,7 +152,7 @@ export class VoterChecks {
     if (spares.length > 0 && voters.some(isLost)) return 'a dead voter is not exchanged'
     const count = this.declaredCount
     if (voters.length > count) return `the cluster keeps more than ${count} voters`
-    const computersOf = (ids: readonly NodeId[]): NodeComputer[] =>
+    const computersOf = (ids: readonly NodeId[]): Computer[] =>
       ids.flatMap((id) => (isLost(id) ? [] : (this.#deployment.find(id, history) ?? [])))
     const eligible = computersOf([...voters, ...spares])
     // A second or fourth voter adds no fault tolerance.
@@ -195,7 +197,7 @@ export class VoterChecks {
 }
 
 /** Returns the most voters in one zone if `count` of the computers vote and are spread evenly, or `Infinity` if they are too few. */
-export function fewestPerZone(computers: readonly NodeComputer[], count: number): number {
+export function fewestPerZone(computers: readonly Computer[], count: number): number {
   const ranks = computers.map(
     ({ zone }, i) => computers.slice(0, i + 1).filter((other) => other.zone === zone).length,
   )

@@ -3,32 +3,34 @@
  * acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 
-import { kindsOf } from '../../sim-common/env/faults.ts'
-import type { Rng } from '../../sim-common/env/rng.ts'
-import { type OrchestratorSettings, harmlessKinds, nodeFaultKinds } from '../config.ts'
-import { injectRepeatedly } from '../nemesis.ts'
-import { limitMs, type World } from '../world.ts'
-import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { kindsOf } from '../sim-common/env/faults.ts'
+import type { Rng } from '../sim-common/env/rng.ts'
+import type { Computer } from './computer.ts'
+import { type OrchestratorSettings, harmlessKinds, faultKinds } from './config.ts'
+import type { Deployment } from './deployment.ts'
+import { injectRepeatedly } from './nemesis.ts'
 import type { Operator } from './operator.ts'
+import type { RunningProcess } from './process.ts'
 import { fewestPerZone } from './voters.ts'
+import { limitMs, type World } from './world.ts'
 
 /** No further action begins once a run has this many computers. */
 const maxComputers = 20
 
 export class Orchestrator {
-  readonly #deployment: NodeDeployment
+  readonly #deployment: Deployment
   readonly #operator: Operator
   readonly #world: World
   readonly #settings: OrchestratorSettings
   readonly #rng: Rng
   /** The replicas that should run, oldest first. */
-  #replicas: NodeComputer[] = []
+  #replicas: Computer[] = []
   /** The persistent disks that a scale-in has left behind, in the order in which a scale-out reuses them. */
-  #retained: NodeComputer[] = []
+  #retained: Computer[] = []
   /** The replicas whose process has been told to end, and has not yet. */
-  readonly #terminating = new Set<NodeComputer>()
+  readonly #terminating = new Set<Computer>()
   /** The time at which each replica that is down may start. */
-  readonly #startsAt = new Map<NodeComputer, number>()
+  readonly #startsAt = new Map<Computer, number>()
   #failedZone: string | undefined
   #pendingActions = 0
   #isRollingOut = false
@@ -37,7 +39,7 @@ export class Orchestrator {
   /** Whether the operator is running a command of the procedure for scaling down. No other action begins meanwhile. */
   #isPreparingScaleIn = false
   /** The replicas that a scale-in has stopped without an evacuation. They may still have to hand over their votes. */
-  #unevacuated: readonly NodeComputer[] = []
+  #unevacuated: readonly Computer[] = []
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
   /** Whether the recipe's assumptions have held, so that the quorum must survive. */
@@ -53,7 +55,7 @@ export class Orchestrator {
     zoneOutage: (rng: Rng) => this.#failZone(rng),
   }
 
-  constructor(deployment: NodeDeployment, operator: Operator) {
+  constructor(deployment: Deployment, operator: Operator) {
     const { config, rng } = deployment.world
     this.#deployment = deployment
     this.#operator = operator
@@ -65,7 +67,7 @@ export class Orchestrator {
     this.#rng = rng.fork('orchestrator')
     this.#isGuaranteed =
       config.node.autopilot !== false &&
-      nodeFaultKinds.every((kind) => config.faults[kind] === 0 || harmlessKinds.includes(kind))
+      faultKinds.every((kind) => config.faults[kind] === 0 || harmlessKinds.includes(kind))
   }
 
   /** Acts at random times during the fault phase, from the time at which the first deployment is ready. */
@@ -97,11 +99,7 @@ export class Orchestrator {
    * Takes a few actions in a healed cluster, some of them concurrently, and keeps to the recipe's assumptions.
    * @param settle - waits until the autopilot has completed its work
    */
-  async exercise(
-    members: readonly NodeComputer[],
-    rounds: number,
-    settle: () => Promise<void>,
-  ): Promise<void> {
+  async exercise(members: readonly Computer[], rounds: number, settle: () => Promise<void>): Promise<void> {
     const world = this.#world
     const rng = this.#rng.fork('exercise')
     const kinds = kindsOf(this.#actions)
@@ -140,10 +138,10 @@ export class Orchestrator {
     return this.#unevacuated.length > 0
   }
 
-  readonly #isReplicaReady = (replica: NodeComputer): boolean =>
+  readonly #isReplicaReady = (replica: Computer): boolean =>
     !this.#terminating.has(replica) && replica.running?.node.health() === 'ready'
 
-  #adopt(computers: readonly NodeComputer[]): void {
+  #adopt(computers: readonly Computer[]): void {
     this.#replicas = [...computers]
     this.#retained = []
     this.#minReplicas = Math.min(computers.length, this.#operator.voters.declaredCount)
@@ -194,7 +192,7 @@ export class Orchestrator {
   }
 
   /** Takes the second step of the procedure for scaling down, and returns whether it has succeeded. */
-  async #evacuate(replicas: readonly NodeComputer[]): Promise<boolean> {
+  async #evacuate(replicas: readonly Computer[]): Promise<boolean> {
     const { voters } = this.#operator
     const processes = replicas.map(({ running }) => running as RunningProcess)
     this.#world.note(`the operator evacuates the nodes [${replicas.map(({ number }) => number).join()}]`)
@@ -261,7 +259,7 @@ export class Orchestrator {
     for (const replica of this.#replicas.slice()) this.#recreate(replica, delayMs)
   }
 
-  #failMachine(replica: NodeComputer): void {
+  #failMachine(replica: Computer): void {
     const isTolerated =
       this.#change !== 'scale-in' && Math.min(this.#replicas.length, this.#operator.voters.declaredCount) >= 3
     this.#fail([replica], isTolerated, this.#rng.exponential(1_000), `the machine of node ${replica.number}`)
@@ -283,7 +281,7 @@ export class Orchestrator {
   }
 
   /** Cuts the power of some replicas, and restarts or replaces them after `delayMs`. Returns false if it does not. */
-  #fail(victims: readonly NodeComputer[], isTolerated: boolean, delayMs: number, what: string): boolean {
+  #fail(victims: readonly Computer[], isTolerated: boolean, delayMs: number, what: string): boolean {
     const { isPersistent } = this.#settings
     const isIdle = this.#terminating.size === 0
     const mustSurvive = isTolerated && isIdle && this.#isReady
@@ -298,14 +296,14 @@ export class Orchestrator {
   }
 
   /** Terminates a replica, which is then restarted or replaced. */
-  #recreate(replica: NodeComputer, delayMs = 0): void {
+  #recreate(replica: Computer, delayMs = 0): void {
     this.#mayBeUnavailable ||= this.#settings.isPersistent && this.#minReplicas < 3
     this.#replace(replica, delayMs)
     this.#terminate(replica)
   }
 
   /** Schedules the restart of a replica with a persistent disk, or the start of another in its place. */
-  #replace(replica: NodeComputer, delayMs: number): void {
+  #replace(replica: Computer, delayMs: number): void {
     if (this.#settings.isPersistent) this.#schedule(replica, delayMs)
     else if (this.#remove(replica)) this.#schedule(this.#create(), delayMs)
   }
@@ -321,7 +319,7 @@ export class Orchestrator {
     if (length >= 3) this.#minReplicas = Math.min(length, this.#operator.voters.declaredCount)
   }
 
-  #create(): NodeComputer {
+  #create(): Computer {
     const zone = this.#rng.pick(this.#settings.zones.filter((one) => one !== this.#failedZone))
     const replica = Object.assign(this.#deployment.add(null), {
       zone,
@@ -333,13 +331,13 @@ export class Orchestrator {
     return replica
   }
 
-  #remove(replica: NodeComputer): boolean {
+  #remove(replica: Computer): boolean {
     const { length } = this.#replicas
     this.#replicas = this.#replicas.filter((other) => other !== replica)
     return this.#replicas.length < length
   }
 
-  #schedule(replica: NodeComputer, delayMs: number): void {
+  #schedule(replica: Computer, delayMs: number): void {
     if (this.#change === 'none') this.#change = 'replacement'
     this.#startsAt.set(replica, this.#world.time.now + delayMs + this.#rng.below(300))
   }
@@ -356,7 +354,7 @@ export class Orchestrator {
   }
 
   /** Sends SIGTERM, and kills the process when it has handled that or the grace period has ended. */
-  #terminate(replica: NodeComputer): void {
+  #terminate(replica: Computer): void {
     const world = this.#world
     const { isPersistent, graceMs } = this.#settings
     if (this.#terminating.has(replica)) return
@@ -389,7 +387,7 @@ export class Orchestrator {
       )
   }
 
-  #turnOff(replica: NodeComputer, how: 'crash' | 'powerLoss'): void {
+  #turnOff(replica: Computer, how: 'crash' | 'powerLoss'): void {
     this.#world.log(() => `node ${replica.number} is off`)
     replica.isOff = true
     replica.isListed &&= this.#replicas.includes(replica)
@@ -399,13 +397,13 @@ export class Orchestrator {
 
   async #awaitReadiness(): Promise<void> {
     if (await this.#world.waitFor(() => this.#isReady, 2 * limitMs)) return
-    const { number } = this.#replicas.find((replica) => !this.#isReplicaReady(replica)) as NodeComputer
+    const { number } = this.#replicas.find((replica) => !this.#isReplicaReady(replica)) as Computer
     this.#deployment.failLiveness(`node ${number} does not become ready`)
   }
 
   #checkQuorum(): void {
     const { voters } = this.#operator
-    const isGone = ({ isOff, isListed }: NodeComputer): boolean => isOff && !isListed
+    const isGone = ({ isOff, isListed }: Computer): boolean => isOff && !isListed
     if (this.#isGuaranteed)
       voters.checkQuorum(this.#replicas, this.#mayBeUnavailable ? isGone : ({ isOff }) => isOff)
     else if (this.#deployment.all.some(isGone) && voters.mayLackQuorum(isGone))

@@ -1,29 +1,31 @@
 /** The operator's actions and mistakes during the fault phase. */
 
-import { decodeText } from '../../../src/codec/bytes.ts'
-import { isMember, memberIds } from '../../../src/core/conf-state.ts'
-import { describeCause, isRaftError } from '../../../src/core/errors.ts'
-import type { PeerMessage } from '../../../src/core/messages.ts'
-import type { NodeId } from '../../../src/core/types.ts'
-import { IncompleteChangeError, RefusedError } from '../../../src/node/api/errors.ts'
-import { encodeRequest } from '../../../src/node/cluster/request-envelope.ts'
-import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'
-import { skipTarget } from '../../../src/node/formation/complete-recovery.ts'
-import { recoverCluster } from '../../../src/node/operations/recover.ts'
-import { encodeEnvelope } from '../../../src/node/state/envelope.ts'
-import type { MembershipChange } from '../../../src/node/state/membership.ts'
-import type { LogImage } from '../../sim-common/checkers/context.ts'
-import type { Rng } from '../../sim-common/env/rng.ts'
-import { offlineClock } from '../clocks.ts'
-import { isCallFailure } from '../clients.ts'
-import { describe } from '../describe.ts'
-import type { History } from '../history.ts'
-import { injectRepeatedly } from '../nemesis.ts'
-import { formatAddress } from '../transport.ts'
-import { toRandom, type World } from '../world.ts'
+import { decodeText } from '../../src/codec/bytes.ts'
+import { isMember, memberIds } from '../../src/core/conf-state.ts'
+import { describeCause, isRaftError } from '../../src/core/errors.ts'
+import type { PeerMessage } from '../../src/core/messages.ts'
+import type { NodeId } from '../../src/core/types.ts'
+import { IncompleteChangeError, RefusedError } from '../../src/node/api/errors.ts'
+import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
+import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
+import { skipTarget } from '../../src/node/formation/complete-recovery.ts'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
+import { encodeEnvelope } from '../../src/node/state/envelope.ts'
+import type { MembershipChange } from '../../src/node/state/membership.ts'
+import type { LogImage } from '../sim-common/checkers/context.ts'
+import type { Rng } from '../sim-common/env/rng.ts'
 import { checkBackup } from './backups.ts'
-import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { isCallFailure } from './clients.ts'
+import { offlineClock } from './clocks.ts'
+import type { Computer } from './computer.ts'
+import type { Deployment } from './deployment.ts'
+import { describe } from './describe.ts'
+import type { History } from './history.ts'
+import { injectRepeatedly } from './nemesis.ts'
+import type { RunningProcess } from './process.ts'
+import { formatAddress } from './transport.ts'
 import { VoterChecks } from './voters.ts'
+import { toRandom, type World } from './world.ts'
 
 /** The operator adds no further computers during the fault phase. */
 const maxComputers = 8
@@ -31,7 +33,7 @@ const timeoutMs = 3_000
 const unusedId = 999
 
 export class Operator {
-  readonly #deployment: NodeDeployment
+  readonly #deployment: Deployment
   readonly #world: World
   /** The ids whose addition was refused, which must therefore never become members. */
   readonly #refusedIds = new Map<NodeId, History>()
@@ -41,7 +43,7 @@ export class Operator {
   /** The number of calls that have not settled. */
   pendingCalls = 0
 
-  constructor(deployment: NodeDeployment) {
+  constructor(deployment: Deployment) {
     this.#deployment = deployment
     this.#world = deployment.world
     this.voters = new VoterChecks(deployment)
@@ -97,7 +99,7 @@ export class Operator {
   }
 
   /** Makes a computer the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
-  async recover(computer: NodeComputer): Promise<boolean> {
+  async recover(computer: Computer): Promise<boolean> {
     const { number, disk, history: parent } = computer
     if (parent === null || computer.isOff) return false
     computer.kill('crash')
@@ -280,11 +282,11 @@ export class Operator {
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
     // A node that has never heard of an initial member's storage cannot tell its loss from a late start (ADR 0016).
-    const isUnknownToPeer = ({ id }: NodeComputer): boolean =>
+    const isUnknownToPeer = ({ id }: Computer): boolean =>
       peers.some(({ disk }) => disk.cluster?.initialMembers.find((one) => one.id === id)?.storageId === null)
-    const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as NodeComputer)
+    const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as Computer)
     // An initial member that has exchanged hellos, but has not stored the identity, may yet store one that lacks the victims.
-    const isBootstrapping = ({ id, history: own, wasWiped }: NodeComputer): boolean =>
+    const isBootstrapping = ({ id, history: own, wasWiped }: Computer): boolean =>
       own === null &&
       !wasWiped &&
       history?.cluster.initialMembers.some((one) => one.id === id && one.storageId !== null) === true
