@@ -28,7 +28,7 @@ const extended = [
   // Each of these takes more than about 3 s.
   'test/compatibility/upgrade.test.ts',
   'test/machines/{built-in,leases,scheduler}.test.ts',
-  'test/node/{admission,autopilot,clones,expected-size,health,identity,join,lost-messages}.test.ts',
+  'test/node/{admission,autopilot,clones,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,open-host,repair,security}.test.ts',
   'tools/node-sim/test/simulate.test.ts',

@@ -114,7 +114,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   } catch (error) {
     // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
     // member keeps its metadata, which its peers may have seen, and which records whether it may still bootstrap.
-    const isInitialMember = Object.hasOwn(members ?? {}, name) || options.expectedSize !== undefined
+    const isInitialMember = Object.hasOwn(members ?? {}, name)
     const hasNoState =
       opened !== null &&
       isEmpty(opened.membershipLog) &&

@@ -22,12 +22,11 @@ test('status finds the cluster although the first address of a name is an empty 
   const empty = await Member.create('b', {
     listen: `127.0.0.2:${port}`,
     join: [await freeAddress()],
-    expectedSize: 3,
   })
   void empty.open().catch(() => {})
   mockName('app.test', ['127.0.0.2', '127.0.0.3', '127.0.0.1'])
   cluster.endpoints = [`app.test:${port}`]
-  await vi.waitFor(() => expect(empty.logs.warn.join()).toContain('waiting to bootstrap'), 30_000)
+  await vi.waitFor(() => expect(empty.logs.warn.join()).toContain('cannot join the cluster yet'), 30_000)
 
   const out = await cluster.run('status')
   expect(out).toMatch(/^HEALTHY/)

@@ -7,7 +7,7 @@ import { concatChunks } from '../../src/node/util/chunks.ts'
 import { clusterTest, type NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
-const byDns = { join: ['app'], expectedSize: 3 }
+const byDns = { join: ['app'] }
 
 function start(cluster: TestCluster, host: number, options: NodeOptions) {
   return cluster.start(host, { name: `n${host}`, electionTimeoutMs: 500, ...options })
@@ -41,10 +41,10 @@ test.each([
   ['recover', 'the same `members`', { members }, { members }, [1, 2]],
   ['recover', 'the same `members`', { members }, { members }, [1, 2, 3]],
   ['recover', 'only a lost member in `join`', { members }, { join: ['host-3'] }, [1, 2]],
-  ['recover', 'a DNS name that omits it', byDns, byDns, [1, 2, 3]],
+  ['recover', 'a DNS name that omits it', { members }, byDns, [1, 2, 3]],
   ['restore', 'the same `members`', { members }, { members }, [1, 2, 3]],
   ['restore', 'only one member in `join`', { members }, { join: ['host-3'] }, [1, 2, 3]],
-  ['restore', 'a DNS name that omits it', byDns, byDns, [1, 2, 3]],
+  ['restore', 'a DNS name that omits it', { members }, byDns, [1, 2, 3]],
 ])('empty nodes join an unlisted node: %s with %s, case %#', (how, _, initial, survivor, returning) =>
   new TestCluster().run(async (cluster) => {
     await survive(cluster, how, initial, survivor)

@@ -138,7 +138,7 @@ describe('expiry', () => {
   })
 })
 
-test('replicas with identical options bootstrap through one DNS name, over TLS', async ({ skip }) => {
+test('nodes join through a DNS name that also lists themselves, over TLS', async ({ skip }) => {
   skip(process.platform === 'darwin', 'requires the loopback addresses 127.0.0.2 and 127.0.0.3')
   const port = (await freeAddress()).split(':')[1]
   const records = [1, 2, 3].map((last) => ({ address: `127.0.0.${last}`, family: 4 }))
@@ -149,13 +149,11 @@ test('replicas with identical options bootstrap through one DNS name, over TLS',
   onTestFinished(() => spy.mockRestore())
   // Each poll makes a TLS handshake with every address, and all four nodes share this process.
   const timing = { electionTimeoutMs: 2000, heartbeatIntervalMs: 200, timeoutMs: 90_000 }
-  const open = async (name: string, listen: string) => {
+  const open = async (name: string, listen: string, join = [`app.test:${port}`]) => {
     const tls = writeFiles(await issue(name))
-    return (await Member.create(name, { listen, tls, join: [`app.test:${port}`], expectedSize: 3 })).open(
-      timing,
-    )
+    return (await Member.create(name, { listen, tls, join })).open(timing)
   }
-  const node = await open('a', `127.0.0.1:${port}`)
+  const node = await open('a', `127.0.0.1:${port}`, [])
   await open('b', `127.0.0.2:${port}`)
   await open('c', `127.0.0.3:${port}`)
   await node.propose(1)

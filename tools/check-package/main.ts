@@ -19,7 +19,7 @@ import { findBrokenLinks } from '../docs/links.ts'
 import { checkApiReports } from './api-report.ts'
 import { checkCommand } from './command.ts'
 import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
-import { checkAutoscaling, checkNestjs, checkNextjs, checkNodeCluster, checkPm2 } from './recipes.ts'
+import { checkNestjs, checkNextjs, checkNodeCluster, checkPm2 } from './recipes.ts'
 
 const args = process.argv.slice(2)
 const selected = args.filter((argument) => argument !== '--update' && argument !== '--all')
@@ -65,7 +65,6 @@ const defaultSteps: Record<string, () => unknown> = {
   },
   api: () => checkApiReports(project, args.includes('--update')),
   command: () => checkCommand(project.folder),
-  autoscaling: () => checkAutoscaling(project.folder),
   'node-cluster': () => checkNodeCluster(project.folder),
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>

@@ -72,8 +72,8 @@ function responds(n: number, expected: string, method = 'GET'): Promise<void> {
 }
 
 const install = 'npm install --ignore-scripts --no-audit --no-fund ../../../quorate-*.tgz'
-const status = (recipe: Recipe, expected: RegExp, flags = ''): Promise<void> =>
-  until(expected, () => recipe.sh(`${flags} ../../node_modules/.bin/quorate status`))
+const status = (recipe: Recipe, expected: RegExp): Promise<void> =>
+  until(expected, () => recipe.sh('../../node_modules/.bin/quorate status'))
 
 /** A write reaches another server, and survives a restart of all. */
 async function checkServers(recipe: Recipe, args: string): Promise<void> {
@@ -84,24 +84,6 @@ async function checkServers(recipe: Recipe, args: string): Promise<void> {
   await recipe.stop(0, 1, 2)
   recipe.start(args, 1, 2)
   await responds(2, enabled)
-}
-
-export async function checkAutoscaling(project: string): Promise<void> {
-  // The replicas share this machine, so ports and a list of addresses stand in for their hosts and the DNS name.
-  await using recipe = new Recipe(project, 'autoscaling', (code) =>
-    code
-      .replace('hostname()', 'process.env.NAME')
-      .replace("'/data'", 'process.env.NAME')
-      .replace("'0.0.0.0:7100'", '`127.0.0.1:710${process.env.NAME}`')
-      .replace("['app.internal:7100']", 'Object.values(JSON.parse(process.env.MEMBERS))')
-      .replace('8100', 'process.env.PORT'),
-  )
-  recipe.start('replica.mjs', 0, 1, 2)
-  await responds(2, 'ready')
-  recipe.start('replica.mjs', 3)
-  await responds(3, 'ready')
-  await recipe.stop(1)
-  await status(recipe, /^HEALTHY(?![^]*^1 )[^]*^3 +(voter|leader)/m, `QUORATE_SECRET=${'s'.repeat(16)}`)
 }
 
 export async function checkNodeCluster(project: string): Promise<void> {

@@ -15,7 +15,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     ),
     'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
-    Recipes: under('docs/recipes', 'autoscaling nextjs nestjs processes'),
+    Recipes: under('docs/recipes', 'nextjs nestjs processes'),
     'In depth': under('docs/guide', 'guarantees retries reads tutorial state-machine on-disk-state sharding'),
   },
   Reference: {
@@ -39,7 +39,7 @@ export const mainTypes: readonly string[] =
 
 /** The groups of the options of nodes and hosts. The required ones precede them, and all others follow as "Advanced". */
 export const optionGroups: Readonly<Record<string, string>> = {
-  Cluster: 'listen members join expectedSize advertise cluster role zone voterCount autopilot joinTimeoutMs',
+  Cluster: 'listen members join advertise cluster role zone voterCount autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',
   Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs',
   State: 'holdVersion codecs snapshots checksumIntervalMs leases',

@@ -2202,22 +2202,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/after-recovery.test.ts'],
   },
   {
-    id: 'N70',
-    description: 'candidates bootstrap as soon as they see the same set, without a vote',
-    file: 'src/node/formation/candidacy.ts',
-    find: "return { round: self.round, vote: { cluster, rounds, phase: 'voted' } }",
-    replace: 'return cluster',
-    suites: ['test/node/expected-size.test.ts'],
-  },
-  {
-    id: 'N70a',
-    description: 'only the initial members of a set of candidates must vote',
-    file: 'src/node/formation/candidacy.ts',
-    find: 'prepared.length > 0 || isUnanimous',
-    replace: 'prepared.length > 0 || voted.length === members.length',
-    suites: ['test/node/expected-size.test.ts'],
-  },
-  {
     id: 'N72',
     description: 'a restarted node accepts a revoked name until it has replayed its log',
     file: 'src/node/cluster/revocations.ts',

@@ -30,7 +30,7 @@ export class Computer {
   id: NodeId | null
   role: 'voter' | 'learner' = 'voter'
   zone: string | undefined
-  /** Whether the orchestrator has created the computer, with the options of the recipe. */
+  /** Whether the orchestrator has created the computer, which then joins through the DNS name of the service. */
   isReplica = false
   /** Whether the DNS name of the service lists the computer. */
   isListed = true
@@ -87,7 +87,7 @@ export class Computer {
   /** The options that place the node in a cluster, with the current addresses of the other computers. */
   get placement(): Pick<
     RaftNodeOptions<never, never, never, never>,
-    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'expectedSize' | 'role'
+    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
   > {
     const { name, role, initialMembers, contacts } = this
     const { all } = this.#deployment
@@ -95,9 +95,7 @@ export class Computer {
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
     // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
-    if (this.isReplica && contacts === null) return { name, join: [serviceName], expectedSize: 3 }
-    const byDns = contacts === null && this.#deployment.wire.dns?.placement(this.number)
-    if (byDns) return { name, ...byDns }
+    if (this.isReplica && contacts === null) return { name, join: [serviceName] }
     const members = all.filter(({ number }) => initialMembers?.includes(number))
     return {
       name,

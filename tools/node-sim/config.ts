@@ -52,8 +52,6 @@ const specs = {
   clone: frequent,
   oldDisk: frequent,
 
-  /** Probability per query. The nodes then bootstrap by `expectedSize`. */
-  dnsChange: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
   powerLossInRepair: { unit: 'ppm', rates: [500_000, 900_000] },
   /** Once, after the fault phase. */
   missingVolume: { unit: 'degree', rates: [1] },
@@ -125,7 +123,7 @@ const disruptiveKinds: readonly FaultKind[] = [
 /** The actions of the orchestrator that change many replicas. Only the runs that are dedicated to it have them. */
 const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
 
-/** The kinds despite which the recipes must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
+/** The kinds despite which the orchestrator must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
 export const harmlessKinds: readonly FaultKind[] = [
   ...orchestratorKinds,
   'machineDeath',
@@ -285,7 +283,7 @@ export function randomConfig(
     },
     orchestrator: {
       isPersistent: service.below(5) < 2,
-      // 30 is the ratio of the defaults of Kubernetes and of a node. The recipe requires several times the duration of a
+      // 30 is the ratio of the defaults of Kubernetes and of a node. `leave()` requires several times the duration of a
       // catch-up, which is much longer if only about one entry fits into the window.
       graceMs: (maxInflightBytes <= 200 ? 60 : 30) * electionTimeoutMs,
       zones: ['a', 'b', 'c'].slice(0, service.pick([0, 2, 3, 3, 3])),

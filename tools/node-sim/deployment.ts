@@ -6,7 +6,6 @@ import type { Application } from './application.ts'
 import { CommandLog } from './command-log.ts'
 import { Computer } from './computer.ts'
 import { describeStatus } from './describe.ts'
-import { Dns } from './dns.ts'
 import { haveSameOrigin, History } from './history.ts'
 import type { RunningProcess } from './process.ts'
 import { Rollout } from './rollout.ts'
@@ -29,7 +28,6 @@ export class Deployment {
     this.app = app
     this.wire = new Wire(world)
     this.rollout = new Rollout(world, app)
-    if (world.config.isNamed) this.wire.dns = new Dns(world, this.all, () => this.histories.length > 0)
     this.wire.service = () => this.all.filter(({ isListed }) => isListed).map(({ address }) => address)
     this.initialStates = new CommandLog(world, app)
   }
@@ -84,21 +82,11 @@ export class Deployment {
 
   /** Checks that a computer was entitled to be the first one with this identity. */
   #checkBootstrap({ initialMembers }: Cluster, { number, knowsMismatch }: Computer): void {
-    const { world, wire, histories } = this
+    const { world } = this
     if (knowsMismatch && world.faults.isActive && initialMembers.length > 1)
       world.violated(
         'ClusterIsolation',
         `node ${number} bootstrapped, although an initial member had disagreed`,
-      )
-    if ((wire.dns?.candidates ?? 0) === 0) return
-    world.cover('bootstrapped by expected size')
-    const earlier = new Set(
-      histories.flatMap(({ cluster }) => cluster.initialMembers.map(({ storageId }) => storageId)),
-    )
-    if (initialMembers.some(({ storageId }) => earlier.has(storageId)))
-      world.violated(
-        'ClusterIsolation',
-        `node ${number} bootstrapped a second cluster from an overlapping set`,
       )
   }
 }

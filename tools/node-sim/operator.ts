@@ -135,15 +135,10 @@ export class Operator {
   #startInitialMembers(): void {
     const world = this.#world
     const { initialMembers } = this
-    const candidates = this.#deployment.wire.dns?.candidates ?? 0
-    for (let number = 1; number <= Math.max(initialMembers.length, candidates); number++) {
+    for (let number = 1; number <= initialMembers.length; number++) {
       const rng = world.rng.fork('initial member', number)
-      const computer = this.#deployment.add(candidates > 0 ? null : initialMembers)
-      if (
-        candidates === 0 &&
-        initialMembers.length > 1 &&
-        world.faults.shouldInject('wrongBootstrap', rng, number)
-      ) {
+      const computer = this.#deployment.add(initialMembers)
+      if (initialMembers.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, number)) {
         const omitted = rng.pick(initialMembers.filter((other) => other !== number))
         computer.initialMembers = initialMembers.filter((other) => other !== omitted)
         world.note(

@@ -1,5 +1,5 @@
 /**
- * Runs the named nodes as the replicas of a service, as docs/recipes/autoscaling.md describes. Like a real orchestrator, it
+ * Runs the named nodes as the replicas of a service (docs/internals/simulator.md#the-orchestrator). Like a real orchestrator, it
  * acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 
@@ -42,7 +42,7 @@ export class Orchestrator {
   #unevacuated: readonly Computer[] = []
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
-  /** Whether the recipe's assumptions have held, so that the quorum must survive. */
+  /** Whether the documented assumptions have held, so that the quorum must survive. */
   #isGuaranteed: boolean
   /** Whether so many persistent replicas are restarting that the service may be unavailable until they are back. */
   #mayBeUnavailable = false
@@ -60,7 +60,7 @@ export class Orchestrator {
     this.#deployment = deployment
     this.#operator = operator
     this.#world = deployment.world
-    // The recipe requires a grace period of several catch-ups. At the lowest rate, a snapshot of machines alone takes six seconds.
+    // `leave()` requires a grace period of several catch-ups. At the lowest rate, a snapshot of machines alone takes six seconds.
     const { snapshots } = config.node
     const isSlow = config.machine === 'machines' && snapshots !== false && snapshots?.maxRate === 10_000
     this.#settings = { ...config.orchestrator, graceMs: (isSlow ? 2 : 1) * config.orchestrator.graceMs }
@@ -96,7 +96,7 @@ export class Orchestrator {
   }
 
   /**
-   * Takes a few actions in a healed cluster, some of them concurrently, and keeps to the recipe's assumptions.
+   * Takes a few actions in a healed cluster, some of them concurrently, and keeps to the documented assumptions.
    * @param settle - waits until the autopilot has completed its work
    */
   async exercise(members: readonly Computer[], rounds: number, settle: () => Promise<void>): Promise<void> {
@@ -153,7 +153,7 @@ export class Orchestrator {
     this.#world.spawn(Promise.resolve(action(rng)).then(() => this.#pendingActions--))
   }
 
-  /** Returns whether to take an action that needs an assumption of the recipe. Only the fault phase may violate one. */
+  /** Returns whether to take an action that needs a documented assumption. Only the fault phase may violate one. */
   #assume(holds: boolean): boolean {
     if (!holds && this.#world.faults.isActive) this.#isGuaranteed = false
     return holds || this.#world.faults.isActive

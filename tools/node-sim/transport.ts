@@ -7,7 +7,6 @@ import type { Transport, TransportHandler, TransportMessage } from '../../src/tr
 import { Network } from '../sim-common/env/network.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { VirtualClock } from '../sim-common/env/virtual-clock.ts'
-import { type Dns, dnsName } from './dns.ts'
 import type { World } from './world.ts'
 
 export type PacketType = TransportMessage['type'] | 'request' | 'response'
@@ -64,7 +63,6 @@ export class Wire {
   intercept: ((from: number, to: number, type: PacketType) => boolean) | null = null
   /** Sees each part of a snapshot as it is sent, and returns the milliseconds by which to delay it. */
   onSnapshotPart: ((from: number, to: number) => number) | null = null
-  dns: Dns | null = null
   /** Returns the addresses of `serviceName`. */
   service: () => readonly string[] = () => []
 
@@ -159,10 +157,7 @@ export class SimulatedTransport implements Transport {
   }
 
   resolve(address: string): Promise<readonly string[]> {
-    if (address === serviceName) return Promise.resolve(this.#wire.service())
-    return Promise.resolve(
-      (address === dnsName && this.#wire.dns?.resolve(this.#endpoint.number)) || [address],
-    )
+    return Promise.resolve(address === serviceName ? this.#wire.service() : [address])
   }
 
   send(messages: readonly TransportMessage[]): void {

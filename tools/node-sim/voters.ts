@@ -27,7 +27,7 @@ export class VoterChecks {
   get declaredCount(): number {
     const { node, voters, faults } = this.#world.config
     const { leaders, running, hasOperatorMistake } = this.#deployment
-    const atBootstrap = node.voterCount ?? Math.max(3, faults.dnsChange > 0 ? 0 : voters)
+    const atBootstrap = node.voterCount ?? Math.max(3, voters)
     if (faults.membership === 0 && !hasOperatorMistake && !this.#hasSetCount) return atBootstrap
     const member = [...leaders, ...running].find(({ history }) => history === (this.working ?? history))
     return member?.node.clusterStatus().voterCount ?? atBootstrap
@@ -106,7 +106,7 @@ export class VoterChecks {
       .map((id) => this.#deployment.find(id, history))
     this.#world.violated(
       'Availability',
-      `the quorum has ended although the recipe was followed: the voters are the nodes [${numbers(voters)}], of which [${numbers(voters.filter((one) => one && isDown(one)))}] are off. The replicas are [${numbers(replicas)}]`,
+      `the quorum has ended although the documented procedures were followed: the voters are the nodes [${numbers(voters)}], of which [${numbers(voters.filter((one) => one && isDown(one)))}] are off. The replicas are [${numbers(replicas)}]`,
     )
   }
 

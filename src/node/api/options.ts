@@ -128,12 +128,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly join?: readonly string[] | undefined
   /**
-   * With `join`, instead of `members`: the minimum number of nodes that bootstrap a cluster if none is running. They
-   * do so once `join` resolves to at least that many nodes, all respond, none has ever held data or seen a running cluster,
-   * and all see the same nodes. Until then the node is `starting`, and logs what it is waiting for.
-   */
-  readonly expectedSize?: number | undefined
-  /**
    * With `name`: whether the node may become a voter. A `'learner'` is never promoted automatically.
    * @defaultValue 'voter'
    */
@@ -291,7 +285,6 @@ export interface ResolvedNodeOptions extends Defined<
     | 'name'
     | 'members'
     | 'join'
-    | 'expectedSize'
     | 'zone'
     | 'autopilot'
     | 'stateMachine'
@@ -307,8 +300,6 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
-  /** `null` unless the node may bootstrap a cluster of at least that size. */
-  readonly expectedSize: number | null
   readonly zone: string | null
   /** Whether the node has chosen its own id. Until it is active, `Formation.takeNewId` may then change `id` and `initialMembers`. */
   readonly choosesId: boolean
@@ -344,7 +335,6 @@ const defaults = () => ({
   name: null,
   members: null,
   join: null,
-  expectedSize: null,
   role: 'voter' as const,
   zone: null,
   voterCount: null,
@@ -489,7 +479,7 @@ function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
   if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
   assertNodeId(id)
-  for (const option of ['members', 'join', 'expectedSize', 'role', 'voterCount'] as const)
+  for (const option of ['members', 'join', 'role', 'voterCount'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
   if (input.autopilot !== undefined && input.autopilot !== false)
     throw new OptionsError('autopilot', 'omitted without `name`', input.autopilot)
@@ -519,15 +509,6 @@ function resolveName(name: string, input: AnyOptions): Placement {
     assertInteger('voterCount', input.voterCount, 1)
     if (input.autopilot === false)
       throw new OptionsError('voterCount', 'omitted with `autopilot: false`', input.voterCount)
-  }
-  if (input.expectedSize !== undefined) {
-    assertInteger('expectedSize', input.expectedSize, 1)
-    if (join.length === 0 || Object.keys(members).length > 0 || role === 'learner')
-      throw new OptionsError(
-        'expectedSize',
-        'used only with `join`, and without `members` or `role: "learner"`',
-        input.expectedSize,
-      )
   }
   const initialMembers: InitialMember[] = Object.keys(members)
     .sort()

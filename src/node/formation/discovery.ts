@@ -17,14 +17,12 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { evictedOf, membersOf } from '../state/membership.ts'
 import { promiseTry, settlesWithin } from '../util/async.ts'
-import { type Candidate, isCandidate } from './candidate.ts'
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'membership'>
   readonly identity: Pick<Identity, 'cluster'>
   readonly peers: Pick<Peers, 'activeLeader'>
-  readonly candidacy: { readonly self: Candidate | null } | null
   readonly incarnations: Pick<Incarnations, 'list'>
   readonly formation: { readonly inviter: string | null }
 }
@@ -51,8 +49,6 @@ interface NonMember {
   readonly staysOut?: boolean | undefined
   /** Its `members` option, if it is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
-  /** Its state, if it may bootstrap a cluster of an expected size. */
-  readonly candidate: Candidate | null
   /** The address of the node that has invited it, if any. */
   readonly inviter: string | null
 }
@@ -61,8 +57,6 @@ export interface Discovery {
   /** The responses of running members, those that know a leader first. */
   readonly responses: readonly (Description & { readonly address: string })[]
   readonly nonMembers: readonly (NonMember & { readonly address: string })[]
-  /** Describes the addresses that have neither a running member nor a candidate. */
-  readonly obstacles: readonly string[]
   /** Describes the addresses without a running member. */
   readonly problems: string
   /** Whether any node responded, even one that is not a member yet. */
@@ -76,13 +70,10 @@ export interface Discovery {
 const maxMemberListBytes = 24 * 1024
 
 /**
- * Each request needs a TLS handshake. If many replicas that start together all asked each other at once, they would be too
+ * Each request needs a TLS handshake. If many nodes that start together all asked each other at once, they would be too
  * busy to respond in time, and each retry would fail in the same way.
  */
 const maxRequestsPerSeed = 4
-
-/** Returns the time for which `discover` waits for each node. */
-export const discoveryTimeoutMs = (electionTimeoutMs: number): number => Math.max(2000, 3 * electionTimeoutMs)
 
 /** Returns this node's response to `Transport.discover`. */
 export function describeCluster(
@@ -116,7 +107,6 @@ export function describeCluster(
           joinedAs: isRunning && cluster !== null ? id : undefined,
           staysOut,
           initialMembers: cluster === null ? initialMembers : null,
-          candidate: parts.candidacy?.self ?? null,
           inviter: parts.formation.inviter,
         }
   return encodeResponse(description satisfies Description | NonMember)
@@ -148,7 +138,7 @@ function listMembers(
 }
 
 /**
- * Asks each node that the seeds resolve to for its description. With `isSequential`, it asks one address of a seed at a time.
+ * Asks each node that the seeds resolve to for its description.
  * @throws JoinError if a peer rejects this node permanently, and no other peer responds
  */
 export async function discover(
@@ -157,18 +147,16 @@ export async function discover(
     seeds,
     clock,
     electionTimeoutMs,
-    isSequential = false,
-  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'> & { readonly isSequential?: boolean },
+  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>,
   accepts: (description: Description) => boolean = () => true,
   isInvitation = false,
 ): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
   const nonMembers: Discovery['nonMembers'][number][] = []
   const problems: string[] = []
-  const obstacles: string[] = []
   const rejections: { readonly problem: string; readonly error: unknown }[] = []
   let isReachable = false as boolean
-  const timeoutMs = discoveryTimeoutMs(electionTimeoutMs)
+  const timeoutMs = Math.max(2000, 3 * electionTimeoutMs)
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
     const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
@@ -189,10 +177,8 @@ export async function discover(
       }
       nonMembers.push({ ...description, address })
       if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
-      if (description.candidate === null)
-        obstacles.push(`${address} has held data, has seen a running cluster, or has no \`expectedSize\``)
     } catch (error) {
-      for (const list of [problems, obstacles]) list.push(explain(withoutFix(error)))
+      problems.push(explain(withoutFix(error)))
       if ((error as { readonly isPermanent?: unknown } | null)?.isPermanent === true)
         rejections.push({ problem: explain(describeCause(error)), error })
     } finally {
@@ -210,7 +196,7 @@ export async function discover(
     const askNext = async (): Promise<void> => {
       while (queue.length > 0) await ask(queue.shift() as string)
     }
-    await Promise.all(Array.from({ length: isSequential ? 1 : maxRequestsPerSeed }, askNext))
+    await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
   }
   await Promise.all(seeds.map(askAll))
   const [rejection] = rejections
@@ -220,29 +206,17 @@ export async function discover(
   return {
     responses,
     nonMembers,
-    obstacles: obstacles.sort(),
     problems: problems.sort().join('; ') || "the only address is this node's own",
     isReachable,
   }
 }
 
 function isDescription(value: unknown): boolean {
-  const {
-    id,
-    leader,
-    cluster,
-    members,
-    evicted,
-    incarnations,
-    advertised,
-    initialMembers,
-    candidate,
-    inviter,
-  } = (value ?? {}) as Fields
+  const { id, leader, cluster, members, evicted, incarnations, advertised, initialMembers, inviter } =
+    (value ?? {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
-      (candidate === null || isCandidate(candidate)) &&
       (inviter === null || typeof inviter === 'string')
     )
   return (

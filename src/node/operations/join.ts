@@ -24,7 +24,7 @@ import {
   initialMemberOf,
   isSameCluster,
 } from '../cluster/cluster-record.ts'
-import { hasSeenCluster, readMetadata } from '../cluster/metadata.ts'
+import { readMetadata } from '../cluster/metadata.ts'
 import type { Parts } from '../driver/parts.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
@@ -46,8 +46,8 @@ export async function assignId(
   if (metadata !== null && metadata.cluster !== null) return { initialMembers, id: metadata.node }
   const drawn = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
   const id = initialMembers?.find((initial) => initial.name === name)?.id
-  // Once a node has seen a running cluster, it must not bootstrap another while that one is unreachable.
-  const mustJoin = seeds.length > 0 && (hasSeenCluster(metadata) || drawn !== null)
+  // A node that has begun to join a cluster must not bootstrap another while that one is unreachable.
+  const mustJoin = seeds.length > 0 && drawn !== null
   if (id !== undefined && !mustJoin) {
     const { responses } = await discover(options)
     if (responses.every((response) => isExpected({ ...options, id }, response))) return { initialMembers, id }
@@ -67,25 +67,18 @@ function isExpected(options: ResolvedNodeOptions, { cluster, members }: Descript
     : initial.storageId === readMetadata(storage, {})?.storageId
 }
 
-/** Returns whether the node may bootstrap a cluster of an expected size. */
-export function isCandidate({ name, storage, expectedSize }: ResolvedNodeOptions): boolean {
-  return name !== null && expectedSize !== null && !hasSeenCluster(readMetadata(storage, { name }))
-}
-
 /**
- * Waits until an initial member or a candidate has bootstrapped a cluster or found one without it, and joins it in that case.
+ * Waits until an initial member has bootstrapped a cluster or found one without it, and joins it in that case.
  * There is no timeout, because `start` has resolved, and the other nodes may take any time to appear.
  */
 export async function bootstrapOrJoin(options: NodeConfig, parts: MemberParts): Promise<void> {
-  const { lifecycle, tasks, identity, candidacy } = parts
+  const { lifecycle, tasks, identity } = parts
   try {
-    while (!identity.hasSeenCluster) {
+    while (identity.cluster === null && options.initialMembers !== null) {
       await tasks.sleep(options.electionTimeoutMs / 4)
       if (!lifecycle.isRunning) return
-      await candidacy?.advance()
     }
     if (identity.cluster === null) await joinCluster({ ...options, joinTimeoutMs: Infinity }, parts)
-    await tasks.when(() => lifecycle.isActive)
   } catch (error) {
     if (lifecycle.isRunning) lifecycle.fail(error)
   }
@@ -143,7 +136,6 @@ export async function joinCluster(
       discovery = await discover({ ...options, seeds: [formation.inviter] }, accepts)
     const { responses, problems, isReachable } = discovery
     const [response] = responses
-    if (response !== undefined && lifecycle.isRunning) await tasks.spawn(identity.markClusterSeen())
     const other = responses.find(({ cluster }) => !isSameCluster(cluster, response?.cluster ?? cluster))
     if (other !== undefined)
       throw new JoinError(

@@ -100,7 +100,7 @@ export const events = {
     })
     for (const id of extraMembers) await deployment.wipe(id)
   },
-  /** A member calls `leave()`, as in the recipe for autoscaling, and returns with an empty disk. */
+  /** A member calls `leave()`, and returns with an empty disk. */
   async replace(deployment) {
     const id = pick(deployment.members)
     await deployment.stop(id, 'SIGUSR2')
