@@ -14,6 +14,7 @@ import type { Watched, WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { RefusedError, ResultCodecError } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
+import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { failIfMigrating } from '../node/requests/migration-waiters.ts'
@@ -36,10 +37,7 @@ import {
 export interface ServingMember {
   /** The node to which the machines are attached. */
   readonly machines: MachineHandle
-  readonly node: Pick<
-    RaftNode<never, unknown>,
-    'name' | 'health' | 'members' | 'status' | 'openSession' | 'closeSession'
-  >
+  readonly node: Pick<RaftNode<never, unknown>, 'name' | 'health' | 'members' | 'status' | 'sessions'>
   readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
 }
 
@@ -155,8 +153,8 @@ export class ClientConnection implements ChannelListener {
     const options = { signal, timeoutMs }
     if (type === 'status') return this.#status()
     if (type === 'open') return this.#open(options)
-    if (type === 'openSession') return (await node.openSession(options)).id
-    if (type === 'closeSession') return node.closeSession(argument as number, options)
+    if (type === 'openSession') return node.sessions.open(options)
+    if (type === 'closeSession') return node.sessions.close(argument as number, options)
     if (!Array.isArray(argument) || argument.length > maxArguments + 2)
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', argument)
     const call = argument as readonly unknown[]
@@ -164,7 +162,7 @@ export class ClientConnection implements ChannelListener {
     if (type === 'poll') return this.#poll(call[0], { ...(call[1] as WatchOptions), signal })
     if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency })
     // The client waits for a migration itself. Here the command would use up the limits of the connection and of the session.
-    const commandOptions = { requestId, [failIfMigrating]: true }
+    const commandOptions = { [inSession]: requestId, [failIfMigrating]: true }
     if (type === 'command')
       return callMachine(
         machines,

@@ -141,10 +141,10 @@ describe('the calls of a client', () => {
     }
     const { add } = client.machines.counter
     await add(1)
-    await cluster.node(1).closeSession(session)
+    await cluster.node(1).sessions.close(session)
     await expect(add(1)).rejects.toMatchObject({ reason: 'session-expired' })
     expect(await add(1)).toBe(2)
-    await cluster.node(1).closeSession(session)
+    await cluster.node(1).sessions.close(session)
     await cluster.sleep(61_000)
     expect(await add(1)).toBe(3)
   })

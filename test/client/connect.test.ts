@@ -217,6 +217,7 @@ describe('a member', () => {
     const { socket, responses } = await rawClient(member)
     const revision = await node.barrier()
     const set = '["values","set","a","1"]'
+    const requestId = { session: 1, sequence: 1, acknowledged: 0 }
     const calls: [type: string, value: string, options?: object][] = [
       ['command', '[]'],
       ['command', '{'],
@@ -225,7 +226,11 @@ describe('a member', () => {
       ['command', '["__proto__","constructor"]'],
       ['command', JSON.stringify(['values', 'delete', ...Array<string>(200_000).fill('')])],
       ['command', `["values","set","a",${'['.repeat(100_000)}${']'.repeat(100_000)}]`],
-      ['command', set, { requestId: { session: 'x' } }],
+      ['command', set, { requestId: 7 }],
+      ...[{ session: 0 }, { sequence: 1.5 }, { acknowledged: 1 }, { acknowledged: -1 }, { client: 1 }].map(
+        (fields): [string, string, object] => ['command', set, { requestId: { ...requestId, ...fields } }],
+      ),
+      ['command', set, { requestId, idempotencyKey: 'key' }],
       ['command', set, { timeoutMs: null }],
       ['command', set, { idempotencyKey: 7 }],
       ['query', set],

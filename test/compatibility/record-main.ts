@@ -15,6 +15,7 @@ import { fileURLToPath } from 'node:url'
 import { openHost, openNode } from 'quorate/node'
 import { freePorts } from '../support/tcp-network.ts'
 import { commonOptions, type Connection, list, machines } from './application.ts'
+import { sessionCommand } from '../node/sessions.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 const folder = fileURLToPath(new URL(`fixtures/${process.argv[2] ?? version}`, import.meta.url))
@@ -52,8 +53,8 @@ async function open(name: string, directory: string, seed?: string) {
 
 // The snapshot and the log after it each contain a session's command and an idempotency key.
 const { node: a, advertise } = await open('a', 'node')
-const session = await a.openSession()
-await session.propose('in a session')
+const session = await a.sessions.open()
+await a.propose('in a session', sessionCommand(session))
 await a.propose('with a key', { idempotencyKey: 'first' })
 await a.snapshot()
 
@@ -68,7 +69,7 @@ await b.read()
 await a.changeMembership({ remove: 'b' })
 await b.stop()
 await a.propose('rejected').catch(() => {})
-await session.propose('last')
+await a.propose('last', sessionCommand(session, 2, 1))
 await pipeline(a.backup(), createWriteStream(join(folder, 'node.backup')))
 await a.stop()
 rmSync(join(folder, 'second-node'), { recursive: true })

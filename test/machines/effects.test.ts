@@ -5,6 +5,7 @@ import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { running, start } from './cluster.ts'
+import { inNewSession } from '../node/sessions.ts'
 
 function release(fee: number, initial = 0) {
   return {
@@ -132,13 +133,11 @@ clusterTest('the leader refuses only the calls of a batch that its release lacks
 
 clusterTest('an effect that follows a skipped one is evaluated again', async (cluster) => {
   const on = await start(cluster, release(0), withInternals({ limits: { maxSessions: 1 } }))
-  const session = await cluster.node(1).openSession()
+  const inSession = await inNewSession(cluster.node(1))
   // The second session evicts the first while the deposit is in flight.
   const outcomes = await Promise.allSettled([
-    cluster.node(1).openSession(),
-    cluster.node(1).propose(['account', 'deposit', 100], {
-      requestId: { session: session.id, sequence: 1, acknowledged: 0 },
-    }),
+    cluster.node(1).sessions.open(),
+    cluster.node(1).propose(['account', 'deposit', 100], inSession),
     on(1).account.withdraw(60),
   ])
   expect(outcomes.slice(1)).toMatchObject([

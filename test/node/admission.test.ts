@@ -63,9 +63,6 @@ const scenarios: Record<string, Scenario> = {
   },
   'high priority': { senders: all, client: proposer({ priority: 'high' }) },
   'short timeouts': { client: proposer({ timeoutMs: 150 }) },
-  'a session': {
-    client: (node) => node.openSession().then((session) => () => session.propose(0, { timeoutMs })),
-  },
   'synchronous queries': { slowDown: (cluster) => slow(cluster, [1], 'query', false), client: reader },
   'asynchronous queries': { slowDown: (cluster) => slow(cluster, [1], 'query', true), client: reader },
 }
@@ -326,20 +323,6 @@ clusterTest('a node accepts commands again after a period in which they were ver
   }
   expect(new Set((await Promise.all(outcomes)).slice(-100))).toEqual(new Set(['ok']))
 })
-
-clusterTest(
-  'the callers of a session are not refused while they wait for their responses',
-  async (cluster) => {
-    const limits = { maxBacklogMs: 100, minWindow: 8, maxWindow: 8, maxStandingQueue: 16 }
-    const node = await cluster.bootstrap(1, { ...options, ...withInternals({ limits }) })
-    const session = await node.openSession()
-    slow(cluster, [1], 'apply', true, 5)
-    const caller = async () => {
-      for (const i of range(10)) await session.propose(i, { timeoutMs: 1000 })
-    }
-    await expect(Promise.all(range(60).map(caller))).resolves.toHaveLength(60)
-  },
-)
 
 clusterTest('a burst gets a larger window once the network has become slower', async (cluster) => {
   const node = await cluster.bootstrap(3, defaults)

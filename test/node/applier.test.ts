@@ -2,6 +2,7 @@ import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError 
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
+import { inNewSession } from './sessions.ts'
 
 const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
 
@@ -140,9 +141,9 @@ describe('results', () => {
     const leader = await cluster.bootstrap(3)
     const value = { until: new Date(0), error: new RangeError('no funds'), map: new Map([[1n, NaN]]) }
     for (const id of cluster.ids) cluster.host(id).machine.apply = () => value
-    const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
+    const inSession = await inNewSession(leader)
     for (const id of [1, 2]) {
-      for (const options of [{}, { requestId }, { requestId }]) {
+      for (const options of [{}, inSession, inSession]) {
         const { result } = await cluster.node(id).propose('a', options)
         expect(result).toStrictEqual(value)
         expect(result).not.toBe(value)
@@ -156,9 +157,9 @@ describe('results', () => {
       async (cluster) => {
         const result = { encode, decode: String, [method]: fail }
         const leader = await cluster.bootstrap(3, { codecs: { result } })
-        const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
+        const inSession = await inNewSession(leader)
         for (const id of [1, 1, 2]) {
-          const error = await rejectionOf(cluster.node(id).propose('a', { requestId }))
+          const error = await rejectionOf(cluster.node(id).propose('a', inSession))
           expect(error).toMatchObject({ code: 'ERR_RESULT_CODEC', applied: 'yes' })
           expect(error.message).toContain('its result cannot be serialized: injected')
         }

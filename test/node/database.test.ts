@@ -5,6 +5,7 @@ import { concatChunks } from '../../src/node/util/chunks.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { clusterTest, type Host, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, range, rejectionOf } from './helpers.ts'
+import { inNewSession } from './sessions.ts'
 
 /** Bootstraps a cluster of on-disk state machines, and returns their disks. */
 async function bootstrapOnDisk(cluster: TestCluster, size: number, everyEntries = 1000) {
@@ -19,15 +20,15 @@ async function bootstrapOnDisk(cluster: TestCluster, size: number, everyEntries 
 
 clusterTest('resumes from its applied index, with its sessions and membership', async (cluster) => {
   const { leader, machine } = await bootstrapOnDisk(cluster, 1)
-  const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
-  await leader.propose('a', { requestId })
+  const inSession = await inNewSession(leader)
+  await leader.propose('a', inSession)
   await leader.propose('b', { idempotencyKey: 'b' })
   await leader.changeMembership({ add: 2, as: 'learner', address: 'two' })
   machine(1).sync()
   await leader.propose('lost with the power, and replayed')
   const node = await cluster.restart(1)
   expect(node.members()).toMatchObject([{ id: 1 }, { id: 2, address: 'two' }])
-  expect((await node.propose('a', { requestId })).result).toBe(1)
+  expect((await node.propose('a', inSession)).result).toBe(1)
   expect((await node.propose('b', { idempotencyKey: 'b' })).result).toBe(2)
   expect(machine(1).calls.filter((call) => call !== 'commit')).toEqual(['apply'])
   expect(machine(1).items).toHaveLength(3)

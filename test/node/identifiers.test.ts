@@ -6,6 +6,7 @@ import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 import { fill, outcomeOf } from './helpers.ts'
+import { sessionCommand } from './sessions.ts'
 
 const year = 365 * 86_400_000
 
@@ -65,11 +66,10 @@ clusterTest(
 clusterTest('a session id is not given to a second client, whatever the clock', async (cluster) => {
   const backup = await concatChunks((await cluster.bootstrap(1)).backup())
   const open = async (): Promise<number> =>
-    (await (await rebuild(cluster, backup, -wallEpoch - year)).openSession()).id
+    (await rebuild(cluster, backup, -wallEpoch - year)).sessions.open()
   const [session, other] = [await open(), await open()]
   expect(other).not.toBe(session)
-  const requestId = { session, sequence: 1, acknowledged: 0 }
-  expect(await outcomeOf(cluster.node(1).propose('a', { requestId }))).not.toBe('ok')
+  expect(await outcomeOf(cluster.node(1).propose('a', sessionCommand(session)))).not.toBe('ok')
 })
 
 clusterTest(

@@ -13,6 +13,7 @@ import {
   range,
   recordRequests,
 } from './helpers.ts'
+import { inNewSession } from './sessions.ts'
 
 const timing = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 }
 
@@ -70,7 +71,7 @@ const scenarios: Record<string, Scenario> = {
     items: ['a'],
   },
   'a session': {
-    call: async (cluster) => (await cluster.node(2).openSession()).propose('a'),
+    call: async (cluster) => cluster.node(2).propose('a', await inNewSession(cluster.node(2))),
     items: ['a'],
   },
   'a read': { call: (cluster) => cluster.node(2).read(null) },

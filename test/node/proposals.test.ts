@@ -14,6 +14,7 @@ import {
   rejectionOf,
   track,
 } from './helpers.ts'
+import { inNewSession } from './sessions.ts'
 
 clusterTest('concurrent proposals on all nodes are applied once, in one order', async (cluster) => {
   await cluster.bootstrap(3)
@@ -39,11 +40,11 @@ describe('a command that the codec cannot decode', () => {
     clusterTest(`is refused alone on ${role}`, async (cluster) => {
       await cluster.bootstrap(3, { codecs })
       const node = cluster.node(id)
-      const session = await node.openSession()
+      const inSession = await inNewSession(node)
       const outcomes = await Promise.allSettled([
         node.propose(1),
         node.propose('a'),
-        session.propose('b'),
+        node.propose('b', inSession),
         node.propose(2),
       ])
       const refused = { reason: { code: 'ERR_INVALID_ARGUMENT', cause: new TypeError('expected a number') } }
@@ -184,9 +185,9 @@ describe('leader changes', () => {
     clusterTest(`a proposal ${kind} a request id follows a new leader at once`, async (cluster) => {
       await cluster.bootstrap(3)
       const follower = cluster.node(2)
-      const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
+      const inSession = await inNewSession(follower)
       cluster.network.isolate(1)
-      const proposal = track(follower.propose('a', kind === 'with' ? { requestId } : {}))
+      const proposal = track(follower.propose('a', kind === 'with' ? inSession : {}))
       await cluster.leader([2, 3])
       await cluster.sleep(50)
       expect(proposal.outcome).toBe('ok')
@@ -197,7 +198,7 @@ describe('leader changes', () => {
     'a proposal that times out while it waits for a retry has an unknown outcome',
     async (cluster) => {
       await cluster.bootstrap(3)
-      const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
+      const inSession = await inNewSession(cluster.node(2))
       cluster.intercept = ({ type }, send) => {
         const response = send()
         if (type !== 'propose') return response
@@ -206,7 +207,7 @@ describe('leader changes', () => {
           return cluster.sleep(1000).then(() => Promise.reject(new Error('connection reset')))
         })
       }
-      expect(await rejectionOf(cluster.node(2).propose('a', { requestId }))).toMatchObject({
+      expect(await rejectionOf(cluster.node(2).propose('a', inSession))).toMatchObject({
         applied: 'unknown',
       })
       expect(await cluster.converged([1, 3])).toEqual(['a'])
@@ -215,10 +216,10 @@ describe('leader changes', () => {
 
   clusterTest('a proposal with a request id is repeated after a failed request', async (cluster) => {
     await cluster.bootstrap(3)
-    const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
+    const inSession = await inNewSession(cluster.node(2))
     let failures = 2
     cluster.intercept = (_, send) => (failures-- > 0 ? Promise.reject(new Error('connection reset')) : send())
-    await cluster.node(2).propose('a', { requestId })
+    await cluster.node(2).propose('a', inSession)
     expect(await cluster.converged()).toEqual(['a'])
   })
 
@@ -232,14 +233,14 @@ describe('leader changes', () => {
       async (cluster) => {
         const leader = await cluster.bootstrap(3, { snapshots: false })
         const follower = cluster.node(3)
-        const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
+        const inSession = await inNewSession(follower)
         // A node packs several commands into one entry once it has applied a command.
         await follower.propose('first')
         if (response === 'is lost') loseResponses(cluster, 'propose')
         cluster.filter = ({ from, to }) => from !== 3 && to !== 3
         const outcomes = [
           follower.propose('a'),
-          follower.propose('session', { requestId }),
+          follower.propose('session', inSession),
           follower.propose('b'),
         ].map(outcomeOf)
         await cluster.sleep(400)
@@ -259,7 +260,7 @@ describe('leader changes', () => {
 describe('timeouts and aborts', () => {
   clusterTest('the outcome stays unknown if a retry is refused', async (cluster) => {
     await cluster.bootstrap(3)
-    const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
+    const inSession = await inNewSession(cluster.node(2))
     cluster.host(2).diskLatencyMs = 100
     const refusal = encodeErrorResponse(new RefusedError('removed', 'Removed'))
     cluster.intercept = async (_, send) => {
@@ -267,7 +268,7 @@ describe('timeouts and aborts', () => {
       await send()
       throw new Error('connection reset')
     }
-    expect(await outcomeOf(cluster.node(2).propose('a', { requestId }))).toBe('OutcomeUnknownError')
+    expect(await outcomeOf(cluster.node(2).propose('a', inSession))).toBe('OutcomeUnknownError')
     expect(await cluster.converged()).toEqual(['a'])
   })
 

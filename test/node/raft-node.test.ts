@@ -6,8 +6,6 @@ import { fill, outcomeOf, rejectionOf, stallDisk, track } from './helpers.ts'
 /** Every method that accepts `CallOptions`. */
 const calls: Record<string, (node: TestNode, options: object) => Promise<unknown>> = {
   propose: (node, options) => node.propose('a', options),
-  openSession: (node, options) => node.openSession(options),
-  closeSession: (node, options) => node.closeSession(1, options),
   read: (node, options) => node.read(null, options),
   barrier: (node, options) => node.barrier(options),
   waitForApplied: (node, options) => node.waitForApplied(1, options),
@@ -66,16 +64,8 @@ describe('validation', () => {
 
   clusterTest('rejects invalid values of method-specific options', async (cluster) => {
     const node = await cluster.bootstrap(1)
-    const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
-    const propose = (fields: object) => node.propose('a', { requestId: { ...requestId, ...fields } })
     const attempts: [string, () => unknown][] = [
-      ['session', () => node.propose('a', requestId as never)],
-      ['requestId', () => node.propose('a', { requestId: 7 as never })],
-      ['requestId.session', () => propose({ session: 0 })],
-      ['requestId.sequence', () => propose({ sequence: 1.5 })],
-      ['requestId.sequence', () => propose({ acknowledged: 1 })],
-      ['requestId.acknowledged', () => propose({ acknowledged: -1 })],
-      ['requestId.client', () => propose({ client: 1 })],
+      ['requestId', () => node.propose('a', { requestId: {} } as never)],
       ['consistency', () => node.read(null, { consistency: 'strong' as never })],
       ['expectedConfIndex', () => node.changeMembership({ add: 2 }, { expectedConfIndex: -1 })],
       ['buffer', () => node.events({ buffer: 0 })],
@@ -98,7 +88,6 @@ describe('validation', () => {
       [/`command` to be a value, got undefined/, () => node.propose(undefined)],
       [/cannot encode a function at `run`/, () => node.propose({ run() {} })],
       [/has 102 bytes, and the limit is 100/, () => node.propose('x'.repeat(100))],
-      [/`session`/, () => node.closeSession(0)],
       [/`revision`/, () => node.waitForApplied(-1)],
       [/`target`/, () => node.transferLeadership({ timeoutMs: 1 } as never)],
       [/`add` is not a node id/, () => node.changeMembership({ add: 0 })],

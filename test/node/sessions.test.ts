@@ -6,6 +6,7 @@ import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts
 import { SessionTable } from '../../src/node/state/session-table.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { outcomeOf, range } from './helpers.ts'
+import { inNewSession, sessionCommand } from './sessions.ts'
 
 const expired = { name: 'OutcomeUnknownError', reason: 'session-expired' }
 
@@ -28,9 +29,9 @@ clusterTest(
   'a request is applied once on any node, also after a restart from a snapshot',
   async (cluster) => {
     const leader = await cluster.bootstrap(3, { snapshots: false })
-    const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
+    const inSession = await inNewSession(leader)
     const results = () =>
-      Promise.all(cluster.ids.map(async (id) => (await cluster.node(id).propose('a', { requestId })).result))
+      Promise.all(cluster.ids.map(async (id) => (await cluster.node(id).propose('a', inSession)).result))
     expect(await results()).toEqual([1, 1, 1])
     for (const id of cluster.ids) await cluster.node(id).snapshot()
     await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
@@ -41,49 +42,19 @@ clusterTest(
 
 clusterTest('an acknowledged request is not applied again', async (cluster) => {
   const node = await cluster.bootstrap(1)
-  const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
-  await node.propose('a', { requestId })
-  await node.propose('b', { requestId: { ...requestId, sequence: 2, acknowledged: 1 } })
-  await expect(node.propose('a', { requestId })).rejects.toMatchObject(expired)
+  const session = await node.sessions.open()
+  await node.propose('a', sessionCommand(session))
+  await node.propose('b', sessionCommand(session, 2, 1))
+  await expect(node.propose('a', sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual(['a', 'b'])
-})
-
-clusterTest(
-  'a command that waits for a retry is not affected by a codec that reuses its buffer',
-  async (cluster) => {
-    const buffer = new Uint8Array(1)
-    const command = {
-      encode: (value: unknown) => buffer.fill(value as number),
-      decode: (bytes: Uint8Array) => bytes[0],
-    }
-    const session = await (
-      await cluster.bootstrap(1, { codecs: { command }, maxPendingBytes: 600 })
-    ).openSession()
-    await Promise.all(range(8).map((i) => session.propose(i)))
-    expect(new Set((await cluster.converged()) as number[])).toEqual(new Set(range(8)))
-  },
-)
-
-clusterTest('closing a session again after an abort closes it', async (cluster) => {
-  const node = await cluster.bootstrap(1)
-  const session = await node.openSession()
-  const controller = new AbortController()
-  const aborted = outcomeOf(session.close({ signal: controller.signal }))
-  controller.abort()
-  expect(await aborted).toBe('aborted')
-  await session.close()
-  const requestId = { session: session.id, sequence: 1, acknowledged: 0 }
-  await expect(node.propose('a', { requestId })).rejects.toMatchObject(expired)
 })
 
 clusterTest('a request in a closed or unknown session is not applied', async (cluster) => {
   const node = await cluster.bootstrap(1)
-  const closed = (await node.openSession()).id
-  await node.closeSession(closed)
-  for (const session of [closed, 999]) {
-    const requestId = { session, sequence: 1, acknowledged: 0 }
-    await expect(node.propose('a', { requestId })).rejects.toMatchObject(expired)
-  }
+  const closed = await node.sessions.open()
+  await node.sessions.close(closed)
+  for (const session of [closed, 999])
+    await expect(node.propose('a', sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual([])
 })
 
@@ -112,48 +83,6 @@ test('the least recently used session is evicted, in the same order after a rest
       'new',
     ])
   }
-})
-
-describe('Session', () => {
-  clusterTest(
-    'applies each command once through lost responses, overload and a long outage',
-    async (cluster) => {
-      await cluster.bootstrap(3, { maxPendingBytes: 250_000 })
-      const session = await cluster.node(2).openSession()
-      let requests = 0
-      cluster.intercept = async (request, send) => {
-        const response = await send()
-        if (request.type === 'propose' && requests++ % 2 === 0) throw new Error('connection reset')
-        return response
-      }
-      const proposals = Promise.all(range(1500).map((i) => session.propose(i)))
-      await cluster.sleep(5)
-      cluster.crash(1)
-      cluster.crash(3)
-      await cluster.sleep(6000)
-      await Promise.all([cluster.start(1), cluster.start(3)])
-      const positions = (await proposals).map(({ result }) => result as number)
-      const items = (await cluster.converged()) as number[]
-      expect(items).toHaveLength(1500)
-      expect(positions.map((position) => items[position - 1])).toEqual(range(1500))
-    },
-  )
-
-  clusterTest('continues after a timeout, and refuses commands once closed', async (cluster) => {
-    await cluster.bootstrap(3)
-    const session = await cluster.node(2).openSession()
-    cluster.partition([2], [1, 3])
-    const outcomes = await Promise.all(
-      range(1100).map((i) => outcomeOf(session.propose(i, { timeoutMs: 50 }))),
-    )
-    expect(outcomes).not.toContain('ok')
-    await cluster.sleep(100)
-    cluster.network.heal()
-    await session.propose('a')
-    await session.close()
-    await expect(session.propose('b')).rejects.toThrow('is closed')
-    expect(await cluster.converged()).toEqual(['a'])
-  })
 })
 
 describe('idempotency keys', () => {

@@ -2,6 +2,7 @@ import { encodeMessage } from 'quorate/codec'
 import { expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, leaveBehind } from './helpers.ts'
+import { inNewSession } from './sessions.ts'
 
 /** Limits the entries and large requests from one node to another to 10 kB/s, and counts their bytes. */
 function throttle(cluster: TestCluster, from: number, to: number): { bytes: number } {
@@ -50,8 +51,8 @@ for (const backlog of ['entries', 'snapshot'])
 
 clusterTest('a follower forwards a large command over a slow link once', async (cluster) => {
   await cluster.bootstrap(3)
-  const session = await cluster.node(3).openSession()
+  const inSession = await inNewSession(cluster.node(3))
   const link = throttle(cluster, 3, 1)
-  await session.propose('x'.repeat(30_000))
+  await cluster.node(3).propose('x'.repeat(30_000), { ...inSession, timeoutMs: Infinity })
   expect(link.bytes).toBeLessThan(31_000)
 })

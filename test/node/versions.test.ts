@@ -2,6 +2,7 @@ import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
+import { inNewSession } from './sessions.ts'
 
 const at = (version: number): NodeOptions => ({ machine: () => new VersionedMachine(version) })
 const notActive = { code: 'ERR_REFUSED', reason: 'version-not-active' }
@@ -30,9 +31,9 @@ describe('an upgrade', () => {
     }
     await cluster.bootstrap(3, { ...at(1), codecs: codec({}), checksumIntervalMs: 100 })
     await upgrade(cluster, [2, 3], upgraded)
-    const session = await cluster.node(3).openSession()
+    const inSession = await inNewSession(cluster.node(3))
     await expect(cluster.node(2).propose('v2')).rejects.toMatchObject(notActive)
-    await expect(session.propose('v2')).rejects.toMatchObject(notActive)
+    await expect(cluster.node(3).propose('v2', inSession)).rejects.toMatchObject(notActive)
     expect(await cluster.node(2).propose('a')).toMatchObject({ result: 1 })
     await cluster.node(2).snapshot()
     await cluster.sleep(2000)
@@ -45,7 +46,7 @@ describe('an upgrade', () => {
 
     await upgrade(cluster, [1], upgraded)
     await activated(cluster)
-    expect(await session.propose('v2')).toMatchObject({ result: 2 })
+    expect(await cluster.node(3).propose('v2', inSession)).toMatchObject({ result: 2 })
     await cluster.node(1).snapshot()
     await upgrade(cluster, [1, 2], upgraded)
     expect(await cluster.converged()).toEqual(['a', 'migrated to 2', 'v2'])

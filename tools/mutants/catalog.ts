@@ -1339,7 +1339,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'C01',
     description: "a member proposes a client's command without its request id",
     file: 'src/client/service.ts',
-    find: '{ requestId, [failIfMigrating]: true }',
+    find: '{ [inSession]: requestId, [failIfMigrating]: true }',
     replace: '{ [failIfMigrating]: true }',
   },
   {

@@ -5,7 +5,7 @@ import type { RequestId } from '../../src/node/state/envelope.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../src/node/api/errors.ts'
 import type { CallOptions } from '../../src/node/api/options.ts'
 import type { ProposeOptions, ReadOptions } from '../../src/node/raft-node.ts'
-import type { Session } from '../../src/node/operations/session.ts'
+import { inSession } from '../../src/node/operations/sessions.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { Deployment } from './deployment.ts'
@@ -15,7 +15,7 @@ import type { RunningProcess } from './process.ts'
 import type { World } from './world.ts'
 
 /** The session of a client that numbers its own requests, and may send them to any node. */
-interface RemoteSession {
+interface Session {
   readonly id: number
   readonly history: History | null
   /** Whether the client acknowledges results. If not, they pile up until the oldest is evicted. */
@@ -31,8 +31,7 @@ interface Client {
   readonly rng: Rng
   /** The computer whose node the client calls first, if that is running. */
   readonly computer?: number | undefined
-  remote?: RemoteSession
-  local?: { readonly target: RunningProcess; readonly session: Session<TaggedCommand, unknown> }
+  session?: Session
 }
 
 /** One call of the workload. It stays with one cluster, so that it reads its own writes. */
@@ -52,11 +51,8 @@ interface Proposal {
 export class Clients {
   readonly #deployment: Deployment
   readonly #world: World
-  /** The sessions that all clients use concurrently. They are never closed. */
-  readonly #shared: {
-    remote?: RemoteSession
-    readonly local: WeakMap<RunningProcess, Session<TaggedCommand, unknown>>
-  } = { local: new WeakMap() }
+  /** The session that all clients use concurrently. It is never closed. */
+  readonly #shared: { session?: Session } = {}
   #isStopped = false
   #turns = 0
 
@@ -147,8 +143,7 @@ export class Clients {
     const choice = target.history === null ? -1 : turn.client.rng.below(8)
     let outcome: unknown
     try {
-      if (choice === 0) outcome = await this.#proposeInSession(proposal, target)
-      else if (choice === 1 || choice === 2) outcome = await this.#proposeWithRequestId(proposal, target)
+      if (choice >= 0 && choice <= 2) outcome = await this.#proposeInSession(proposal, target)
       else if (choice === 3 || choice === 4) outcome = await this.#proposeWithKey(proposal, target)
       else outcome = await this.#attempt(proposal, target, (options) => target.node.propose(command, options))
     } catch (error) {
@@ -159,46 +154,13 @@ export class Clients {
     return outcome
   }
 
-  async #proposeInSession(proposal: Proposal, target: RunningProcess): Promise<unknown> {
-    const { turn, command } = proposal
-    const isShared = turn.client.rng.below(2) === 0
-    const shared = this.#shared.local
-    let { local } = turn.client
-    if (isShared) {
-      local = { target, session: shared.get(target) ?? (await this.#openSession(turn, target)) }
-      shared.set(target, local.session)
-    } else if (local?.target !== target) {
-      const old = local
-      if (old !== undefined)
-        this.#callInBackground(old.target, 'close() of a session', (options) => old.session.close(options))
-      delete turn.client.local
-      local = { target, session: await this.#openSession(turn, target) }
-      turn.client.local = local
-    }
-    const { session } = local
-    const { timeoutMs } = this.#world.config.node
-    try {
-      return await this.#attempt(proposal, target, (options) =>
-        session.propose(command, { ...options, timeoutMs }),
-      )
-    } catch (error) {
-      const expired = target.history?.system.deduplication.expired.get(command.id)
-      // A `Session` delays commands for which the cluster could not cache a result.
-      if (expired === 'result')
-        this.#world.violated('AtMostOnce', `a session lost the result of command #${command.id}`)
-      if (expired === 'session' && isShared) shared.delete(target)
-      else if (expired === 'session') delete turn.client.local
-      throw error
-    }
-  }
-
-  async #proposeWithRequestId(proposal: Proposal, first: RunningProcess): Promise<unknown> {
+  async #proposeInSession(proposal: Proposal, first: RunningProcess): Promise<unknown> {
     const { turn, command } = proposal
     const { client } = turn
     const owner = client.rng.below(2) === 0 ? client : this.#shared
-    let session = owner.remote
+    let session = owner.session
     if (session?.history !== first.history) {
-      const { id } = await this.#openSession(turn, first)
+      const id = await this.#openSession(turn, first)
       session = {
         id,
         history: first.history,
@@ -206,7 +168,7 @@ export class Clients {
         sequence: 0,
         open: new Set(),
       }
-      owner.remote = session
+      owner.session = session
     }
     const { id, open, previous, acknowledges } = session
     const sequence = ++session.sequence
@@ -217,17 +179,21 @@ export class Clients {
     })
     open.add(sequence)
     try {
-      const outcome = await this.#retry(proposal, first, () => ({ requestId: requestId() }))
+      const outcome = await this.#retry(proposal, first, () => ({ [inSession]: requestId() }))
       session.previous = { command, requestId: requestId() }
       // A retry that was delayed in a proxy arrives after the session has acknowledged its result.
       if (previous !== undefined && client.rng.below(8) === 0)
         this.#callInBackground(first, 'propose()', () =>
-          first.node.propose(previous.command, { requestId: previous.requestId }),
+          first.node.propose(previous.command, { [inSession]: previous.requestId }),
         )
+      if (owner === client && client.rng.below(8) === 0) {
+        delete client.session
+        this.#callInBackground(first, 'sessions.close()', (options) => first.node.sessions.close(id, options))
+      }
       return outcome
     } finally {
       open.delete(sequence)
-      if (first.history?.system.deduplication.expired.get(command.id) === 'session') delete owner.remote
+      if (first.history?.system.deduplication.expired.get(command.id) === 'session') delete owner.session
     }
   }
 
@@ -296,11 +262,11 @@ export class Clients {
     throw unknown ?? refusal
   }
 
-  async #openSession(turn: Turn, target: RunningProcess): Promise<Session<TaggedCommand, unknown>> {
-    const session = await this.#call(turn, target, 'openSession()', (options) =>
-      target.node.openSession(options),
+  async #openSession(turn: Turn, target: RunningProcess): Promise<number> {
+    const session = await this.#call(turn, target, 'sessions.open()', (options) =>
+      target.node.sessions.open(options),
     )
-    this.#world.identifiers.sessionOpened(session.id)
+    this.#world.identifiers.sessionOpened(session)
     return session
   }
 

@@ -126,7 +126,7 @@ export class Healing {
     let working: History | null = null
     const commits = async (): Promise<boolean> => {
       for (const leader of this.#deployment.leaders.toReversed())
-        if (await this.#probe(leader, 'openSession')) working ??= leader.history
+        if (await this.#probe(leader, 'write')) working ??= leader.history
       return working !== null
     }
     const expectsQuorum = (): boolean =>
@@ -362,7 +362,7 @@ export class Healing {
       const running = this.#deployment.find(id, history)?.running
       if (running?.history !== history) return false
       if (running.node.status().version < (running.machine.stateMachine.version ?? 1)) return false
-      if (!(await this.#probe(running, 'openSession'))) return false
+      if (!(await this.#probe(running, 'write'))) return false
       return (await this.#probe(running, 'barrier')) && !isJoint(running.node.status().confState)
     }
     for (const id of history.members) {
@@ -422,8 +422,11 @@ export class Healing {
     await check()
   }
 
-  #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {
-    return this.#try(process, `${method}()`, () => process.node[method]({ timeoutMs }))
+  #probe(process: RunningProcess, kind: 'write' | 'barrier'): Promise<boolean> {
+    const { node } = process
+    if (kind === 'barrier') return this.#try(process, 'barrier()', () => node.barrier({ timeoutMs }))
+    // Opening a session is a write that does not depend on the application.
+    return this.#try(process, 'sessions.open()', () => node.sessions.open({ timeoutMs }))
   }
 
   /** Makes a call, and returns whether it succeeded. */

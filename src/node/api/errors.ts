@@ -160,13 +160,13 @@ export function overloadedError(what: string, retryAfterMs?: number): RefusedErr
 
 /**
  * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
- * later. A retry can apply a command twice unless the command has an idempotency key or a {@link RequestId}.
+ * later. A retry can apply a command twice unless the command has an idempotency key.
  */
 export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
   /** The request may or may not be applied. */
   readonly applied = 'unknown'
-  /** `'session-expired'` if the session is closed or has discarded the result. Retrying will not help. */
+  /** `'session-expired'` if the cluster has evicted the session of a client. Retrying will not help. */
   readonly reason: 'session-expired' | null
 
   constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null, fix?: string) {
@@ -175,7 +175,7 @@ export class OutcomeUnknownError extends RaftError {
       what,
       fix ??
         (reason === null
-          ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey` or a `requestId`'
+          ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey`'
           : 'The command may have been applied; retrying will not help'),
       undefined,
       cause,

@@ -42,7 +42,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** Codecs for commands, which are stored in the log, and for results, which sessions cache. */
+/** Codecs for commands, which are stored in the log, and for results, which are cached for retries. */
 export interface Codecs<Command, Result> {
   readonly command: Codec<Command>
   readonly result: Codec<Result>
@@ -181,7 +181,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
       }
     | undefined
   /**
-   * Serializes commands, which are stored in the log, and results, which sessions cache. Must be the same on every node.
+   * Serializes commands, which are stored in the log, and results, which are cached for retries. Must be the same on every node.
    * @defaultValue {@link jsonCodec}
    */
   readonly codecs?: { readonly command?: Codec<Command>; readonly result?: Codec<Result> } | undefined

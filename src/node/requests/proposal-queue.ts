@@ -27,9 +27,9 @@ export class ProposalQueue<Item extends Queued> {
     return this.#size
   }
 
-  /** Returns the queued work that precedes a new item, if `extra` work joins its lane first. */
-  workAhead(lane: Lane, extra: number): number {
-    const own = this.#work[lane] + extra
+  /** Returns the queued work that precedes a new item of a lane. */
+  workAhead(lane: Lane): number {
+    const own = this.#work[lane]
     if (lane === 'high') return own
     return this.#work.high + own + Math.min(own, this.#work[lane === 'normal' ? 'patient' : 'normal'])
   }

@@ -121,7 +121,7 @@ test('the checkers follow a node whose database is ahead of its stored commit in
     expect(await new Operator(deployment).recover(first)).toBe(true)
     await ready(first)
     for (let i = 0; i < 5; i++) {
-      await nodeOf(first).openSession()
+      await nodeOf(first).sessions.open()
       // The node takes part while `start` waits for its unreachable peers to describe their cluster.
       first.kill('crash')
       await ready(first)

@@ -1,0 +1,45 @@
+/**
+ * The operations on sessions (thesis §6.3) that a member performs for the clients of `connect`. They are not part of the
+ * public API: applications retry with idempotency keys.
+ */
+
+import { assertInteger, checkInteger } from '../../core/validate.ts'
+import { assertKnownOptions, type CallOptions } from '../api/options.ts'
+import type { RequestId, SessionId } from '../state/envelope.ts'
+import { beginRequest } from './call-options.ts'
+import type { StartedNode } from './start.ts'
+
+/** An option of `propose`, whose value is the {@link RequestId} of a client's command. */
+export const inSession: unique symbol = /* @__PURE__ */ Symbol.for('quorate:inSession')
+
+export class Sessions {
+  readonly #node: StartedNode
+
+  constructor(node: StartedNode) {
+    this.#node = node
+  }
+
+  /** Above 10,000 sessions, this evicts the least recently used one. */
+  async open(options: CallOptions = {}): Promise<SessionId> {
+    const context = beginRequest(this.#node, options)
+    const { result } = await this.#node.proposals.propose({ type: 'openSession' }, context)
+    return result as SessionId
+  }
+
+  /** Discards the cached results of a session. */
+  async close(session: SessionId, options: CallOptions = {}): Promise<void> {
+    checkInteger('session', session, 1)
+    const context = beginRequest(this.#node, options)
+    await this.#node.proposals.propose({ type: 'closeSession', session }, context)
+  }
+}
+
+/** A request id comes from a client, which the member does not trust. */
+export function checkRequestId(requestId: RequestId): RequestId {
+  assertKnownOptions('requestId', requestId, ['session', 'sequence', 'acknowledged'])
+  assertInteger('requestId.session', requestId.session, 1)
+  assertInteger('requestId.acknowledged', requestId.acknowledged, 0)
+  // An acknowledged request would never be applied.
+  assertInteger('requestId.sequence', requestId.sequence, requestId.acknowledged + 1)
+  return requestId
+}
