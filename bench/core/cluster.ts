@@ -1,6 +1,7 @@
 /** A cluster of RawNodes in one thread. Messages are passed by reference, so only the core is measured. */
 
 import { type Entry, MemStorage, RawNode, type PeerMessage } from 'quorate'
+import { withDeviations } from '../../src/core/deviations.ts'
 import type { Workload } from './protocol.ts'
 import { newPayload, StateMachine } from './state-machine.ts'
 
@@ -33,7 +34,11 @@ export class Cluster {
     const voters = Array.from({ length: options.nodes }, (_, i) => i + 1)
     this.#members = voters.map((id) => {
       const storage = MemStorage.bootstrap({ voters })
-      const raw = new RawNode({ id, storage, coalesceAppends: options.coalesceAppends })
+      const raw = new RawNode({
+        id,
+        storage,
+        ...withDeviations({ coalesceAppends: options.coalesceAppends }),
+      })
       return { id, raw, storage, machine: new StateMachine(), applied: 0 }
     })
     this.#leader = this.#members[0] as Member

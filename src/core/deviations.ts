@@ -1,7 +1,7 @@
 /**
  * The deliberate deviations from etcd/raft that change the output of a comparison script (ADR 0009).
  *
- * Applications always run with all of them enabled. Only tests disable them, through {@link etcdCompat}, so that the
+ * Applications always run with all of them enabled. Only tests disable them, mainly through {@link etcdCompat}, so that the
  * remaining behavior can be compared with etcd/raft message by message. Nothing here is exported from the package.
  *
  * Each deviation names the test of its behavior, relative to test/core. It also has a script in
@@ -21,6 +21,11 @@ export const allDeviations = {
    * Test: features/read-index-lease.test.ts
    */
   followerLease: true,
+  /**
+   * Safety. With asynchronous writes, a candidate requests votes only once its term and log are durable (ADR 0008).
+   * Test: features/async-storage.test.ts
+   */
+  durableVoteRequests: true,
   /**
    * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring back a
    * removed voter (ADR 0004).
@@ -78,6 +83,11 @@ export const allDeviations = {
    * Test: ready.test.ts
    */
   lazyCommitWrite: true,
+  /**
+   * Performance. A leader sends all proposals made between two Readys in one MsgApp per follower (ADR 0007).
+   * Test: features/coalesced-appends.test.ts
+   */
+  coalesceAppends: true,
 }
 
 /** Whether each deviation is enabled. */
@@ -90,6 +100,11 @@ const optionKey = Symbol('deviations')
 export function onlyDeviations(enabled: readonly string[]): object {
   const entries = Object.keys(allDeviations).map((name) => [name, enabled.includes(name)])
   return { [optionKey]: Object.fromEntries(entries) as Deviations }
+}
+
+/** Returns an object to spread into `RaftOptions` that has the deviations of the options `base`, except for `changes`. */
+export function withDeviations(changes: Partial<Deviations>, base: object = {}): object {
+  return { [optionKey]: { ...deviationsOf(base), ...changes } }
 }
 
 /** Spread into `RaftOptions` to disable every deviation. */

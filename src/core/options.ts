@@ -90,12 +90,6 @@ export interface RaftOptions {
    */
   readonly asyncStorageWrites?: boolean | undefined
   /**
-   * With `asyncStorageWrites`, sends vote requests before the candidate's term and log are durable, as etcd does.
-   * Saves one write latency per election, but delayed votes can elect a candidate that lost its advertised log in a crash.
-   * @defaultValue false
-   */
-  readonly requestVotesBeforePersist?: boolean | undefined
-  /**
    * Makes followers drop proposals instead of forwarding them to the leader.
    * @defaultValue false
    */
@@ -112,12 +106,6 @@ export interface RaftOptions {
    * @defaultValue true
    */
   readonly stepDownOnRemoval?: boolean | undefined
-  /**
-   * Sends all proposals made between two Readys in one MsgApp per follower. If the application proposes while it
-   * applies committed entries, the new commit index is sent with those proposals rather than in a separate message.
-   * @defaultValue true
-   */
-  readonly coalesceAppends?: boolean | undefined
   /**
    * Election priority, a safe integer. A voter rejects a candidate of lower priority, unless the candidate's log is
    * more up to date or the election is a leadership transfer (thesis §3.10).
@@ -171,11 +159,9 @@ const defaults = () => ({
   maxInflightMsgs: 256,
   maxInflightBytes: Infinity,
   asyncStorageWrites: false,
-  requestVotesBeforePersist: false,
   disableProposalForwarding: false,
   disableConfChangeValidation: false,
   stepDownOnRemoval: true,
-  coalesceAppends: true,
   priority: 0,
   random: null,
   trace: null,
@@ -267,6 +253,4 @@ function checkConsistency(options: Omit<ResolvedRaftOptions, 'random' | 'deviati
       `at least maxSizePerMsg (${options.maxSizePerMsg})`,
       options.maxInflightBytes,
     )
-  if (options.requestVotesBeforePersist && !options.asyncStorageWrites)
-    throw new OptionsError('requestVotesBeforePersist', 'false unless asyncStorageWrites is on', true)
 }

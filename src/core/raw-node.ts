@@ -371,7 +371,7 @@ export class RawNode {
 
   /**
    * Makes a leader give up its read lease until a quorum has acknowledged a later heartbeat. The lease is measured in
-   * ticks, so call this after a period in which the node was not ticked, as in a quiesced group (thesis §6.4.1).
+   * ticks, so call this after a period in which the node was not ticked (thesis §6.4.1).
    */
   releaseLease(): void {
     this.#run(() => {
@@ -415,22 +415,6 @@ export class RawNode {
       checkId('id', id)
       checkOutcome(outcome)
       if (this.#raft.role.name === 'leader') handleSnapshotStatus(this.#raft.role, id, outcome)
-    })
-  }
-
-  /** Changes this node's election priority. See {@link RaftOptions.priority}. */
-  setPriority(priority: number): void {
-    this.#run(() => {
-      checkInteger('priority', priority, Number.MIN_SAFE_INTEGER)
-      this.#raft.priority = priority
-    })
-  }
-
-  /** Overrides the election timeout, in ticks, until the node next randomizes it. Intended for tests and simulations. */
-  setRandomizedElectionTimeout(ticks: number): void {
-    this.#run(() => {
-      checkInteger('ticks', ticks, 1)
-      this.#raft.randomizedElectionTimeout = ticks
     })
   }
 

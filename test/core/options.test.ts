@@ -36,11 +36,9 @@ describe('defaults', () => {
       maxInflightMsgs: 256,
       maxInflightBytes: Infinity,
       asyncStorageWrites: false,
-      requestVotesBeforePersist: false,
       disableProposalForwarding: false,
       disableConfChangeValidation: false,
       stepDownOnRemoval: true,
-      coalesceAppends: true,
       deviations: allDeviations,
       priority: 0,
       trace: null,
@@ -82,11 +80,9 @@ describe('explicit options', () => {
       maxInflightMsgs: 1,
       maxInflightBytes: 1,
       asyncStorageWrites: true,
-      requestVotesBeforePersist: true,
       disableProposalForwarding: true,
       disableConfChangeValidation: true,
       stepDownOnRemoval: false,
-      coalesceAppends: false,
       priority: -7,
       invariants,
     } as const
@@ -159,11 +155,6 @@ describe('conflicting options', () => {
       { maxSizePerMsg: Infinity, maxInflightBytes: 99 },
       'maxInflightBytes',
       /at least maxSizePerMsg \(Infinity\)/,
-    ],
-    [
-      { requestVotesBeforePersist: true },
-      'requestVotesBeforePersist',
-      /false unless asyncStorageWrites is on/,
     ],
   ])('rejects %j', (options, option, message) => {
     const error = errorFor({ ...required, ...options })

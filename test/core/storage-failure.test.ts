@@ -86,8 +86,6 @@ const methodCalls: readonly ((testNode: TestNode) => unknown)[] = [
   ({ node }) => node.forgetLeader(),
   ({ node }) => node.reportUnreachable(2),
   ({ node }) => node.reportSnapshot(2, 'finish'),
-  ({ node }) => node.setPriority(1),
-  ({ node }) => node.setRandomizedElectionTimeout(5),
   ({ node }) => node.bootstrap([]),
   ({ node }) => node.status(),
 ]

@@ -590,14 +590,6 @@ const otherRows: readonly Row[] = [
     act: ({ node }) => node.reportSnapshot(2, outcome as 'finish'),
     pattern: /`outcome` to be "finish" or "failure"/,
   })),
-  ...rowsFor('setPriority to', [NaN, 0.5, '1', null, undefined, Infinity], (priority) => ({
-    act: ({ node }) => node.setPriority(priority as number),
-    pattern: /`priority` to be a safe integer/,
-  })),
-  ...rowsFor('setRandomizedElectionTimeout to', [0, -1, NaN, 0.5, '1', null, Infinity], (ticks) => ({
-    act: ({ node }) => node.setRandomizedElectionTimeout(ticks as number),
-    pattern: /`ticks` to be a safe integer >= 1/,
-  })),
 ]
 
 /** Drops the expectation that the error message quotes the value. */
@@ -630,11 +622,9 @@ describe('RawNode rejects invalid options', () => {
     'preVote',
     'checkQuorum',
     'asyncStorageWrites',
-    'requestVotesBeforePersist',
     'disableProposalForwarding',
     'disableConfChangeValidation',
     'stepDownOnRemoval',
-    'coalesceAppends',
     'invariants',
   ] as const
   const rows: readonly (readonly [string, unknown])[] = [

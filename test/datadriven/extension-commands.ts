@@ -19,8 +19,8 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
 const nodeOptions: ReadonlyMap<string, NodeOption> = new Map<string, NodeOption>([
   ['max-uncommitted-size', ({ options }, value) => (options.maxUncommittedSize = parseLimit(value))],
   ['priority', ({ options }, value) => (options.priority = parseUint(value))],
-  ['coalesce', ({ options }, value) => (options.coalesceAppends = parseBool(value))],
-  ['requests-after-persist', (plan, value) => (plan.requestVotesBeforePersist = !parseBool(value))],
+  ['coalesce', ({ deviations }, value) => (deviations.coalesceAppends = parseBool(value))],
+  ['requests-after-persist', ({ deviations }, value) => (deviations.durableVoteRequests = parseBool(value))],
 ])
 
 export const extensions: Extensions = { commands, nodeOptions }

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 
+import { withDeviations } from '../../src/core/deviations.ts'
 import { nodeOptionNames } from '../../tools/conformance/add-nodes.ts'
 import { confChangeCommandNames, confChangeHandler } from '../../tools/conformance/confchange-commands.ts'
 import { type Case, parseScript, withOutputs } from '../../tools/conformance/datadriven.ts'
@@ -26,7 +27,11 @@ const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
 function handlerFor(name: string): Handler {
   if (name.startsWith('confchange/')) return confChangeHandler()
   if (name.startsWith('quorum/')) return quorumHandler()
-  return interactionHandler({}, extensions)
+  // A script enables these two with `coalesce` and `requests-after-persist`.
+  return interactionHandler(
+    withDeviations({ coalesceAppends: false, durableVoteRequests: false }),
+    extensions,
+  )
 }
 
 function rewrite(name: string, text: string): void {

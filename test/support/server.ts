@@ -5,6 +5,7 @@ import {
   type ConfState,
   type Entry,
   type HardState,
+  type InvariantCheck,
   type LogIndex,
   type MemStorage,
   type Message,
@@ -17,6 +18,7 @@ import {
   type TraceEvent,
   type WriteBatch,
 } from 'quorate'
+import type { Raft } from '../../src/core/raft/state.ts'
 import { bytes, commands, text } from './entries.ts'
 
 /** The RawNode options that a test may set. */
@@ -72,6 +74,8 @@ export class Server {
   readonly #env: Environment
   readonly #queues: Record<QueueName, Job[]> = { ready: [], appends: [], applies: [] }
   #node: RawNode | null = null
+  /** The internal state of the node, which the `invariants` option receives. */
+  #raft: Raft | null = null
   #isAsync = false
   #syncedHardState: HardState | null = null
 
@@ -90,6 +94,11 @@ export class Server {
     return this.#node
   }
 
+  /** Overrides the election timeout, in ticks, until the node next randomizes it. */
+  setElectionTimeout(ticks: number): void {
+    this.#raft!.randomizedElectionTimeout = ticks
+  }
+
   /** Starts a node from storage. Keeps the state machine if `options.applied` is set, and otherwise restores the snapshot. */
   start(options: NodeOptions): void {
     const { id, storage } = this
@@ -97,7 +106,11 @@ export class Server {
       this.trace.push(event)
       this.#env.observer?.traced(this, event)
     }
-    this.#node = new RawNode({ ...options, id, storage, trace })
+    const invariants: InvariantCheck = (state) => {
+      this.#raft = state as Raft
+      return options.invariants?.(state) ?? (() => {})
+    }
+    this.#node = new RawNode({ ...options, id, storage, trace, invariants })
     this.#isAsync = options.asyncStorageWrites ?? false
     this.#syncedHardState = storage.hardState()
     this.reads = []

@@ -2,6 +2,7 @@
 
 import type { LogIndex, NodeId, Snapshot } from 'quorate'
 
+import type { Deviations } from '../../src/core/deviations.ts'
 import { type Args, CommandError, parseUint, parseBool } from './args.ts'
 import type { Cluster } from './cluster.ts'
 import { defaults, type NodeOptions } from './script-node.ts'
@@ -16,8 +17,8 @@ interface NodePlan {
   index: LogIndex
   content: string
   readonly options: Writable<NodeOptions>
-  /** With asynchronous writes, send vote requests before the term is durable, as etcd/raft does (ADR 0008). */
-  requestVotesBeforePersist: boolean
+  /** Changes to the deviations from etcd/raft that the cluster has. */
+  readonly deviations: Partial<Writable<Deviations>>
 }
 
 /** Parses one value of an option into the plan. */
@@ -62,17 +63,15 @@ export function addNodes(cluster: Cluster, args: Args, extraOptions: ReadonlyMap
     index: 0,
     content: '',
     options: { ...defaults },
-    requestVotesBeforePersist: true,
+    deviations: {},
   }
   for (const { key, values } of args.all.slice(1)) {
     const option = nodeOptions.get(key) ?? extraOptions.get(key)
     if (option === undefined || values === null) throw new CommandError(`unknown option ${key}`)
     for (const value of values) option(plan, value)
   }
-  plan.options.requestVotesBeforePersist =
-    plan.options.asyncStorageWrites === true && plan.requestVotesBeforePersist
   const count = parseUint(args.positional(0, 'the number of nodes to add'))
-  for (let i = 0; i < count; i++) cluster.add(plan.options, bootstrapSnapshot(plan))
+  for (let i = 0; i < count; i++) cluster.add(plan.options, plan.deviations, bootstrapSnapshot(plan))
 }
 
 /** Returns the initial snapshot, or null if the nodes start with empty storage. */

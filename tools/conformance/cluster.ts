@@ -3,6 +3,7 @@
 import type { Message, NodeId, Snapshot } from 'quorate'
 
 import { isMember } from '../../src/core/conf-state.ts'
+import { type Deviations, withDeviations } from '../../src/core/deviations.ts'
 import { CommandError } from './args.ts'
 import { describeMessage, describeReady } from './describe.ts'
 import { errorText, peerNotFound, proposalDropped } from './error-text.ts'
@@ -44,8 +45,9 @@ export class Cluster {
   }
 
   /** Adds a node with the next id. */
-  add(options: NodeOptions, bootstrap: Snapshot | null): void {
-    this.nodes.push(new ScriptNode(this.nodes.length + 1, { ...this.#baseOptions, ...options }, bootstrap))
+  add(options: NodeOptions, deviations: Partial<Deviations>, bootstrap: Snapshot | null): void {
+    const all = { ...this.#baseOptions, ...options, ...withDeviations(deviations, this.#baseOptions) }
+    this.nodes.push(new ScriptNode(this.nodes.length + 1, all, bootstrap))
   }
 
   send(...messages: readonly Message[]): void {

@@ -138,7 +138,7 @@ function tick(cluster: Cluster, id: NodeId, period: 'electionTick' | 'heartbeatT
 
 function setElectionTimeout(cluster: Cluster, args: Args): void {
   args.allowOptions('timeout')
-  cluster.node(args.id()).raw.setRandomizedElectionTimeout(args.uint('timeout'))
+  cluster.node(args.id()).setElectionTimeout(args.uint('timeout'))
 }
 
 /** Runs `body` for each node in the arguments, with a header per node if there are several. */

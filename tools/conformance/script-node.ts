@@ -15,11 +15,12 @@ import {
 } from 'quorate'
 import { invariants } from 'quorate/testing'
 
+import type { Raft } from '../../src/core/raft/state.ts'
 import { CommandError } from './args.ts'
 import { emptyConfState, ScriptStorage } from './script-storage.ts'
 
 /** The options that a script can set. */
-export type NodeOptions = Omit<RaftOptions, 'id' | 'storage' | 'applied'>
+export type NodeOptions = Omit<RaftOptions, 'id' | 'storage' | 'applied' | 'invariants'>
 
 /** The defaults of etcd/raft's scripts: no optional features and no limits. */
 export const defaults: NodeOptions = {
@@ -37,9 +38,7 @@ export const defaults: NodeOptions = {
   disableProposalForwarding: false,
   disableConfChangeValidation: false,
   stepDownOnRemoval: false,
-  coalesceAppends: false,
   priority: 0,
-  invariants,
 }
 
 const emptySnapshot: Snapshot = { index: 0, term: 0, confState: emptyConfState, data: new Uint8Array() }
@@ -64,6 +63,8 @@ export class ScriptNode {
   /** The state after each applied entry. */
   readonly #history: Snapshot[]
   readonly #refusedIndexes = new Set<LogIndex>()
+  /** The internal state of `raw`, which the `invariants` option receives. */
+  #raft!: Raft
 
   /** @param bootstrap - the initial snapshot, or null for empty storage */
   constructor(id: NodeId, options: NodeOptions, bootstrap: Snapshot | null) {
@@ -73,6 +74,10 @@ export class ScriptNode {
       trace: (event) => {
         this.#observe(event)
         options.trace?.(event)
+      },
+      invariants: (state) => {
+        this.#raft = state as Raft
+        return invariants(state)
       },
     }
     this.#history = [bootstrap ?? emptySnapshot]
@@ -89,6 +94,11 @@ export class ScriptNode {
   /** The newest snapshot of the application. */
   get snapshot(): Snapshot {
     return this.#history.at(-1) as Snapshot
+  }
+
+  /** Overrides the election timeout, in ticks, until the node next randomizes it. */
+  setElectionTimeout(ticks: number): void {
+    this.#raft.randomizedElectionTimeout = ticks
   }
 
   persist({ hardState, entries, snapshot }: Write): void {

@@ -12,6 +12,7 @@ interface SimRaftOptions {
   readonly checkQuorum: boolean
   readonly readOnly: 'safe' | 'lease-based'
   readonly asyncStorageWrites: boolean
+  /** A switch of core/deviations.ts. */
   readonly coalesceAppends: boolean
   readonly disableProposalForwarding: boolean
   readonly disableConfChangeValidation: boolean

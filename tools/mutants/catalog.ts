@@ -463,7 +463,7 @@ const rawNodeMutants: readonly Mutant[] = [
     id: 'B',
     description: 'vote requests are sent before the term and the log are durable',
     file: `${raft}election.ts`,
-    find: 'const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites',
+    find: 'const sendBeforePersist = preVote || !options.deviations.durableVoteRequests || !options.asyncStorageWrites',
     replace: 'const sendBeforePersist = true',
   },
   {

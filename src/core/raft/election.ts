@@ -66,7 +66,7 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
   // the new term. It restarts with a shorter log and campaigns in the same term again. The delayed grants for the first
   // request then elect a node that may lack committed entries (ADR 0008). With synchronous writes, the Ready already
   // holds the requests back until the write is durable.
-  const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
+  const sendBeforePersist = preVote || !options.deviations.durableVoteRequests || !options.asyncStorageWrites
   for (const to of voterIds(raft.config)) {
     if (to === id || self.votes.has(to)) continue
     const request: MsgVote | MsgPreVote = {
@@ -77,7 +77,7 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
       lastLogIndex,
       lastLogTerm,
       transfer: self.reason === 'transfer',
-      priority: raft.priority,
+      priority: options.priority,
       committed,
     }
     if (sendBeforePersist) raft.outbox.send(request)
@@ -94,7 +94,7 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
     leader: leaderOf(raft),
     ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },
     // A node that cannot become leader must not block an election with its priority.
-    ownPriority: isPromotable(raft) ? raft.priority : -Infinity,
+    ownPriority: isPromotable(raft) ? raft.options.priority : -Infinity,
   })
   if (refusal !== null) return rejectVote(raft, m, refusal)
   // A grant carries the requested term. Otherwise a pre-candidate would discard it as stale.

@@ -100,7 +100,7 @@ function traceAppended(raft: Raft, entries: readonly Entry[]): void {
 /** Starts replicating newly appended entries with `size` payload bytes, including the leader's own acknowledgment. */
 function replicate(raft: Raft, leader: Leader, size: ByteCount): void {
   leader.uncommittedSize += size
-  if (raft.options.coalesceAppends) leader.selfAckDue = true
+  if (raft.options.deviations.coalesceAppends) leader.selfAckDue = true
   else acknowledgeSelf(raft, leader)
   broadcastAppend(raft, leader)
 }

@@ -69,7 +69,7 @@ function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): vo
   if (isSoleVoter(raft) || (request.requireQuorum !== true && hasLease(raft, leader)))
     return respond(raft, request, committed)
   leader.reads.add(request, committed)
-  if (!raft.options.coalesceAppends) flushReadRound(raft, leader)
+  if (!raft.options.deviations.coalesceAppends) flushReadRound(raft, leader)
 }
 
 /** Returns whether this node is the only voter, in which case no other leader can exist. */

@@ -13,7 +13,7 @@ import type { Raft } from './state.ts'
 
 /** Sends new entries and the commit index to every peer. With `coalesceAppends`, defers this to the next Ready. */
 export function broadcastAppend(raft: Raft, leader: Leader): void {
-  if (raft.options.coalesceAppends) {
+  if (raft.options.deviations.coalesceAppends) {
     leader.appendsDue = true
     return
   }
@@ -138,13 +138,13 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
   if (maybeCommit(raft, leader)) {
     resumeReadsAfterCommit(raft, leader)
     broadcastAppend(raft, leader)
-  } else if (!isSelf && raft.options.coalesceAppends) {
+  } else if (!isSelf && raft.options.deviations.coalesceAppends) {
     leader.appendsDue ||= progress.next < raft.log.next || progress.canBumpCommit(raft.log.committed)
   } else if (!isSelf && progress.canBumpCommit(raft.log.committed)) {
     maybeSendAppend(raft, progress)
   }
   // The acknowledgment may have freed several slots of the in-flight window.
-  if (!isSelf && !raft.options.coalesceAppends) sendWhilePossible(raft, progress)
+  if (!isSelf && !raft.options.deviations.coalesceAppends) sendWhilePossible(raft, progress)
   return true
 }
 

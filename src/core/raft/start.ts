@@ -49,7 +49,6 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     electionElapsed: 0,
     heartbeatElapsed: 0,
     randomizedElectionTimeout: options.electionTick,
-    priority: options.priority,
   }
   randomizeElectionTimeout(raft)
   return raft

@@ -39,8 +39,6 @@ export interface Raft {
   heartbeatElapsed: number
   /** The node campaigns when `electionElapsed` reaches this value. */
   randomizedElectionTimeout: number
-  /** Election priority, as in raft-rs. A voter rejects a candidate with an equal log and a lower priority. */
-  priority: number
 }
 
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never

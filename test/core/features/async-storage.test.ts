@@ -1,6 +1,7 @@
 import { type Entry, type MsgStorageAppend, type MsgStorageApply, RaftError, ReadyMisuseError } from 'quorate'
 import { expect, test } from 'vitest'
 
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message, msgApp, msgHeartbeat, msgSnap, msgVote } from '../../support/messages.ts'
@@ -68,8 +69,8 @@ test('a candidate sends vote requests only after persisting its term and vote', 
   expect(c.role(1)).toBe('leader')
 })
 
-test('requestVotesBeforePersist sends vote requests early, but the candidate’s own vote waits for the write', () => {
-  const c = new Cluster({ ...asyncWrites, voters: 3, requestVotesBeforePersist: true })
+test('without durableVoteRequests, vote requests are sent early, but the candidate’s own vote waits for the write', () => {
+  const c = new Cluster({ ...asyncWrites, voters: 3, ...withDeviations({ durableVoteRequests: false }) })
   c.stalled(1).add('appends')
   c.node(1).campaign()
   c.partition([1, 2])
@@ -207,8 +208,8 @@ test('committed entries are delivered once even if the apply queue is stalled', 
 })
 
 // A node that won before persisting its term could send entries, crash, and win the same term again.
-test('with requestVotesBeforePersist, a node cannot lead the same term twice', () => {
-  const c = new Cluster({ asyncStorageWrites: true, requestVotesBeforePersist: true })
+test('without durableVoteRequests, a node cannot lead the same term twice', () => {
+  const c = new Cluster({ asyncStorageWrites: true, ...withDeviations({ durableVoteRequests: false }) })
   c.stalled(1).add('appends')
   const stopDropping = c.drop((m) => m.to === 3 && m.type === 'MsgApp')
   c.node(1).campaign()

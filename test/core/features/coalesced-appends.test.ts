@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { commands, confChange } from '../../support/entries.ts'
 
@@ -20,7 +21,7 @@ function electAndCommit(c: Cluster, letters: string): void {
 }
 
 test('without coalesceAppends, each proposal has its own message', () => {
-  const c = new Cluster({ coalesceAppends: false })
+  const c = new Cluster(withDeviations({ coalesceAppends: false }))
   c.elect(1)
   c.sent = []
 
@@ -84,7 +85,7 @@ test('the commit index of a removal is not delayed, so the removed follower rece
 
 test('the logs are the same with and without coalescing', () => {
   const logs = [true, false].map((coalesceAppends) => {
-    const c = new Cluster({ coalesceAppends, voters: 5 })
+    const c = new Cluster({ ...withDeviations({ coalesceAppends }), voters: 5 })
     c.elect(1)
     for (const command of 'abc') c.propose(1, command)
     c.crash(5)

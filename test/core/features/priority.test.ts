@@ -49,19 +49,6 @@ test('with equal logs, the lowest-priority node loses even if it campaigns first
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'leader', 'follower'])
 })
 
-test('setPriority() affects subsequent votes and campaigns', () => {
-  const c = new Cluster()
-  c.node(1).setPriority(3)
-
-  c.step(msgVote([2, 1, 1]))
-  c.stabilize(1)
-  expect(c.sentOf('MsgVoteResp')).toMatchObject([{ reject: true }])
-
-  c.node(1).campaign()
-  c.stabilize(1)
-  expect(c.sentOf('MsgVote').map(({ priority }) => priority)).toEqual([3, 3])
-})
-
 // Node 1 has the longer log and the higher priority; node 2 has the higher last term. If priority applied to unequal logs,
 // each would reject the other forever.
 test('priorities cannot deadlock an election between two of three nodes', () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange } from '../../support/entries.ts'
 import { msgHeartbeatResp } from '../../support/messages.ts'
@@ -101,7 +102,7 @@ test('a single voter serves a read only after committing an entry in its term', 
 })
 
 test('without coalesceAppends, each read starts a round, and a response confirms all earlier rounds', () => {
-  const c = new Cluster({ coalesceAppends: false })
+  const c = new Cluster(withDeviations({ coalesceAppends: false }))
   c.elect(1)
   c.sent = []
 

@@ -4,6 +4,7 @@
  */
 
 import { expect, test } from 'vitest'
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange } from '../../support/entries.ts'
 
@@ -30,7 +31,7 @@ test('a removed voter rejects a candidate that lacks an entry committed while th
 })
 
 test('a removed voter rejects a candidate that lacks an entry committed in the same Ready as the removal', () => {
-  const c = new Cluster({ coalesceAppends: false })
+  const c = new Cluster(withDeviations({ coalesceAppends: false }))
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 3))
   c.propose(1, 'committed')
@@ -63,7 +64,7 @@ test('a removed voter with the longest log does not block an election', () => {
     voters: 4,
     preVote: true,
     checkQuorum: true,
-    coalesceAppends: false,
+    ...withDeviations({ coalesceAppends: false }),
     maxSizePerMsg: 0,
   })
   c.elect(1)

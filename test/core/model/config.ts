@@ -2,6 +2,7 @@
 
 import fc from 'fast-check'
 import { seededRandom } from 'quorate'
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { SafetyChecker } from '../../support/safety.ts'
 import type { NodeOptions } from '../../support/server.ts'
@@ -10,6 +11,7 @@ const maxServers = 7
 
 interface ServerConfig {
   readonly options: NodeOptions
+  readonly coalesceAppends: boolean
   /** The state machine survives crashes, so the node restarts with the `applied` option. */
   readonly durableStateMachine: boolean
   /** The apply queue advances only on `process` commands, so this server's configuration can lag. */
@@ -34,7 +36,6 @@ export interface ModelConfig {
 const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
   options: fc.record({
     asyncStorageWrites: fc.boolean(),
-    coalesceAppends: fc.boolean(),
     maxSizePerMsg: fc.constantFrom(Infinity, 0, 40),
     maxInflightMsgs: fc.constantFrom(256, 1, 3),
     maxCommittedSizePerReady: fc.constantFrom(Infinity, 1, 50),
@@ -42,6 +43,7 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
     maxInflightBytes: fc.constantFrom(Infinity, Infinity, 40),
     priority: fc.constantFrom(0, 0, 0, 1, -1),
   }),
+  coalesceAppends: fc.boolean(),
   durableStateMachine: fc.boolean(),
   slowApply: fc.boolean(),
 })
@@ -62,8 +64,9 @@ export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
 export function createCluster(config: ModelConfig): Cluster {
   const { voters, learners, spares, leaseReads, servers } = config
   const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
-  const nodeOptions = servers.map(({ options }, i) => ({
+  const nodeOptions = servers.map(({ options, coalesceAppends }, i) => ({
     ...options,
+    ...withDeviations({ coalesceAppends }),
     // The window must fit one full message.
     maxInflightBytes: Math.max(options.maxSizePerMsg ?? 0, options.maxInflightBytes ?? 0),
     random: seededRandom(config.seed + i + 1),

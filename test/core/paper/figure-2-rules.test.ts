@@ -134,7 +134,7 @@ test('RequestVote: grants the vote if votedFor is null or the candidate, and the
 /** Sends node 1, whose last index is 2, a vote request for the next term 6 ticks into a 10-tick timeout. */
 function requestVoteMidTimeout(lastLogIndex: number, options: ClusterOptions = {}): Cluster {
   const c = new Cluster({ ...options, storages: new Map([[1, storageOf([1, 2, 3], [1])]]) })
-  c.node(1).setRandomizedElectionTimeout(10)
+  c.server(1).setElectionTimeout(10)
   c.tick(1, 6)
   c.step(msgVote([2, 1, 2], { lastLogIndex }))
   c.stabilize(1)

@@ -29,7 +29,7 @@ test('a server remains a follower while it receives heartbeats (§5.2)', () => {
 
 test('a follower that times out increments its term, votes for itself and requests votes from all peers (§5.2)', () => {
   const c = new Cluster({ voters: 5, electionTick: 10 })
-  c.node(1).setRandomizedElectionTimeout(10)
+  c.server(1).setElectionTimeout(10)
 
   c.tick(1, 9)
   expect(c.role(1)).toBe('follower')

@@ -42,7 +42,7 @@ test('a pre-candidate rejected by a majority becomes a follower in the same term
 test('granting a pre-vote does not change the term, vote or election timer (thesis §9.6)', () => {
   const c = new Cluster({ preVote: true })
   c.step(msgHeartbeat([2, 1, 3]))
-  c.node(1).setRandomizedElectionTimeout(19)
+  c.server(1).setElectionTimeout(19)
   c.tick(1, 15)
   c.stabilize(1)
   const before = c.status(1)
@@ -115,7 +115,7 @@ test('a server with a stale log loses the pre-vote (thesis §9.6)', () => {
   c.crash(1)
   c.heal()
 
-  c.node(2).setRandomizedElectionTimeout(40)
+  c.server(2).setElectionTimeout(40)
   c.tick(2, 19)
   c.tick(3, 19)
   c.stabilize()

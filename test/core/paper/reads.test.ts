@@ -178,7 +178,7 @@ test('no leader is elected during the lease (thesis §6.4.1)', () => {
     c.tick(1)
     c.tick(2)
     c.tick(3)
-    c.node(3).setRandomizedElectionTimeout(10)
+    c.server(3).setElectionTimeout(10)
     c.stabilize()
   }
   expect(c.role(3)).toBe('follower')

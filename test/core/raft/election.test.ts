@@ -210,10 +210,9 @@ describe('a campaign', () => {
   })
 
   test('sends the last entry, the priority and the committed entry', () => {
-    const testNode = new TestNode({ priority: 3 })
+    const testNode = new TestNode({ priority: 7 })
     testNode.step(message('MsgApp', { term: 2 }))
     testNode.takeSent()
-    testNode.node.setPriority(7)
     testNode.node.campaign()
     testNode.stabilize()
     expect(testNode.takeSentOf('MsgVote')).toEqual(

@@ -1,5 +1,6 @@
 import type { Message } from 'quorate'
 import { describe, expect, test } from 'vitest'
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { stepLeader } from '../../../src/core/raft/leader.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
 import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
@@ -8,7 +9,11 @@ import { message, rejection } from '../../support/messages.ts'
 
 /** Returns a leader whose no-op at index 4 is in flight to nodes 2 and 3, which both match index 3. */
 function setup(options: FixtureOptions = {}) {
-  const fixture = leaderFixture({ log: entriesOf([1, 1], 2), coalesceAppends: false, ...options })
+  const fixture = leaderFixture({
+    log: entriesOf([1, 1], 2),
+    ...withDeviations({ coalesceAppends: false }),
+    ...options,
+  })
   const { raft, leader, events } = fixture
   for (const id of [2, 3]) {
     leader.progress.get(id)?.maybeUpdate(3)

@@ -296,7 +296,7 @@ describe('a leader that has applied its removal (thesis §4.2.2)', () => {
 })
 
 test('with etcdCompat, a removed leader recomputes the commit index only on the next acknowledgment', () => {
-  const compat = { ...etcdCompat, coalesceAppends: false, stepDownOnRemoval: false }
+  const compat = { ...etcdCompat, stepDownOnRemoval: false }
   const testNode = new TestNode({ voters: [1, 2], learners: [3], ...compat }).elect()
   const ack = (from: number, match: number): Message =>
     message('MsgAppResp', { from, to: 1, term: 1, session: null, match })

@@ -1,5 +1,6 @@
 import type { Message } from 'quorate'
 import { describe, expect, test } from 'vitest'
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { handleAppendResponse } from '../../../src/core/raft/replication.ts'
 import { leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { bytes, entriesOf, text } from '../../support/entries.ts'
@@ -28,7 +29,7 @@ function ack(match: number, from = 2): Message {
 }
 
 test('without coalescing, a paused follower receives the commit index after its acknowledgment', () => {
-  const testNode = new TestNode({ coalesceAppends: false }).elect()
+  const testNode = new TestNode(withDeviations({ coalesceAppends: false })).elect()
   testNode.takeSent()
   // Node 2 is paused in StateProbe while node 3 completes the quorum.
   testNode.step(ack(2, 3))
@@ -42,7 +43,11 @@ describe('a full in-flight window', () => {
   test.each([true, false])(
     'blocks appends until an acknowledgment arrives (coalesced: %s)',
     (coalesceAppends) => {
-      const testNode = leader({ coalesceAppends, maxSizePerMsg: 0, maxInflightMsgs: 2 })
+      const testNode = leader({
+        ...withDeviations({ coalesceAppends }),
+        maxSizePerMsg: 0,
+        maxInflightMsgs: 2,
+      })
       for (const command of ['a', 'b', 'c', 'd', 'e']) testNode.node.propose(bytes(command))
       testNode.stabilize()
       expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2', '3+[b] commit 2'])

@@ -1,3 +1,4 @@
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { InvariantError, LogLostError, MessageError, StorageError } from '../../../src/core/errors.ts'
 import { invariants } from '../../../src/core/invariants.ts'
 import type { PeerMessage, StorageResponse } from '../../../src/core/messages.ts'
@@ -274,10 +275,12 @@ export class SimNode {
   }
 
   #createRawNode(applied: LogIndex): RawNode {
-    const { raft, disabledRules } = this.#world.config
+    const { disabledRules } = this.#world.config
+    const { coalesceAppends, ...raft } = this.#world.config.raft
     const rng = this.#rng.fork('random', this.#incarnation)
     const options: RaftOptions = {
       ...raft,
+      ...withDeviations({ coalesceAppends }),
       id: this.id,
       storage: this.disk,
       applied,

@@ -22,8 +22,8 @@ test('elects the node with the longer log even if the other node always times ou
 
   // Node 2 keeps raising the term.
   for (let i = 0; i < 60 && c.role(1) !== 'leader'; i++) {
-    c.node(2).setRandomizedElectionTimeout(10)
-    c.node(1).setRandomizedElectionTimeout(19)
+    c.server(2).setElectionTimeout(10)
+    c.server(1).setElectionTimeout(19)
     for (const id of [1, 2]) c.tick(id)
     c.stabilize(1, 2)
   }
