@@ -1,0 +1,50 @@
+import { MemStorage, type NodeId, type PeerMessage, type Random, RawNode } from 'quorate'
+
+/** The log is compacted once it has this many applied entries. */
+const maxAppliedEntries = 100
+
+const encode = (value: number): Uint8Array => new TextEncoder().encode(String(value))
+const decode = (data: Uint8Array): number => Number(new TextDecoder().decode(data))
+
+/** The member of one group on one server. Its state machine is a counter. */
+export class Replica {
+  readonly raw: RawNode
+  total = 0
+  readonly #storage: MemStorage
+
+  constructor(id: NodeId, voters: readonly NodeId[], random: Random) {
+    this.#storage = MemStorage.bootstrap({ voters })
+    this.raw = new RawNode({ id, storage: this.#storage, random })
+  }
+
+  /** A follower forwards the command. Like any proposal, it may be lost if a server fails. */
+  add(amount: number): void {
+    const { dropped } = this.raw.propose(encode(amount))
+    if (dropped !== undefined) throw new Error(`The proposal was dropped: ${dropped}`)
+  }
+
+  /** Stores and applies all pending work, and returns the messages to send. */
+  process(): PeerMessage[] {
+    const messages: PeerMessage[] = []
+    while (this.raw.hasReady()) {
+      const ready = this.raw.ready()
+      this.#storage.append(ready)
+      messages.push(...ready.messages, ...ready.persistedMessages)
+      if (ready.snapshot !== null) this.total = decode(ready.snapshot.data)
+      for (const entry of ready.committedEntries) {
+        if (entry.type !== 'EntryNormal') this.raw.applyConfChange(entry)
+        else if (entry.data !== null) this.total += decode(entry.data)
+      }
+      this.raw.advance(ready)
+      const applied = ready.committedEntries.at(-1)?.index
+      if (applied !== undefined) this.#compact(applied)
+    }
+    return messages
+  }
+
+  #compact(applied: number): void {
+    if (applied - this.#storage.firstIndex() < maxAppliedEntries) return
+    this.#storage.createSnapshot(applied, this.raw.status().confState, encode(this.total))
+    this.#storage.compact(applied)
+  }
+}
