@@ -10,9 +10,8 @@ const project = useProject()
 
 /** The variables that a fragment may use without declaring them. */
 const context = `
-  declare const node: import('quorate').RaftNode<unknown, unknown, unknown, unknown>
-  declare const host: import('quorate/host').RaftHost<unknown, unknown, unknown, unknown>
-  declare const stateMachine: import('quorate').StateMachine<unknown, unknown, unknown, unknown>
+  declare const node: import('quorate/cluster').RaftNode<unknown, unknown, unknown, unknown>
+  declare const stateMachine: import('quorate/cluster').StateMachine<unknown, unknown, unknown, unknown>
   declare const raw: import('quorate').RawNode
   declare const storage: import('quorate').Storage
   declare const transport: import('quorate').Transport`

@@ -23,13 +23,11 @@ export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> 
   const paths = new Map(files.map((file) => [basename(file, '.md'), `/api/${file}`]))
   for (const [path, text] of pages) pages.set(path, linkExports(text, paths))
   for (const file of files) pages.set(`/api/${file}`, condense(readFileSync(join(out, file), 'utf8'), paths))
-  for (const name of ['Node', 'Host']) {
-    const path = `/api/quorate/node/functions/open${name}.md`
-    const optionsPath = `/api/quorate/node/interfaces/Open${name}Options.md`
-    const options = pages.get(optionsPath) ?? ''
-    pages.set(path, withOptions(pages.get(path) ?? '', options))
-    pages.set(optionsPath, options.replace('---\n', '$&search: false\n'))
-  }
+  const openNode = '/api/quorate/node/functions/openNode.md'
+  const optionsPath = '/api/quorate/node/interfaces/OpenNodeOptions.md'
+  const options = pages.get(optionsPath) ?? ''
+  pages.set(openNode, withOptions(pages.get(openNode) ?? '', options))
+  pages.set(optionsPath, options.replace('---\n', '$&search: false\n'))
 
   return modules.map(({ name, groups = [] }) => ({
     text: name,
@@ -57,7 +55,7 @@ function arrange(module: DeclarationReflection): void {
       module.project.removeReflection(child)
     // An inherited member is documented in full, and its origin is often just `Omit`.
     for (const child of member.children ?? []) delete child.inheritedFrom
-    if (/^(Open|Raft)(Node|Host)Options$/.test(member.name)) groupOptions(member)
+    if (/^(Open|Raft)NodeOptions$/.test(member.name)) groupOptions(member)
   }
 }
 

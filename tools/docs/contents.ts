@@ -16,28 +16,31 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
-    'In depth': under('docs/guide', 'guarantees retries reads tutorial state-machine on-disk-state sharding'),
+    'In depth': under('docs/guide', 'guarantees retries reads tutorial state-machine on-disk-state scaling'),
   },
   Reference: {
     Reference: under(
       'docs/reference',
-      'errors events command requests cluster hosts machines simulate core contracts transport storage-format wire-format compatibility',
+      'errors events command requests cluster machines simulate core contracts transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
   },
   Examples: {
-    Services: under('examples', 'README sqlite/README kv/README kv/deploy/README sharded-kv/README'),
-    Integrations: under('examples', 'metrics/README custom-storage/README custom-transport/README'),
+    Services: under('examples', 'README sqlite/README kv/README kv/deploy/README'),
+    Integrations: under(
+      'examples',
+      'metrics/README custom-storage/README custom-transport/README many-groups/README',
+    ),
     Applications: under('examples', 'scenarios/README console/README visualizer/README'),
   },
 }
 
 /** The sidebar of the API has the functions, the classes other than errors, and these types. A module's page lists all. */
 export const mainTypes: readonly string[] =
-  'StateMachine DurableStateMachine Storage AsyncStorage Transport Ready'.split(' ')
+  'StateMachine DurableStateMachine Storage AsyncStorage Transport ClusterTransport Client Ready'.split(' ')
 
-/** The groups of the options of nodes and hosts. The required ones precede them, and all others follow as "Advanced". */
+/** The groups of the options of nodes. The required ones precede them, and all others follow as "Advanced". */
 export const optionGroups: Readonly<Record<string, string>> = {
   Cluster: 'listen members join advertise cluster role zone voterCount autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',
