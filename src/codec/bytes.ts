@@ -1,5 +1,5 @@
 /**
- * The byte reader and writer shared by the wire format, the WAL, `RaftNode` and `RaftHost`.
+ * The byte reader and writer shared by the wire format, the WAL and `RaftNode`.
  * Varints are those of protobuf: seven bits per byte, least significant group first.
  */
 

@@ -37,7 +37,6 @@ export type RaftErrorCode =
   | 'ERR_COMMAND_REJECTED'
   | 'ERR_JOIN'
   | 'ERR_BACKUP'
-  | 'ERR_GROUP'
   | 'ERR_SIMULATION'
   | 'ERR_CONFORMANCE'
   | 'ERR_RESULT_CODEC'

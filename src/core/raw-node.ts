@@ -20,7 +20,7 @@ import { handleSnapshotStatus, handleUnreachable } from './raft/snapshot.ts'
 import { startRaft } from './raft/start.ts'
 import { forgetLeader, leaderOf, type Raft } from './raft/state.ts'
 import { step, storageAppended, storageApplied } from './raft/step.ts'
-import { stepDownWithoutQuorum, tick } from './raft/tick.ts'
+import { tick } from './raft/tick.ts'
 import { startTransfer, type TransferRefusal } from './raft/transfer.ts'
 import { type Ready, ReadyCycle } from './ready.ts'
 import { type Status, statusOf } from './status.ts'
@@ -387,17 +387,6 @@ export class RawNode {
     this.#run(() => {
       checkInteger('size', size, 1)
       this.#raft.log.setMaxApplyingSize(size)
-    })
-  }
-
-  /**
-   * Reports that another failure detector has found no quorum for an election timeout. With `checkQuorum`, a leader steps down
-   * as if its own check had failed (thesis §6.2). Use it for a leader that is not ticked.
-   */
-  reportQuorumLost(): void {
-    this.#run(() => {
-      const raft = this.#raft
-      if (raft.role.name === 'leader' && raft.options.checkQuorum) stepDownWithoutQuorum(raft)
     })
   }
 

@@ -41,8 +41,8 @@ export interface CommonMethods<Methods, Event> {
   /**
    * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
    * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
-   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`, or its replica
-   * moves or is deleted. With `failIfStale`, also if the member is cut off
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`. With
+   * `failIfStale`, also if the member is cut off
    */
   watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
 }
@@ -51,7 +51,7 @@ export interface CommonMethods<Methods, Event> {
 export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> &
   CommonMethods<MachineMethods<Handlers>, Event>
 
-/** The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock and randomness, which `simulate` controls. */
+/** The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock and randomness, so that a test can control them. */
 export interface ClientContext {
   /** The `name` of the node or the client, or else the id of the node. */
   readonly name: string
@@ -69,11 +69,11 @@ export interface ClientContext {
    */
   readonly onStop: (listener: (error: Error) => void) => () => void
   /**
-   * Calls `listener` when the node is about to stop, leave or move to another host, or at once if that is already so. The node
+   * Calls `listener` when the node is about to stop or leave, or at once if that is already so. The node
    * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
    */
   readonly beforeStop: (listener: () => unknown) => () => void
-  /** Returns whether the node is about to stop, leave or move to another host. Start no new task while it is. */
+  /** Returns whether the node is about to stop or leave. Start no new task while it is. */
   readonly isStopping: () => boolean
   /**
    * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of `beforeStop`. When

@@ -26,7 +26,7 @@ export class LeaderWork {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
   readonly #work: DueWork
-  /** Removes the leader task and the stop hook. There are none without work, so that a host can leave the group idle. */
+  /** Removes the leader task and the stop hook. There are none without work, because a leader task takes time in each pass. */
   #remove: (() => void) | null = null
   #wake: (() => void) | null = null
   #isUpdateScheduled = false

@@ -70,19 +70,19 @@ export class MachineSet
   'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): void {
     const { clock } = environment.config
     const instances = [...this.instances.values()]
-    // Clients are created at their first use, because a host may have thousands of idle groups.
-    const member = once(() => createMember(node, environment, this.#slice))
+    const member = createMember(node, environment, this.#slice)
     const clients = {}
     for (const instance of instances) {
       const { name, machine } = instance
+      // The node is running by now, so an exception in the `client` function must reach its first user and not fail the start.
       const get = once(() => {
         const client = createClient(
           name,
           machine,
-          member().caller,
-          (options) => new Watcher(instance, member().source, options),
+          member.caller,
+          (options) => new Watcher(instance, member.source, options),
         )
-        return machine.client === undefined ? client : machine.client(client as never, member().context)
+        return machine.client === undefined ? client : machine.client(client as never, member.context)
       })
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
@@ -96,7 +96,7 @@ export class MachineSet
     exposeInstances(
       node,
       this.instances,
-      (instance, options) => new Watcher(instance, member().source, options),
+      (instance, options) => new Watcher(instance, member.source, options),
     )
   }
 

@@ -9,7 +9,6 @@ import { openHost, openNode, restoreBackup } from 'quorate/node'
 import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../src/node/util/clock.ts'
 import { decodeRequest, encodeRequest } from '../../src/node/cluster/request-envelope.ts'
-import { nodeRequests } from '../../src/node/cluster/rpc.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {
   decodeHello,
@@ -40,7 +39,7 @@ function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; 
       values.push(decodeMessage(payload))
       encoded = encodeMessage(decodeMessage(payload))
     } else if (type === FrameType.request) {
-      const request = decodeRequest(payload.subarray(4), nodeRequests)
+      const request = decodeRequest(payload.subarray(4))
       values.push(request)
       encoded = Buffer.concat([payload.subarray(0, 4), encodeRequest(request)])
     } else values.push({ type, payload: payload.toString('latin1') })

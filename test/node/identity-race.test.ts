@@ -3,7 +3,6 @@ import { expect, test } from 'vitest'
 import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
 import { Identity } from '../../src/node/cluster/identity.ts'
 import { Handshake } from '../../src/node/formation/handshake.ts'
-import { standalone } from '../../src/node/runtime/config.ts'
 import { emptyMembership } from '../../src/node/state/membership.ts'
 import { resolveNodeOptions } from '../../src/node/api/options.ts'
 
@@ -17,8 +16,8 @@ test.each(['before', 'after'])(
       transport: new MemTransport(new MemNetwork()),
       stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
     })
-    const identity = await Identity.open(standalone(options))
-    const handshake = new Handshake(standalone(options), identity)
+    const identity = await Identity.open(options)
+    const handshake = new Handshake(options, identity)
     const { storageId, bootstrap } = handshake.hello(1, emptyMembership, {
       lineage: [],
       accepted: [],
@@ -46,6 +45,6 @@ test.each(['before', 'after'])(
     const late = order === 'after' && handshake.receive(1, hello, emptyMembership)
     await expect(joined).rejects.toBeInstanceOf(LogLostError)
     await Promise.all([early, late])
-    await expect(Identity.open(standalone(options))).rejects.toBeInstanceOf(LogLostError)
+    await expect(Identity.open(options)).rejects.toBeInstanceOf(LogLostError)
   },
 )

@@ -154,9 +154,7 @@ describe('forged input', () => {
       cluster: { ...hello.cluster!, id: 1 },
       recipient: { storageId: 1, isRemoved: true },
     }
-    await expectNoEffect(cluster, () =>
-      forgeRequest(cluster.host(1), 4, { type: 'hello', kind: 'RaftNode', hello: forged }),
-    )
+    await expectNoEffect(cluster, () => forgeRequest(cluster.host(1), 4, { type: 'hello', hello: forged }))
   })
 
   clusterTest('a node that was never a member cannot propose or change membership', async (cluster) => {

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/codec/bytes.ts'
 import { decodeRequest, encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
 import { RpcClient } from '../../src/node/cluster/rpc-client.ts'
-import { nodeRequests, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import type { Tasks } from '../../src/node/runtime/tasks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { confState } from '../support/entries.ts'
@@ -163,7 +163,7 @@ describe('fuzzing', () => {
         index: 1,
         last: { session: null, term: 1, confState: current },
       },
-      { type: 'hello', kind: 'RaftNode', hello: hello as never },
+      { type: 'hello', hello: hello as never },
     ]
   }
 
@@ -173,7 +173,7 @@ describe('fuzzing', () => {
    */
   function isAuthoritative(bytes: Uint8Array): boolean {
     try {
-      const { request } = decodeRequest<RpcRequest>(bytes, nodeRequests)
+      const { request } = decodeRequest(bytes)
       if (request.type === 'hello') return request.hello.recipient.isRemoved
       return (
         request.type === 'snapshot' &&

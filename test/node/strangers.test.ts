@@ -70,7 +70,7 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       },
       recipient,
     }
-    expect(await respond(cluster, to, { type: 'hello', kind: 'RaftNode', hello })).toContain('"value"')
+    expect(await respond(cluster, to, { type: 'hello', hello })).toContain('"value"')
   }
   expect(await cluster.converged([1, 2, 3])).toEqual([])
   expect(cluster.node(1).status().term).toBe(term)

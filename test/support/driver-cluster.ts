@@ -22,7 +22,7 @@ import { invariants } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
-import { nodeRequests, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../tools/sim-common/env/virtual-clock.ts'
 
@@ -390,7 +390,7 @@ export class TestCluster {
         transport.send(messages.filter((message) => this.filter(message)))
       },
       request: async (to, bytes, signal) => {
-        const request = { ...decodeRequest<RpcRequest>(bytes, nodeRequests).request, from, to }
+        const request = { ...decodeRequest(bytes).request, from, to }
         try {
           return await this.intercept(request, () => transport.request(to, bytes, signal))
         } finally {

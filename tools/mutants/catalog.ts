@@ -812,7 +812,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N40',
     description: "timestamps follow the leader's own clock",
     file: 'src/node/cluster/timekeeper.ts',
-    find: 'const agreed = this.#parts.agreedTime.now()',
+    find: 'const agreed = this.#parts.agreedClock.now()',
     replace: 'const agreed = this.#options.clock.wallTime()',
   },
   {

@@ -30,7 +30,6 @@ const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = 
   maxReadsPerSlice: [1, 3],
   maxTimeoutsPerTurn: [1, 3],
   maxSnapshotChunkBytes: [200, 1_000],
-  snapshotStallMs: [5, 200],
   handoverTimeouts: [2],
   backupFrameBytes: [64, 500],
   maxDeadLearners: [2],
@@ -38,7 +37,6 @@ const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = 
   maxCachedSenders: [4, 8],
   maxCachedResponses: [4, 16],
   maxUnwrittenBytes: [2_000, 20_000],
-  maxUnappliedBytes: [1, 2_000],
 }
 
 /** The limits whose effect an application can observe: after the eviction of its key, a retry is applied again. */

@@ -57,11 +57,8 @@ function checkQuorum(raft: Raft, leader: Leader): boolean {
   if (own !== undefined) own.recentActive = true
   const active = leader.progress.quorumActive()
   for (const progress of leader.progress.all) if (progress !== own) progress.recentActive = false
-  if (!active) stepDownWithoutQuorum(raft)
-  return active
-}
-
-export function stepDownWithoutQuorum(raft: Raft): void {
+  if (active) return true
   trace(raft, { type: 'steppedDown', reason: 'no-quorum' })
   becomeFollower(raft, raft.term, null)
+  return false
 }

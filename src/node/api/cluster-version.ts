@@ -7,7 +7,7 @@ import { VersionError } from './errors.ts'
 export interface ClusterVersion {
   /** The version of the application. */
   readonly version: number
-  /** The level of quorate's own log entries, catalog commands and snapshot records. */
+  /** The level of quorate's own log entries and snapshot records. */
   readonly formatLevel: number
 }
 

@@ -35,8 +35,6 @@ export type RefusalReason =
   | 'too-many-voters'
   /** The change would remove the last voter, or `leave` on the last voter has found no successor in time. */
   | 'no-voters-left'
-  /** The host to remove has replicas. */
-  | 'host-in-use'
   /** The new configuration would not have a quorum of recently active voters. */
   | 'quorum-at-risk'
   /** The target of a leadership transfer is not a voter. */
@@ -75,7 +73,7 @@ export type RefusalReason =
   | 'unreachable'
   /** The peer does not recognize the sending process as a member of its cluster. */
   | 'unknown-sender'
-  /** The sender cannot become a member with its kind, credentials or address. */
+  /** The sender cannot become a member with its credentials or address. */
   | 'join-rejected'
   /** The peer does not accept this part of a snapshot, so the transfer must start again. */
   | 'snapshot-rejected'
@@ -87,8 +85,6 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'too-many-voters':
     'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
   'no-voters-left': 'Start another member, and wait until it is a voter. With `autopilot: false`, promote it',
-  'host-in-use':
-    'Call `leave` on that host, or first move its replicas with `moveReplica`. If no other host is free, lower the number of replicas with `setReplicas`',
   'not-a-voter': 'Choose a voter; see members()',
   'transferee-not-ready': 'Retry later, or choose another voter',
   'join-rejected': 'Correct the configuration of the joining node',
@@ -296,7 +292,7 @@ export class ShutOutError extends RaftError {
       `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
       "Its data is kept, and `backup({ consistency: 'local' })` reads it. " +
         (typeof node === 'string'
-          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, `openNode` and `openHost` stop with `ERR_OLD_DATA` once a restart is enough'
+          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, `openNode` stops with `ERR_OLD_DATA` once a restart is enough'
           : 'Start this machine with an empty storage, and add it under a new id'),
       node,
     )

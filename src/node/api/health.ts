@@ -2,10 +2,7 @@
 
 /** The result of {@link RaftNode.health}. Every value except `ready` is a reason why the member cannot serve requests. */
 export type Health =
-  /**
-   * The member has caught up, and is in contact with a leader or, in a dormant group of a host, with a quorum. It may still
-   * refuse requests with `overloaded`.
-   */
+  /** The member has caught up, and is in contact with a leader. It may still refuse requests with `overloaded`. */
   | 'ready'
   /** The member is bootstrapping or joining its cluster, or is catching up after a start or from a snapshot. */
   | 'starting'

@@ -43,8 +43,6 @@ export interface Limits {
   /** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
   readonly maxTimeoutsPerTurn: number
   readonly maxSnapshotChunkBytes: number
-  /** The time without progress after which a snapshot no longer counts toward the limit of concurrent ones. */
-  readonly snapshotStallMs: number
   /** The number of election timeouts after which a leader whose log write or state machine has stalled transfers leadership. */
   readonly handoverTimeouts: number
   readonly backupFrameBytes: number
@@ -56,10 +54,8 @@ export interface Limits {
   readonly maxCachedResponses: number
   /** Beyond this number, the leader evicts the learners that have been silent for the longest time. */
   readonly maxDeadLearners: number
-  /** The size of the writes in flight to one disk, above which no entries are accepted. */
+  /** The size of the writes in flight above which no entries are accepted. */
   readonly maxUnwrittenBytes: number
-  /** The size of the committed entries in the memory of one host, above which each node reads only `maxSharedEntryBytes` ahead. */
-  readonly maxUnappliedBytes: number
 }
 
 const MIB = 1024 * 1024
@@ -89,7 +85,6 @@ export const defaultLimits: Limits = {
   maxReadsPerSlice: 1024,
   maxTimeoutsPerTurn: 250,
   maxSnapshotChunkBytes: MIB,
-  snapshotStallMs: 10_000,
   handoverTimeouts: 10,
   backupFrameBytes: 256 * 1024,
   maxDeadLearners: 32,
@@ -97,7 +92,6 @@ export const defaultLimits: Limits = {
   maxCachedSenders: 8192,
   maxCachedResponses: 16_384,
   maxUnwrittenBytes: 64 * MIB,
-  maxUnappliedBytes: 64 * MIB,
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */
@@ -111,14 +105,14 @@ export interface StateObserver<State = unknown, Envelope = unknown> {
 
 export interface Internals {
   readonly limits?: Partial<Limits>
-  /** Called for each node that starts, which on a host includes the catalog's node. */
+  /** Called for each node that starts. */
   readonly observe?: (node: { readonly id: number; readonly stateMachine: object }) => StateObserver
 }
 
-/** The key of {@link Internals} in the options of a node or a host. */
+/** The key of {@link Internals} in the options of a node. */
 const internals: unique symbol = Symbol('internals')
 
-/** Returns an object to spread into the options of a node or a host. */
+/** Returns an object to spread into the options of a node. */
 export function withInternals(value: Internals): object {
   return { [internals]: value }
 }

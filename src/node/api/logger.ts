@@ -13,7 +13,7 @@ export type LogFields = Readonly<Record<string, unknown>>
 /**
  * A logger with the methods of pino. Fastify's `log` and bunyan have them too.
  *
- * In `fields`, `node` is the name of the node or host. `group` and `err` are set where they apply.
+ * In `fields`, `node` is the name of the node, and `err` is set if an error is the cause.
  */
 export interface Logger {
   /** Receives elections, membership changes and snapshots. */
@@ -31,27 +31,12 @@ const repeatIntervalMs = 60_000
 const maxRememberedMessages = 100
 const levels = ['info', 'warn', 'error'] as const
 
-/** Lets several nodes share one log. */
-export interface LogFormat {
-  /** Returns the text that precedes a message on the console. */
-  prefix(fields: LogFields): string
-  /** Returns the key under which repetitions of a message are suppressed, or `null` to log each one. */
-  repetitionKey(level: keyof Logger, message: string, fields: LogFields): string | null
-}
-
-const plainFormat: LogFormat = { prefix: () => '', repetitionKey: (_, message) => message }
-
 /** Returns a function that passes each distinct message to the `logger` option at most once a minute. */
-export function createLog(
-  node: string,
-  clock: Clock,
-  logger: Logger | false | undefined,
-  format: LogFormat = plainFormat,
-): Log {
+export function createLog(node: string, clock: Clock, logger: Logger | false | undefined): Log {
   if (logger !== undefined && logger !== false && levels.some((level) => typeof logger[level] !== 'function'))
     throw new OptionsError('logger', 'false, or an object with the methods info, warn and error', logger)
   const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
-    const line = `quorate: node ${node}: ${format.prefix(fields ?? {})}${message}`
+    const line = `quorate: node ${node}: ${message}`
     if (logger === undefined) {
       if (level !== 'info') console[level](line + formatTrace(level, fields?.['err']))
     } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
@@ -59,13 +44,10 @@ export function createLog(
   }
   const loggedAt = new Map<string, number>()
   return (level, message, fields) => {
-    const key = format.repetitionKey(level, message, fields ?? {})
-    if (key !== null) {
-      const now = clock.now()
-      if (now - (loggedAt.get(key) ?? -Infinity) < repeatIntervalMs) return false
-      if (loggedAt.size >= maxRememberedMessages) loggedAt.clear()
-      loggedAt.set(key, now)
-    }
+    const now = clock.now()
+    if (now - (loggedAt.get(message) ?? -Infinity) < repeatIntervalMs) return false
+    if (loggedAt.size >= maxRememberedMessages) loggedAt.clear()
+    loggedAt.set(message, now)
     // A failing logger must not stop the node, and there is nowhere to report its failure.
     detached(() => promiseTry(() => write(level, message, fields))).catch(() => {})
     return true

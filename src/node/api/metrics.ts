@@ -9,7 +9,7 @@ export interface Latency {
   readonly count: number
   /** Their total duration in milliseconds. */
   readonly sumMs: number
-  /** The median of the last 1,024 operations (32 for one replica of a host) in milliseconds, or 0 if there was none. */
+  /** The median of the last 1,024 operations in milliseconds, or 0 if there was none. */
   readonly p50Ms: number
   /** The 99th percentile of the same operations. */
   readonly p99Ms: number
@@ -89,20 +89,13 @@ export interface Metrics {
 }
 
 export class LatencyRecorder {
-  readonly #total: LatencyRecorder | null
   readonly #recent: number[] = []
   #count = 0
   #sumMs = 0
 
-  /** @param total - also receives each duration. This recorder then keeps only a few, because thousands may share one total */
-  constructor(total: LatencyRecorder | null = null) {
-    this.#total = total
-  }
-
   record(ms: number): void {
-    this.#recent[this.#count++ % (this.#total === null ? 1024 : 32)] = ms
+    this.#recent[this.#count++ % 1024] = ms
     this.#sumMs += ms
-    this.#total?.record(ms)
   }
 
   summary(): Latency {
@@ -112,26 +105,18 @@ export class LatencyRecorder {
   }
 }
 
-export type Latencies = Readonly<Record<'fsync' | 'commit' | 'apply', LatencyRecorder>>
-
-/** @param total - recorders that several nodes share, which also receive each duration */
-export function createLatencies(total?: Latencies): Latencies {
-  return {
-    fsync: new LatencyRecorder(total?.fsync),
-    commit: new LatencyRecorder(total?.commit),
-    apply: new LatencyRecorder(total?.apply),
-  }
-}
-
 /** Measures how long a leader's entries take to commit. */
 export class CommitLatency {
-  readonly #recorder: LatencyRecorder
+  readonly #recorder = new LatencyRecorder()
   readonly #clock: Clock
   #uncommitted: { readonly index: LogIndex; readonly appendedAt: number }[] = []
 
-  constructor(clock: Clock, recorder: LatencyRecorder) {
-    this.#recorder = recorder
+  constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  summary(): Latency {
+    return this.#recorder.summary()
   }
 
   /** Records that the leader has appended a batch that ends at `index`. */

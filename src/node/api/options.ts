@@ -453,7 +453,7 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
   }
 }
 
-export function assertStateMachine(machine: AnyStateMachine): void {
+function assertStateMachine(machine: AnyStateMachine): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
@@ -544,7 +544,7 @@ function resolveInitialMembers(
   return voters.toSorted((a, b) => a - b).map((voter) => ({ id: voter, address: addresses[voter] ?? null }))
 }
 
-export function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
+function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
   assertKnownOptions('codecs', codecs, ['command', 'result'])
   const { command = jsonCodec(), result = jsonCodec() } = codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])

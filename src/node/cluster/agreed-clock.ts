@@ -8,7 +8,7 @@
 
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { EventQueue } from '../api/events.ts'
-import type { AgreedTime, Config } from '../runtime/config.ts'
+import type { Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Reports } from './reports.ts'
 
@@ -34,7 +34,7 @@ const largeStepMs = 5000
 /** A sample outlasts a few lost exchanges. The clock of a member that stays silent no longer counts. */
 const sampleLifetimeTimeouts = 4
 
-export class AgreedClock implements AgreedTime {
+export class AgreedClock {
   readonly #options: Options
   readonly #parts: Parts
   readonly #samples = new Map<NodeId, Sample>()
@@ -76,6 +76,7 @@ export class AgreedClock implements AgreedTime {
     })
   }
 
+  /** Returns whether there has been an agreement, or callers have waited long enough for one. Asks the voters if not. */
   isReady(): boolean {
     if (this.now() !== null) return true
     const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
@@ -91,6 +92,10 @@ export class AgreedClock implements AgreedTime {
     return false
   }
 
+  /**
+   * Returns the agreed time in milliseconds since the epoch, which continues from the latest agreement by monotonic time.
+   * Returns `null` if there has been no agreement since the start.
+   */
   now(): number | null {
     const { clock, heartbeatIntervalMs } = this.#options
     const { voters } = this.#parts.applier.membership.confState
@@ -107,9 +112,10 @@ export class AgreedClock implements AgreedTime {
     return this.#offsetMs === 0 ? wallTime : now + this.#agreed
   }
 
+  /** Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before this process started. */
   checkLastCommand(timestamp: number): void {
     const now = this.now()
-    // An old timestamp only shows that there was no command. All groups of a host share one warning.
+    // An old timestamp only shows that there was no command.
     if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
   }
 

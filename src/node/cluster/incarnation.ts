@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
-import type { Fields } from './request-envelope.ts'
+import type { Fields } from '../util/fields.ts'
 
 export interface Incarnation {
   /** Counts the election timeouts in which the member has written to its log, over all starts of its storage. */
@@ -23,7 +23,7 @@ export type Lineage = readonly Incarnation[]
 
 /** The part of a hello that identifies processes. */
 export interface IncarnationReport {
-  /** That of the sender. It is empty for a replica of a group. */
+  /** That of the sender. */
   readonly lineage: Lineage
   readonly accepted: IncarnationList
   /** Whether the sender is in contact with a leader, or is one. */

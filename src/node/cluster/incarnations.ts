@@ -16,6 +16,7 @@ import { ShutOutError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Identity } from './identity.ts'
 import {
@@ -29,11 +30,12 @@ import {
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs' | 'dataWrites'>
+type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Pick<Tasks, 'spawn'>
+  readonly writes: Pick<WriteQueue, 'dataWrites'>
   readonly applier: Pick<Applier, 'membership'>
   readonly identity: Pick<
     Identity,
@@ -62,7 +64,7 @@ export class Incarnations {
   readonly #parts: Parts
   readonly #accepted = new Map<NodeId, Accepted>()
   #hasUnsaved = false
-  /** The value of `dataWrites.count` that the stored progress accounts for. */
+  /** The value of `writes.dataWrites` that the stored progress accounts for. */
   #countedWrites = 0
   /** The progress of this process, which may not be stored yet. */
   #progress = 0
@@ -219,8 +221,8 @@ export class Incarnations {
 
   /** Stores what has changed, at most once per election timeout. An idle cluster writes nothing. */
   onTimer(): void {
-    const { clock, dataWrites } = this.#options
-    const { tasks, applier, reports } = this.#parts
+    const { clock } = this.#options
+    const { tasks, writes, applier, reports } = this.#parts
     if (clock.now() < this.#saveAt) return
     const { confState, removed } = applier.membership
     // Learners hear of each other only through the voters.
@@ -230,7 +232,7 @@ export class Incarnations {
     }
     for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
     // An old copy also writes before anyone has accepted it, and must not outrank the original because of that.
-    const hasProgressed = this.#isAccepted && dataWrites.count > this.#countedWrites
+    const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
   }
 
@@ -252,10 +254,10 @@ export class Incarnations {
   }
 
   async #save(raisesProgress: boolean): Promise<void> {
-    const { clock, dataWrites, electionTimeoutMs } = this.#options
-    const { identity, reports } = this.#parts
+    const { clock, electionTimeoutMs } = this.#options
+    const { writes, identity, reports } = this.#parts
     if (raisesProgress) {
-      this.#countedWrites = dataWrites.count
+      this.#countedWrites = writes.dataWrites
       this.#progress++
     }
     this.#hasUnsaved = false

@@ -6,7 +6,7 @@ import type { Health } from '../api/health.ts'
 import { isMemberList, isMemberName, type Member } from '../api/members.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
-import type { Fields } from './request-envelope.ts'
+import type { Fields } from '../util/fields.ts'
 
 export interface MemberReport {
   readonly health: Health

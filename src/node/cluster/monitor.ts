@@ -83,11 +83,19 @@ export class Monitor {
     log('info', `${subject} is the leader of term ${term}`, { leader: name, term })
   }
 
-  /** Reports a lost or restored quorum. */
   onTimer(): void {
+    const { isActive, isRemoved } = this.#parts.lifecycle
+    if (!isActive || isRemoved) return
+    this.#reportBlockedLoop()
+    this.#reportQuorum()
+    this.#reportLostPeers()
+  }
+
+  /** Reports a lost or restored quorum. */
+  #reportQuorum(): void {
     const { log, electionTimeoutMs } = this.#options
     const { activeLeader: leader, hasNoQuorum } = this.#parts.peers
-    if (!this.#takesPart() || hasNoQuorum === this.#hasReportedNoQuorum) return
+    if (hasNoQuorum === this.#hasReportedNoQuorum) return
     this.#hasReportedNoQuorum = hasNoQuorum
     const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
     if (leader === null) log('warn', problem)
@@ -95,10 +103,10 @@ export class Monitor {
   }
 
   /** On a leader, reports lost and regained peers. */
-  reportLostPeers(): void {
+  #reportLostPeers(): void {
     const { id, clock, log, electionTimeoutMs } = this.#options
     const { applier, peers, reports } = this.#parts
-    if (!this.#takesPart() || peers.activeLeader !== id) return
+    if (peers.activeLeader !== id) return
     if (clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
     const { membership } = applier
     for (const peer of memberIds(membership.confState)) {
@@ -115,8 +123,7 @@ export class Monitor {
   }
 
   /** Warns from half of an election timeout on, so that the cause can be found before it costs an election. */
-  reportBlockedLoop(): void {
-    if (!this.#takesPart()) return
+  #reportBlockedLoop(): void {
     const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const durationMs = Math.round(clock.now() - this.#timerAt)
     const limitMs = Math.ceil(electionTimeoutMs / 2)
@@ -126,10 +133,5 @@ export class Monitor {
     log('warn', `${problem}; after ${electionTimeoutMs} ms the other members may elect a new leader`, {
       durationMs,
     })
-  }
-
-  #takesPart(): boolean {
-    const { isActive, isRemoved } = this.#parts.lifecycle
-    return isActive && !isRemoved
   }
 }

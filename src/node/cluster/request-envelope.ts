@@ -1,13 +1,13 @@
 /**
  * The encoding of everything that is sent with `Transport.request`, and of the responses (docs/reference/wire-format.md).
  *
- * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type` selects the row of a
- * {@link RequestTable} that validates it. A response is JSON: `{ value }` or `{ error }`.
+ * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type` selects the row of
+ * {@link validators} that validates it. A response is JSON: `{ value }` or `{ error }`.
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { ConfState, LogIndex } from '../../core/types.ts'
-import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
+import { isNodeId, isUint } from '../../core/validate.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -15,31 +15,12 @@ import {
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
-
-export type Fields = Readonly<Record<string, unknown>>
-
-/** The validators of each type of request, and of the value of its response. */
-export type RequestTable<Request extends { readonly type: string }> = Readonly<
-  Record<
-    Request['type'],
-    { readonly request: (fields: Fields) => boolean; readonly response: (value: unknown) => boolean }
-  >
->
-
-/** Identifies a request. `oldest` is the lowest sequence number for which the process still awaits a response from the recipient. */
-export type RequestId = readonly [process: number, sequence: number, oldest: number]
-
-export const isRequestId = (value: unknown): boolean =>
-  Array.isArray(value) && value.length === 3 && value.every(isUint)
-export const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
-export const isConfAtIndex = (value: unknown): boolean =>
-  isObject(value) &&
-  isUint((value as Fields)['index']) &&
-  validateConfState((value as Fields)['confState']) === null
+import type { Fields } from '../util/fields.ts'
+import { isConfAtIndex, isRequestId, type RpcRequest, validators } from './rpc.ts'
 
 export interface RequestEnvelope<Request> {
   readonly request: Request
-  /** Identifies the sender's cluster: a node's fingerprint, or whatever another table's requests use. It is not validated. */
+  /** Identifies the sender's cluster. It is not validated. */
   readonly fingerprint: unknown
   /** The token of the sender's incarnation. It is not validated. */
   readonly incarnation?: unknown
@@ -60,19 +41,17 @@ export function encodeRequest({
 }
 
 /** Throws if the request is malformed or of an unknown type. */
-export function decodeRequest<Request extends { readonly type: string }>(
-  bytes: Uint8Array,
-  table: RequestTable<Request>,
-): RequestEnvelope<Request> {
+export function decodeRequest(bytes: Uint8Array): RequestEnvelope<RpcRequest> {
   const reader = new ByteReader(bytes, RangeError)
   const fields = (JSON.parse(reader.text()) ?? {}) as Fields
   const { type, id, fingerprint, incarnation } = fields
-  if (typeof type !== 'string' || !Object.hasOwn(table, type)) throw new RangeError('unknown request type')
-  if (!table[type as Request['type']].request(fields) || (id !== undefined && !isRequestId(id)))
+  if (typeof type !== 'string' || !Object.hasOwn(validators, type))
+    throw new RangeError('unknown request type')
+  if (!validators[type as RpcRequest['type']].request(fields) || (id !== undefined && !isRequestId(id)))
     throw new RangeError(`malformed ${type} request`)
   const payloads: Uint8Array[] = []
   while (!reader.isAtEnd) payloads.push(reader.bytes())
-  return { request: fields as unknown as Request, fingerprint, incarnation, payloads }
+  return { request: fields as unknown as RpcRequest, fingerprint, incarnation, payloads }
 }
 
 export function encodeResponse(value: unknown): Uint8Array {

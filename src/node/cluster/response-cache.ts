@@ -4,8 +4,7 @@ import { decodeText } from '../../codec/bytes.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
-import type { RequestId } from './request-envelope.ts'
-import type { RpcResponses } from './rpc.ts'
+import type { RequestId, RpcResponses } from './rpc.ts'
 
 /** The requests of one process of a peer. */
 interface Sender {

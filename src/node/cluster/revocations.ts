@@ -2,12 +2,14 @@
 
 import { isMember } from '../../core/conf-state.ts'
 import type { Config } from '../runtime/config.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { revokedBy } from '../state/membership.ts'
 
 type Options = Config<'id' | 'storage' | 'transport' | 'limits'>
 
 interface Parts {
+  readonly lifecycle: Pick<Lifecycle, 'onActive'>
   readonly applier: Pick<Applier, 'index' | 'membership'>
 }
 
@@ -20,6 +22,7 @@ export class Revocations {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
+    parts.lifecycle.onActive(() => this.#load())
   }
 
   /**
@@ -52,7 +55,7 @@ export class Revocations {
    * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that one of them
    * revokes could connect until then, so they are read ahead. The stored commit index covers each change that was applied.
    */
-  load(): void {
+  #load(): void {
     const { id, storage } = this.#options
     const { index, membership } = this.#parts.applier
     this.add(membership.revoked)

@@ -17,13 +17,20 @@ import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import type { Identity } from './identity.ts'
 import type { Peers } from './peers.ts'
-import { decodeResponse, encodeRequest, type RequestId } from './request-envelope.ts'
-import { isUrgent, leaderTermOf, nodeRequests, type RpcRequest, type RpcResponses } from './rpc.ts'
+import { decodeResponse, encodeRequest } from './request-envelope.ts'
+import {
+  isUrgent,
+  leaderTermOf,
+  type RequestId,
+  type RpcRequest,
+  type RpcResponses,
+  validators,
+} from './rpc.ts'
 
 type Options = Config<'transport' | 'clock' | 'heartbeatIntervalMs' | 'electionTimeoutMs'>
 
 interface Parts {
-  readonly tasks: Pick<Tasks, 'timeout' | 'tickFor'>
+  readonly tasks: Pick<Tasks, 'timeout'>
   readonly core: Pick<CoreHandle, 'leaderTerm'>
   readonly identity: Pick<Identity, 'fingerprint' | 'incarnation'>
   readonly peers: Pick<Peers, 'nameOf'>
@@ -119,9 +126,7 @@ export class RpcClient {
     let hasPolled = false
     try {
       for (let waits = resends; ;) {
-        const waitMs = this.#delay.after(waits++)
-        if (failure !== null && term !== undefined) this.#parts.tasks.tickFor(waitMs)
-        const [exchange, result] = await this.#wait(call, [original, poll], waitMs)
+        const [exchange, result] = await this.#wait(call, [original, poll], this.#delay.after(waits++))
         const now = clock.now()
         if (exchange === null) {
           const signal = (poll ?? original)?.controller.signal
@@ -221,7 +226,7 @@ export class RpcClient {
 
   #decode<Type extends RpcRequest['type']>(peer: NodeId, type: Type, bytes: Uint8Array): RpcResponses[Type] {
     const name = this.#parts.peers.nameOf(peer)
-    return decodeResponse(bytes, name, nodeRequests[type].response) as RpcResponses[Type]
+    return decodeResponse(bytes, name, validators[type].response) as RpcResponses[Type]
   }
 
   /** The refusal of a poll says nothing about the request, so any failure becomes an unknown outcome. */

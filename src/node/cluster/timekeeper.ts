@@ -8,13 +8,14 @@
 
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { ClusterTime } from '../api/state-machine.ts'
-import type { AgreedTime, Config } from '../runtime/config.ts'
+import type { Config } from '../runtime/config.ts'
 import type { AppliedTime, Applier } from '../state/applier.ts'
+import type { AgreedClock } from './agreed-clock.ts'
 import type { Reports } from './reports.ts'
 
 interface Parts {
   readonly applier: Pick<Applier, 'index' | 'term' | 'time'>
-  readonly agreedTime: AgreedTime
+  readonly agreedClock: AgreedClock
   readonly reports: Pick<Reports, 'provide' | 'onReceived'>
 }
 
@@ -39,7 +40,7 @@ export class Timekeeper {
 
   /** Whether a leader may stamp entries. After a start, it waits briefly for the clocks of the other voters. */
   isReady(): boolean {
-    return this.#parts.agreedTime.isReady()
+    return this.#parts.agreedClock.isReady()
   }
 
   /** Returns the time that this node would write into an entry now. */
@@ -56,7 +57,7 @@ export class Timekeeper {
 
   /** Returns the time for entries that this node appends now. It must have applied an entry of `term`, which it leads. */
   stamp(term: Term): ClusterTime {
-    if (term !== this.#stampedTerm) this.#parts.agreedTime.checkLastCommand(this.#currentBase().timestamp)
+    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#currentBase().timestamp)
     this.#base = this.#read()
     this.#stampedTerm = term
     return this.#base
@@ -78,7 +79,7 @@ export class Timekeeper {
   #read(): ClusterTime & { readonly at: number } {
     const { clock } = this.#options
     const base = this.#currentBase()
-    const agreed = this.#parts.agreedTime.now()
+    const agreed = this.#parts.agreedClock.now()
     const at = clock.now()
     const passedMs = at - base.at
     // The first command has nothing to continue from.

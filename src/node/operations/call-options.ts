@@ -7,7 +7,7 @@ import { abortCancellation, refusalError, type RequestContext } from '../runtime
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'
 
-/** Options of {@link RaftNode.stop} and `RaftHost.stop`. */
+/** Options of {@link RaftNode.stop}. */
 export interface StopOptions {
   /**
    * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout, and whether
@@ -18,7 +18,7 @@ export interface StopOptions {
   /**
    * Timeout in milliseconds, applied in turn to jobs and locks, to leader tasks, to the transfer, and to pending requests.
    * 0 skips them.
-   * @defaultValue 1,000 for a node, which then gives running jobs 5,000; 5,000 for a host
+   * @defaultValue 1,000, and 5,000 for running jobs
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -66,12 +66,13 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null
   throw new OptionsError('signal', 'an AbortSignal', signal)
 }
 
-export function resolveStopOptions(
-  options: StopOptions,
-  defaultTimeoutMs: number,
-): { readonly transfer: boolean; readonly timeoutMs: number; readonly writeTimeoutMs: number } {
+export function resolveStopOptions(options: StopOptions): {
+  readonly transfer: boolean
+  readonly timeoutMs: number
+  readonly writeTimeoutMs: number
+} {
   assertKnownOptions('options', options, ['transfer', 'timeoutMs', 'writeTimeoutMs'])
-  const { transfer = true, timeoutMs = defaultTimeoutMs, writeTimeoutMs = defaultWriteTimeoutMs } = options
+  const { transfer = true, timeoutMs = 1000, writeTimeoutMs = defaultWriteTimeoutMs } = options
   if (typeof transfer !== 'boolean') throw new OptionsError('transfer', 'true or false', transfer)
   if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
   assertPositive('writeTimeoutMs', writeTimeoutMs)

@@ -121,7 +121,7 @@ export async function joinCluster(
   replaces?: NodeId,
 ): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity, formation } = parts
-  const { kind, name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
+  const { name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
   const address = transport.advertisedAddress ?? null
   if (name === null || address === null)
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
@@ -160,7 +160,7 @@ export async function joinCluster(
       )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {
-        const request = { type: 'join', kind, name, address, replaces, timeoutMs } as const
+        const request = { type: 'join', name, address, replaces, timeoutMs } as const
         await rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
         // The request is repeated if the admission does not follow, because the leader may have evicted this node as silent.
         const retryAt = clock.now() + 5 * electionTimeoutMs

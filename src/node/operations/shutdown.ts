@@ -42,8 +42,8 @@ export class Shutdown {
     const { lifecycle, tasks, reports } = this.#parts
     const deadline = clock.now() + timeoutMs
     lifecycle.beginStop()
-    const announced = timeoutMs > 0 ? reports.announceStop() : null
-    if (announced !== null) await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), announced)
+    if (timeoutMs > 0)
+      await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop())
     await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })

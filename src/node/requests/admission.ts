@@ -80,7 +80,7 @@ export class Admission {
    * Returns an error if a new request should not wait for the work `ahead` of it, or else `null`.
    * @param queued - the part of `ahead` that counts toward `maxStandingQueue`
    */
-  errorAtArrival(context: RequestContext, ahead: number, queued = 0): RefusedError | null {
+  errorAtArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
     if (this.#interval === null) return null
     this.#interval.arrivals++
     // All earlier work is done, and the next may be much cheaper. After a refusal, however, the callers are about to retry.

@@ -12,7 +12,7 @@ import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { decodeEnvelopes, hasTime, setTime } from '../state/envelope.ts'
 
-type Options = Config<'id' | 'clock' | 'latencies'>
+type Options = Config<'id' | 'clock'>
 
 interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
@@ -23,8 +23,6 @@ interface Parts {
 }
 
 export class Appender {
-  /** While set, this node appends no proposals. Their proposers submit them again. */
-  isPaused = false
   readonly commitLatency: CommitLatency
   readonly #options: Options
   readonly #parts: Parts
@@ -33,7 +31,7 @@ export class Appender {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.commitLatency = new CommitLatency(options.clock, options.latencies.commit)
+    this.commitLatency = new CommitLatency(options.clock)
   }
 
   /**
@@ -74,8 +72,6 @@ export class Appender {
     const { id } = this.#options
     const { peers, writes } = this.#parts
     this.assertLeader(term)
-    if (this.isPaused)
-      throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is removing a member`, id)
     if (writes.isFull) throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
   }
 

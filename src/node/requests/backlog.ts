@@ -1,19 +1,17 @@
 /** Estimates the time that this node needs to apply its log, and slows down the peers that would add to it. */
 
-import { payloadsSize } from '../../core/entry-size.ts'
 import type { MsgApp } from '../../core/messages.ts'
-import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
+import type { LogIndex } from '../../core/types.ts'
 import { overloadedError } from '../api/errors.ts'
+import { LatencyRecorder } from '../api/metrics.ts'
 import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import { entryOverheadBytes, type WriteQueue } from '../runtime/write-queue.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { operationCount } from '../state/envelope.ts'
 
-type Options = Config<'clock' | 'electionTimeoutMs' | 'maxPendingBytes' | 'limits' | 'buffered'>
+type Options = Config<'clock' | 'electionTimeoutMs' | 'maxPendingBytes' | 'limits'>
 
 interface Parts {
-  readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'hasStopped'>
   readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
   readonly applier: Pick<
     Applier,
@@ -32,6 +30,8 @@ const drainRatio = 1.1
 const maxTakeoverBacklog = 4
 
 export class Backlog {
+  /** The durations of the applied batches. */
+  readonly applyLatency: LatencyRecorder = new LatencyRecorder()
   readonly #options: Options
   readonly #parts: Parts
   #commitIndex: LogIndex = 0
@@ -40,25 +40,10 @@ export class Backlog {
   #resumeRevision = 0
   /** The time until which this follower expects to become the leader. */
   #takeoverUntil = -Infinity
-  /** This node's share of `buffered.unappliedBytes`. */
-  #heldBytes = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    parts.lifecycle.onStopped(() => (options.buffered.unappliedBytes -= this.#heldBytes))
-  }
-
-  /**
-   * The size of the committed entries that this node may hold in memory. The others stay in the storage.
-   *
-   * If the groups of a host apply to one database and it stalls, each of thousands would otherwise hold its full limit. Every
-   * node may still hold a little, so that stalled groups do not stop the others.
-   */
-  get readAheadBytes(): ByteCount {
-    const { buffered, limits } = this.#options
-    const room = Math.max(limits.maxUnappliedBytes - buffered.unappliedBytes, limits.maxSharedEntryBytes)
-    return Math.min(room, limits.maxCommittedBytesPerReady)
   }
 
   /** Whether this node has applied a batch of commands. */
@@ -88,12 +73,8 @@ export class Backlog {
     this.#commitIndex = index
   }
 
-  enqueued(entries: readonly Entry[]): void {
-    this.#hold(memorySize(entries))
-  }
-
-  applied(entries: readonly Entry[], commands: number, durationMs: number): void {
-    this.#hold(-memorySize(entries))
+  applied(commands: number, durationMs: number): void {
+    this.applyLatency.record(durationMs)
     if (commands > 0) this.#msPerCommand = durationMs / commands
   }
 
@@ -157,17 +138,7 @@ export class Backlog {
       : 0
   }
 
-  #hold(bytes: number): void {
-    if (this.#parts.lifecycle.hasStopped()) return
-    this.#heldBytes += bytes
-    this.#options.buffered.unappliedBytes += bytes
-  }
-
   #durationMs(): number {
     return this.#unapplied * this.msPerCommand
   }
-}
-
-function memorySize(entries: readonly Entry[]): number {
-  return payloadsSize(entries) + entries.length * entryOverheadBytes
 }

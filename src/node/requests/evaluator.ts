@@ -16,6 +16,7 @@ import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Loop } from '../runtime/loop.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Draft, EffectId, Effects } from '../state/effects.ts'
@@ -30,10 +31,11 @@ import {
 import { timeSliceMs } from '../util/clock.ts'
 import type { Appender } from './appender.ts'
 
-type Options = Config<'clock' | 'codecs' | 'scheduler' | 'limits' | 'electionTimeoutMs' | 'maxEffectBytes'>
+type Options = Config<'clock' | 'codecs' | 'limits' | 'electionTimeoutMs' | 'maxEffectBytes'>
 
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'onShutOut' | 'fail'>
+  readonly loop: Pick<Loop, 'hasBudget' | 'spend'>
   readonly tasks: Pick<Tasks, 'wake' | 'when'>
   readonly core: Pick<CoreHandle, 'status' | 'request'>
   readonly applier: Pick<
@@ -142,12 +144,12 @@ export class Evaluator {
 
   /** Evaluates for as long as this turn of the event loop has time. Returns whether the queue is empty. */
   #run(): boolean {
-    const { lifecycle, tasks } = this.#parts
+    const { lifecycle, loop, tasks } = this.#parts
     for (let batch; (batch = this.#queue[0]) !== undefined;)
       try {
         const prediction = this.#admit(batch)
         if (prediction === null) return false
-        if (!this.#options.scheduler.hasBudget) {
+        if (!loop.hasBudget) {
           tasks.wake()
           return false
         }
@@ -199,8 +201,8 @@ export class Evaluator {
 
   /** @throws RefusedError if the slice was not appended */
   #appendSlice(batch: QueuedBatch, prediction: Prediction): void {
-    const { clock, scheduler, limits } = this.#options
-    const { core, applier, timekeeper, appender } = this.#parts
+    const { clock, limits } = this.#options
+    const { loop, core, applier, timekeeper, appender } = this.#parts
     const { envelopes, term } = batch
     for (const [request, revision] of prediction.requests) {
       if (revision > applier.revision) break
@@ -230,7 +232,7 @@ export class Evaluator {
       durationMs < timeSliceMs &&
       bytes < limits.maxProposalBatchBytes
     )
-    scheduler.spend(durationMs)
+    loop.spend(durationMs)
     batch.evaluationMs += durationMs
 
     if (singles.length > 0) {

@@ -45,23 +45,12 @@ export class LeaderTasks {
   readonly #registrations = new Set<Registration>()
   /** The runs whose promises have not settled. */
   #running = 0
-  #isRestartPending = false
   #isClosed = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
     parts.lifecycle.onStopped(() => this.#close())
-  }
-
-  /** The number of registered tasks, whether or not they are running. */
-  get size(): number {
-    return this.#registrations.size
-  }
-
-  /** Whether a task that has failed is waiting to be restarted. */
-  get isRestartPending(): boolean {
-    return this.#isRestartPending && this.#registrations.size > 0
   }
 
   /** Returns a function that aborts the task and removes it. */
@@ -79,14 +68,12 @@ export class LeaderTasks {
   update(): void {
     if (this.#registrations.size === 0) return
     const term = this.#establishedTerm()
-    this.#isRestartPending = false
     for (const registration of this.#registrations) {
       if (registration.run?.term === term) continue
       abort(registration)
       // Runs of one task never overlap, and an abort listener may have removed it.
       if (term === null || registration.isRunning || !this.#registrations.has(registration)) continue
       if (this.#options.clock.now() >= registration.startAt) void this.#run(registration, term)
-      else this.#isRestartPending = true
     }
   }
 

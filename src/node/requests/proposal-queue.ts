@@ -18,7 +18,12 @@ export interface Queued {
 }
 
 export class ProposalQueue<Item extends Queued> {
-  readonly #items: Partial<Record<Lane, LinkedList<Item>>> = {}
+  readonly #items: Record<Lane, LinkedList<Item>> = {
+    internal: new LinkedList(),
+    high: new LinkedList(),
+    normal: new LinkedList(),
+    patient: new LinkedList(),
+  }
   readonly #work: Record<Lane, number> = { internal: 0, high: 0, normal: 0, patient: 0 }
   #size = 0
   #lastLane: Lane = 'internal'
@@ -35,13 +40,14 @@ export class ProposalQueue<Item extends Queued> {
   }
 
   add(item: Item): void {
-    item.queueLink = (this.#items[item.lane] ??= new LinkedList()).add(item)
+    item.queueLink = this.#items[item.lane].add(item)
     this.#work[item.lane] += item.work
     this.#size++
   }
 
   delete(item: Item): void {
-    if (this.#items[item.lane]?.delete(item.queueLink) !== true) return
+    const wasQueued = this.#items[item.lane].delete(item.queueLink)
+    if (!wasQueued) return
     this.#work[item.lane] -= item.work
     this.#size--
     if (item.lane !== 'high') this.#lastLane = item.lane
@@ -49,7 +55,7 @@ export class ProposalQueue<Item extends Queued> {
 
   /** Visits the items in order until `visitor` returns false, which in the `high` lane ends only that lane. It may delete them. */
   visit(visitor: (item: Item) => boolean): void {
-    const { internal = [], high = [], normal = [], patient = [] } = this.#items
+    const { internal, high, normal, patient } = this.#items
     for (const item of internal) if (!visitor(item)) return
     for (const item of high) if (!visitor(item)) break
     const [first, second] = this.#lastLane === 'normal' ? [patient, normal] : [normal, patient]

@@ -12,7 +12,7 @@ export interface Amount {
   readonly priorityWork: number
 }
 
-type Options = Config<'clock' | 'limits' | 'scheduler'>
+type Options = Config<'clock' | 'limits'>
 type Cost = Pick<Backlog, 'isMeasured' | 'msPerCommand'>
 
 /** The window of a node that has never applied a command. */
@@ -37,10 +37,6 @@ export class ProposalWindow {
 
   get work(): number {
     return this.#window.used
-  }
-
-  get priorityWork(): number {
-    return this.#priorityWork
   }
 
   get unappliedWork(): number {
@@ -113,12 +109,11 @@ export class ProposalWindow {
 
   /**
    * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
-   * fsync or the load of other nodes and groups, would otherwise reduce it to one command per round trip.
+   * fsync or the load of other members, would otherwise reduce it to one command per round trip.
    */
   #minimum(): number {
-    const { limits, scheduler } = this.#options
+    const { limits } = this.#options
     const alone = this.#cost.isMeasured ? limits.maxBacklogMs / 4 / this.#msPerCommand : initialWindow
-    // Nodes that share a process take turns to apply their entries.
-    return Math.max(1, Math.min(limits.minWindow, alone / (1 + scheduler.postponed)))
+    return Math.max(1, Math.min(limits.minWindow, alone))
   }
 }

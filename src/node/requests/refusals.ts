@@ -1,29 +1,30 @@
-/** Delivers the refusals of an overloaded node, and remembers that there have been any. */
+/** Delivers the refusals of an overloaded node, and reports them to the health check. */
 
 import type { RefusedError } from '../api/errors.ts'
+import type { HealthCheck } from '../cluster/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 
-type Options = Config<'clock' | 'tickMs' | 'limits' | 'overload'>
+type Options = Config<'clock' | 'tickMs' | 'limits'>
+
+interface Parts {
+  readonly tasks: Pick<Tasks, 'when'>
+  readonly health: Pick<HealthCheck, 'recordOverload'>
+}
 
 /** Several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
 
 export class Refusals {
   readonly #options: Options
-  readonly #tasks: Pick<Tasks, 'when'>
+  readonly #parts: Parts
   /** The rejection that is about to be delivered, and the number of requests that share it. */
   #pending: Promise<never> | null = null
   #count = 0
 
-  constructor(options: Options, tasks: Pick<Tasks, 'when'>) {
+  constructor(options: Options, parts: Parts) {
     this.#options = options
-    this.#tasks = tasks
-  }
-
-  /** Records a refusal, for the status of the cluster. */
-  record(): void {
-    this.#options.overload.refusedAt = this.#options.clock.now()
+    this.#parts = parts
   }
 
   /**
@@ -38,7 +39,7 @@ export class Refusals {
     const { clock, tickMs, limits } = this.#options
     this.#count++
     if (this.#pending !== null) return this.#pending
-    this.record()
+    this.#parts.health.recordOverload()
     const startedAt = clock.now()
     let delayMs: number | null = null
     const isDue = (): boolean => {
@@ -47,7 +48,7 @@ export class Refusals {
       delayMs ??= Math.min(tickMs / 2 + this.#count * delayPerRefusalMs, limits.maxBacklogMs / 4)
       return waitedMs >= delayMs
     }
-    return (this.#pending = this.#tasks.when(isDue).then(() => {
+    return (this.#pending = this.#parts.tasks.when(isDue).then(() => {
       this.#pending = null
       this.#count = 0
       throw refusal

@@ -15,7 +15,7 @@ export type CoreRequests = Pick<
 >
 
 /** The methods of the core that depend on time. */
-type CoreTiming = Pick<RawNode, 'tick' | 'releaseLease' | 'reportQuorumLost' | 'campaign'>
+type CoreTiming = Pick<RawNode, 'tick' | 'releaseLease' | 'campaign'>
 
 export class CoreHandle {
   readonly #loop: Loop

@@ -1,32 +1,48 @@
-/** Schedules the passes and the timer of one node. */
+/** Schedules the passes and the timer of a node, and limits the time that the state machine gets in a turn of the event loop. */
 
+import { detached } from '../util/async-context.ts'
+import { ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
 
-/** How often the timer of a node fires. */
-export type TimerRate = 'off' | 'every-heartbeat' | 'every-tick'
+type Options = Config<'clock' | 'tickMs'>
+
+/** How often the timer fires. It is off before the first pass, and while a shut-out node has no deadlines. */
+type TimerRate = 'off' | 'every-heartbeat' | 'every-tick'
 
 export class Loop {
-  readonly #options: Config<'scheduler'>
+  readonly #options: Options
   readonly #lifecycle: Lifecycle
   #onPass = (): void => {}
   #onTimer = (): void => {}
-  #rate: TimerRate = 'off'
   #isPassScheduled = false
+  #budgetMs = timeSliceMs
+  #rate: TimerRate = 'off'
+  #timer: { readonly dueAt: number; readonly cancel: () => void } | null = null
+  /** The next time at which the timer fires at the rate `every-heartbeat`. */
+  #heartbeatAt = -Infinity
 
-  constructor(options: Config<'scheduler'>, lifecycle: Lifecycle) {
+  constructor(options: Options, lifecycle: Lifecycle) {
     this.#options = options
     this.#lifecycle = lifecycle
     lifecycle.onRemoved(() => this.wake())
-    lifecycle.onStopped(() => options.scheduler.remove(this.runTimer))
+    lifecycle.onStopped(() => this.#cancelTimer())
   }
 
   get rate(): TimerRate {
     return this.#rate
   }
 
-  get isPassScheduled(): boolean {
-    return this.#isPassScheduled
+  /**
+   * Whether time is left for commands and queries in this turn of the event loop. A pass also follows each completed write
+   * and batch. Without a common budget, a chain of those passes would keep timers and I/O from running.
+   */
+  get hasBudget(): boolean {
+    return this.#budgetMs > 0
+  }
+
+  spend(ms: number): void {
+    this.#budgetMs -= ms
   }
 
   /** Sets the callbacks. Nothing is scheduled until the node has started. */
@@ -44,7 +60,15 @@ export class Loop {
     if (this.#isPassScheduled || !this.#lifecycle.isStarted) return
     this.#isPassScheduled = true
     this.startTimer()
-    this.#options.scheduler.defer(this.#runPass)
+    this.defer(this.#runPass)
+  }
+
+  /** Invokes `callback` after the other input of this turn of the event loop, with a new budget. */
+  defer(callback: () => void): void {
+    this.#options.clock.defer(() => {
+      this.#budgetMs = timeSliceMs
+      detached(callback)
+    })
   }
 
   /** Starts the timer at the lowest rate, unless it is running. */
@@ -54,17 +78,45 @@ export class Loop {
 
   setRate(rate: TimerRate): void {
     if (rate === this.#rate || !this.#lifecycle.isStarted) return
-    const { scheduler } = this.#options
     this.#rate = rate
-    if (rate === 'off') scheduler.remove(this.runTimer)
-    else scheduler.add(this.runTimer, rate === 'every-tick')
+    if (rate === 'off') this.#cancelTimer()
+    else if (rate === 'every-tick' || this.#timer === null) this.#setTimer()
   }
 
   /** Does the work of the timer now. */
-  readonly runTimer = (): void => this.#onTimer()
+  runTimer(): void {
+    this.#onTimer()
+  }
 
   readonly #runPass = (): void => {
     this.#isPassScheduled = false
     this.#onPass()
+  }
+
+  readonly #tick = (): void => {
+    const { clock, tickMs } = this.#options
+    const now = clock.now()
+    const isHeartbeat = now >= this.#heartbeatAt - tickMs / 2
+    if (isHeartbeat) this.#heartbeatAt = now + ticksPerHeartbeat * tickMs
+    this.#timer = null
+    this.#setTimer()
+    // The rate may have been lowered since the timer was set.
+    if (isHeartbeat || this.#rate === 'every-tick') detached(this.#onTimer)
+  }
+
+  /** Sets the timer for the current rate, unless it is due earlier. */
+  #setTimer(): void {
+    const { clock, tickMs } = this.#options
+    const now = clock.now()
+    const delayMs = this.#rate === 'every-tick' ? tickMs : Math.max(tickMs, this.#heartbeatAt - now)
+    const dueAt = now + delayMs
+    if (this.#timer !== null && this.#timer.dueAt <= dueAt) return
+    this.#cancelTimer()
+    this.#timer = { dueAt, cancel: detached(() => clock.setTimer(delayMs, this.#tick)) }
+  }
+
+  #cancelTimer(): void {
+    this.#timer?.cancel()
+    this.#timer = null
   }
 }

@@ -38,11 +38,6 @@ export class Tasks {
     })
   }
 
-  /** Whether anything is waiting for a condition. */
-  get hasConditions(): boolean {
-    return this.#conditions.size > 0
-  }
-
   /** Whether a condition must be evaluated more often than once per heartbeat interval. */
   get needsEveryTick(): boolean {
     return this.#conditions.size > this.#longSleeps
@@ -92,11 +87,6 @@ export class Tasks {
     return slept.finally(() => this.#longSleeps--)
   }
 
-  /** Runs the timer at every tick for `ms` milliseconds. On a host, a retry is otherwise up to a heartbeat interval late. */
-  tickFor(ms: number): void {
-    void this.sleep(ms)
-  }
-
   /** Resolves once `condition` holds, or when the node stops. Rejects if `condition` throws. */
   when(condition: () => boolean): Promise<void> {
     this.#loop.setRate('every-tick')
@@ -129,7 +119,7 @@ export class Tasks {
     return this.#timeouts.race(this.context(timeoutMs), promise, toError)
   }
 
-  /** Calls `watcher` after each pass until it returns true. Unlike a condition, it does not keep the timer running. */
+  /** Calls `watcher` after each pass until it returns true. Unlike a condition, it does not make the timer fire at every tick. */
   watch(watcher: () => boolean): void {
     this.#watchers.push(watcher)
   }

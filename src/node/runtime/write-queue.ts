@@ -4,13 +4,14 @@ import { payloadsSize } from '../../core/entry-size.ts'
 import { invariant } from '../../core/errors.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import type { Snapshot } from '../../core/types.ts'
+import { LatencyRecorder } from '../api/metrics.ts'
 import type { Config } from './config.ts'
 
-type Options = Config<'id' | 'clock' | 'storage' | 'latencies' | 'dataWrites' | 'buffered' | 'limits'>
+type Options = Config<'id' | 'clock' | 'storage' | 'limits'>
 
 /** Estimates of the memory that a write and each of its entries hold, apart from the payloads. */
 const writeOverheadBytes = 1024
-export const entryOverheadBytes = 128
+const entryOverheadBytes = 128
 
 /** A durable write that has not been acknowledged to the core. */
 interface DurableWrite {
@@ -20,12 +21,16 @@ interface DurableWrite {
 }
 
 export class WriteQueue {
+  /** The durations of the writes that needed a sync. */
+  readonly latency: LatencyRecorder = new LatencyRecorder()
   readonly #options: Options
   /** The start times of the writes in flight. */
   readonly #startTimes: number[] = []
   readonly #durable: DurableWrite[] = []
   readonly #snapshots: Snapshot[] = []
   #backlog = { entries: 0, bytes: 0 }
+  #unwrittenBytes = 0
+  #dataWrites = 0
 
   constructor(options: Options) {
     this.#options = options
@@ -35,9 +40,14 @@ export class WriteQueue {
     return this.#startTimes.length
   }
 
+  /** Counts the writes that an earlier copy of the storage would lack. */
+  get dataWrites(): number {
+    return this.#dataWrites
+  }
+
   /** Whether so much is waiting for the disk that the node must accept no more entries. */
   get isFull(): boolean {
-    return this.#options.buffered.unwrittenBytes >= this.#options.limits.maxUnwrittenBytes
+    return this.#unwrittenBytes >= this.#options.limits.maxUnwrittenBytes
   }
 
   /** The age of the oldest write in flight in milliseconds, or `null` if there is none. */
@@ -66,7 +76,7 @@ export class WriteQueue {
 
   /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
-    const { id, clock, storage, latencies, dataWrites, buffered } = this.#options
+    const { id, clock, storage } = this.#options
     const { snapshot, entries, hardState, responses } = write
     const bytes = payloadsSize(entries)
     if (snapshot !== null) this.#snapshots.push(snapshot)
@@ -76,19 +86,19 @@ export class WriteQueue {
     }
     this.#startTimes.push(clock.now())
     const size = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
-    buffered.unwrittenBytes += size
+    this.#unwrittenBytes += size
     try {
       await storage.write(write)
     } finally {
-      buffered.unwrittenBytes -= size
+      this.#unwrittenBytes -= size
     }
     const startTime = this.#startTimes.shift() as number
-    if (write.mustSync) latencies.fsync.record(clock.now() - startTime)
+    if (write.mustSync) this.latency.record(clock.now() - startTime)
     // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get newer data with
     // each attempt, and would finally outrank an idle original (`incarnations.ts`).
     const hasNoData =
       snapshot === null && entries.length === 0 && (hardState === null || hardState.vote === id)
-    if (write.mustSync && !hasNoData) dataWrites.count++
+    if (write.mustSync && !hasNoData) this.#dataWrites++
     const local: Message[] = []
     const remote: PeerMessage[] = []
     for (const response of responses) {

@@ -344,9 +344,6 @@ export interface Step {
   readonly change: ConfChangeV2
   /** The learners that it promotes, which must catch up first. */
   readonly promoted: readonly NodeId[]
-  /** Whether a new member with the same name takes the place of the one that it removes. */
-  readonly isReplacement?: boolean
-  readonly isRevocation?: boolean
 }
 
 /**
@@ -388,11 +385,7 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
   if (!isKnown) return []
   const removal = changesOf('RemoveNode', [change.remove])
-  return [
-    'isReplaced' in change
-      ? { ...step(removal, { replaced: change.remove }), isReplacement: true }
-      : step(removal),
-  ]
+  return ['isReplaced' in change ? step(removal, { replaced: change.remove }) : step(removal)]
 }
 
 function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {
@@ -435,7 +428,7 @@ function stepsToRevoke(name: string, membership: Membership): readonly Step[] {
   if (membership.revoked.has(name)) return []
   const member = findMember(membership, name)
   const changes = member === undefined ? noChange(membership) : changesOf('RemoveNode', [member.id])
-  return [{ ...step(changes, { revoked: [name] }), isRevocation: true }]
+  return [step(changes, { revoked: [name] })]
 }
 
 function stepsToReplace(

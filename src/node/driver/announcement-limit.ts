@@ -1,4 +1,4 @@
-/** Limits how often the leaders in a process announce a commit index without waiting for their timers. */
+/** Limits how often a leader announces a commit index without waiting for its timer. */
 
 import type { Clock } from '../util/clock.ts'
 
@@ -8,8 +8,8 @@ const maxCredits = 16
 /**
  * An announcement costs a message to each follower and a response, which is wasted if entries follow within a tick and carry
  * the commit index themselves. A steady stream of entries therefore uses up the credits, even if a leader is idle for a moment
- * between them, or if each of a host's groups is idle by itself. A pause restores the credits. That includes the pause of
- * clients who take turns, such as those of a lock, and each of whom is waiting for the announcement.
+ * between them. A pause restores the credits. That includes the pause of clients who take turns, such as those of a lock, and
+ * each of whom is waiting for the announcement.
  */
 export class AnnouncementLimit {
   readonly #clock: Clock
@@ -30,7 +30,7 @@ export class AnnouncementLimit {
     this.#credits--
   }
 
-  /** Records that a leader has committed entries. */
+  /** Records that the leader has committed entries. */
   recordCommit(): void {
     const now = this.#clock.now()
     if (now - this.#committedAt >= this.#pauseMs) this.#credits = maxCredits
