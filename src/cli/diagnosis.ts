@@ -153,7 +153,7 @@ function ofCopy(copy: Reached, members: readonly MemberStatus[]): Finding {
     return { problem, nextStep: `Stop that process. The original is running at ${member.address}.` }
   return {
     problem,
-    nextStep: `If it runs at ${member.address}, it stops once a leader reaches it there, and rejoins at its next start. Otherwise, stop it and start the original. If that is gone for good, start this one with an empty directory.`,
+    nextStep: `Stop it. If the original directory exists, start ${name} on that. Otherwise, once the other members have a leader, start it ${startEmpty}, after which it rejoins.`,
   }
 }
 

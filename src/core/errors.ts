@@ -21,7 +21,6 @@ export type RaftErrorCode =
   | 'ERR_SNAPSHOT_OUT_OF_DATE'
   | 'ERR_LOG_LOST'
   | 'ERR_SHUT_OUT'
-  | 'ERR_OLD_DATA'
   | 'ERR_STORAGE'
   | 'ERR_UNSUPPORTED_FORMAT'
   | 'ERR_CODEC'

@@ -25,8 +25,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * An initial member resolves without waiting for the others, and a joining node resolves once it is admitted.
  *
  * If the log or the snapshot is corrupt, the node rejoins its cluster under a new id, and renames the old data once the
- * other members have removed the old id. The same applies to data that was rolled back, if the leader reaches the node at its
- * recorded address. If that becomes possible only after the start, `stopped` rejects with `ERR_OLD_DATA`.
+ * other members have removed the old id.
  *
  * @example
  * ```ts

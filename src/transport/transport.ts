@@ -83,7 +83,7 @@ export interface Transport {
    * Set `isPermanent: true` on the error if retrying cannot help: the node belongs to another cluster, its
    * credentials do not match, or it is not a quorate node.
    * @param signal - Cancels the operation.
-   * @param isInvitation - Passes this transport's `advertisedAddress` to `describe`, so that a node with an empty or old storage
+   * @param isInvitation - Passes this transport's `advertisedAddress` to `describe`, so that a node with an empty storage
    * can join this one. It is set only after `start`.
    */
   discover?(address: string, signal?: AbortSignal, isInvitation?: boolean): Promise<Uint8Array>

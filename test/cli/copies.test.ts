@@ -1,6 +1,6 @@
 /** The advice of the `quorate` command for a process whose data was cloned or rolled back. */
 
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { bootstrapCluster, freeAddress, Member } from '../server/nodes.ts'
@@ -47,7 +47,7 @@ test('a clone of a member that is down gives way to the original', async () => {
   await original.stop()
   const member = await Member.create('c')
   const clone = await member.open({ directory: copy })
-  await untilStatus(member.address, 'Otherwise, stop it and start the original.')
+  await untilStatus(member.address, 'Stop it. If the original directory exists, start c on that.')
   await clone.stop()
   expect(await (await members[2].open()).read(null)).toBe(3)
   await untilStatus(members[2].address, 'HEALTHY')
@@ -58,27 +58,28 @@ test('a clone of a lost member rejoins with an empty directory', async () => {
   await original.stop()
   const member = await Member.create('c', { join: [members[0].address] })
   const clone = await member.open({ directory: copy })
-  await untilStatus(member.address, 'If that is gone for good, start this one with an empty directory.')
+  await untilStatus(member.address, 'start it with an empty directory, and with a running member in `join`')
   await clone.stop()
   expect(await (await member.open()).read(null)).toBe(3)
   await untilStatus(member.address, 'HEALTHY')
 })
 
-test('a member that was reverted while the others had no quorum rejoins at a restart', async () => {
-  const { members, nodes, original, copy } = await withOldCopy()
-  const [a, b, c] = members
+test('a member that was reverted rejoins by the advice of its log and the status', async () => {
+  const { members, original, copy } = await withOldCopy()
+  const [a, , c] = members
   await original.stop()
-  await nodes[1].stop({ transfer: false })
   rmSync(c.directory, { recursive: true })
   cpSync(copy, c.directory, { recursive: true })
   const reverted = await c.open()
-  await untilStatus(
-    a.address,
-    `If it runs at ${c.address}, it stops once a leader reaches it there, and rejoins at its next start.`,
-  )
-  await untilStatus(c.address, 'Next: Start them again')
-  await b.open()
-  await expect(reverted.stopped).rejects.toMatchObject({ code: 'ERR_OLD_DATA' })
-  expect(await (await c.open()).read(null)).toBe(3)
+  for (const { address } of [c, a])
+    await untilStatus(
+      address,
+      'Next: Stop it. If the original directory exists, start c on that. Otherwise, once the other members have a leader, ' +
+        'start it with an empty directory, and with a running member in `join`, after which it rejoins.',
+    )
+  expect(c.logs.error.join()).toContain('empty its directory and start it with a running member in `join`')
+  await reverted.stop()
+  for (const entry of readdirSync(c.directory)) rmSync(join(c.directory, entry), { recursive: true })
+  expect(await (await c.open({ join: [a.address] })).read(null)).toBe(3)
   await untilStatus(c.address, 'HEALTHY')
 })

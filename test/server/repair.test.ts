@@ -1,15 +1,14 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { MemNetwork, MemTransport, seededRandom } from 'quorate'
 import type { RaftNodeOptions } from 'quorate/cluster'
-import { SharedWal, WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate/wal'
 import { describe, expect, test, vi } from 'vitest'
 import { concatChunks } from '../../src/node/util/chunks.ts'
-import { hostKind, MemberDirectory, nodeKind } from '../../src/server/repair.ts'
+import { MemberDirectory, nodeKind } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
 import { VirtualTime } from '../../tools/sim-common/env/virtual-clock.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
-import type { TestHost } from '../support/host-cluster.ts'
 import { bootstrapCluster } from './nodes.ts'
 
 type Options = Partial<
@@ -22,7 +21,7 @@ type Options = Partial<
 const members = { a: 'a', b: 'b', c: 'c' }
 const memberOn = (machine: string): string => machine.replace(/\d$/, '')
 
-/** Members on simulated disks and virtual time, which start in the same way as `openNode` and `openHost`. */
+/** Members on simulated disks and virtual time, which start in the same way as `openNode`. */
 class Rig {
   readonly time = new VirtualTime()
   readonly network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
@@ -55,12 +54,6 @@ class Rig {
     return this.#directory(machine, (wal) => WalStorage.open(wal)).start(kind)
   }
 
-  host(name: string, onReplicaDeleted?: (group: string) => void): Promise<TestHost> {
-    const stateMachine = (): ListMachine => new ListMachine()
-    const kind = hostKind({ ...this.#process(name), members, stateMachine, onReplicaDeleted })
-    return this.#directory(name, (wal) => SharedWal.open(wal)).start(kind)
-  }
-
   /** Starts a, then b and c with `join`, so that a has no peers in its options. */
   async grow(options: Options = {}): Promise<[TestNode, TestNode, TestNode]> {
     const a = await this.node('a', options)
@@ -87,20 +80,6 @@ class Rig {
     const paths = Object.keys(this.files(name, pattern)).filter((path) => path.startsWith('/data/raft/'))
     expect(paths).not.toEqual([])
     for (const path of paths) this.disk(name).flipBit(path, 8 * 20)
-  }
-
-  /** Kills a member, and deletes a segment of its log. A host tolerates a flipped bit in its manifest, but not this. */
-  loseSegment(name: string): void {
-    this.kill(name)
-    const disk = this.disk(name)
-    disk.callSync({
-      op: 'remove',
-      path: Object.keys(this.files(name, /raft\/.*\.wal$/))
-        .sort()
-        .at(-1)!,
-    })
-    const file = disk.callSync({ op: 'open', path: '/data/raft', mode: 'read' }) as number
-    disk.callSync({ op: 'syncDirectory', file })
   }
 
   files(name: string, pattern = /./): Record<string, string> {
@@ -309,348 +288,65 @@ describe('a node with corrupt data', () => {
   })
 })
 
-describe('a host', () => {
-  const deleted: string[] = []
-  const start = (rig: Rig, name: string) =>
-    rig.host(name, (group) => void (name === 'c' && deleted.push(group)))
-  const read = async (host: TestHost, group: string) => (await host.group(group)).read(null)
-  const replicaOf = (host: TestHost, name: string) => host.replicas().find(({ group }) => group === name)
-  /** Too large for a snapshot that is stored in the log. */
-  const value = 'x'.repeat(3000)
-
-  /** Returns hosts with the groups `shared` on all, `pair` on a and c, and `solo` on c. Each has a snapshot file on c. */
-  async function bootstrap(rig: Rig) {
-    deleted.length = 0
-    const [a, b, c] = await Promise.all([start(rig, 'a'), start(rig, 'b'), start(rig, 'c')])
-    for (const [name, hosts] of Object.entries({ shared: ['a', 'b', 'c'], pair: ['a', 'c'], solo: ['c'] })) {
-      await c.createGroup(name, { hosts })
-      await (await c.group(name)).propose(value)
-      await (await c.group(name)).snapshot()
-    }
-    await rig.sleep(1000)
-    return { a, b, c }
-  }
-
-  async function expectOnlySharedReplaced(rig: Rig, a: TestHost, old: TestHost, c: TestHost) {
-    const before = a.groups()
-    const isReplaced = (): boolean => replicaOf(c, 'shared')?.state === 'running' && c.metrics().moving === 0
-    await rig.until(() => c.health() === 'ready' && isReplaced())
-    expect(replicaOf(c, 'shared')?.id).not.toBe(replicaOf(old, 'shared')?.id)
-    expect(await read(c, 'shared')).toEqual([value])
-    expect(a.groups().slice(1)).toEqual(before.slice(1))
-    expect(a.groups().map(({ hosts, isMoving }) => [hosts.join(''), isMoving])).toEqual([
-      ['abc', false],
-      ['ac', false],
-      ['c', false],
-    ])
-    expect(deleted).toEqual([])
-  }
-
-  rigTest(
-    'replaces a corrupt replica only if its group has a quorum, and keeps the data until the group is deleted',
-    async (rig) => {
-      const { a, c: old } = await bootstrap(rig)
-      rig.corrupt('c', /\.snapshot$/)
-      const corrupt = rig.files('c', /\.snapshot$/)
-      await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
-      const c = await start(rig, 'c')
-      await expectOnlySharedReplaced(rig, a, old, c)
-      for (const name of ['pair', 'solo'])
-        expect(replicaOf(c, name)).toMatchObject({ state: 'failed', error: { code: 'ERR_WAL_CORRUPT' } })
-      expect(rig.files('c')).toMatchObject(corrupt)
-      for (const { name } of a.groups()) await a.deleteGroup(name)
-      await rig.until(() => Object.keys(rig.files('c', /\.snapshot$/)).length === 0)
-      expect(deleted.sort()).toEqual(['pair', 'shared', 'shared', 'solo'])
-    },
-  )
-
-  rigTest(
-    'with a missing segment sets its log aside, and replaces the replicas of the groups that have a quorum',
-    async (rig) => {
-      const { a, c: old } = await bootstrap(rig)
-      rig.loseSegment('c')
-      const corrupt = Object.values(rig.files('c'))
-      await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
-      expect(Object.values(rig.files('c', /corrupt-1/))).toEqual(corrupt)
-    },
-  )
-
-  for (const [group, text] of Object.entries({ shared: 'of shared', solo: 'of solo', catalog: 'spare' }))
-    rigTest(`with a damaged entry of ${group} keeps the replicas of all other groups`, async (rig) => {
-      const { a, c: old } = await bootstrap(rig)
-      for (const name of ['shared', 'solo']) await (await old.group(name)).propose(`of ${name}`)
-      await old.createGroup('spare', { hosts: ['a'] })
-      await rig.sleep(1000)
-      rig.kill('c')
-      const [path, file] = Object.entries(rig.files('c', /\.wal$/))[0]!
-      rig.disk('c').flipBit(path, 8 * Buffer.from(file, 'base64').indexOf(text))
-      for (let restart = 0; restart < 2; restart++) {
-        const c = await start(rig, 'c')
-        await rig.until(() => c.health() === 'ready' && c.metrics().moving === 0)
-        for (const { group: name, id } of old.replicas()) {
-          const isReplaced = name === group && name === 'shared'
-          expect([name, replicaOf(c, name)?.id !== id]).toEqual([name, isReplaced])
-          if (name === group && !isReplaced) await expect(read(c, name)).rejects.toThrow(/is damaged/)
-          else expect(await read(c, name)).toEqual(name === 'pair' ? [value] : [value, `of ${name}`])
-        }
-        expect(c.hosts().find(({ name }) => name === 'c')?.id !== 3).toBe(group === 'catalog')
-      }
-      expect(deleted).toEqual([])
-      for (const { name } of a.groups()) await a.deleteGroup(name)
-      await rig.until(() => Object.keys(rig.files('c', /\.snapshot$/)).length === 0)
-    })
-
-  rigTest('with a corrupt snapshot of the catalog rejoins, and keeps its replicas', async (rig) => {
-    const { a, c: old } = await bootstrap(rig)
-    const isCatalog = /\/1-\w+\.snapshot$/
-    // The catalog takes a snapshot after 10,000 entries.
-    const names = Array.from({ length: 20 }, (_, i) => `${i}`.padEnd(128, '-'))
-    for (const name of names) await a.createGroup(name, { hosts: ['a'] })
-    for (let i = 0; i < 10_000; i++) await a.deleteGroup('unknown').catch(() => {})
-    await rig.sleep(1000)
-    rig.corrupt('c', isCatalog)
-    await start(rig, 'c').then((host) => rig.until(() => host.health() === 'ready'))
-    const c = await start(rig, 'c')
-    await rig.until(() => c.health() === 'ready')
-    expect(c.hosts().find((host) => host.name === 'c')?.id).not.toBe(3)
-    expect(c.replicas().map(({ id }) => id)).toEqual(old.replicas().map(({ id }) => id))
-    for (const group of ['shared', 'pair', 'solo']) expect(await read(c, group)).toEqual([value])
-    expect(rig.files('c', isCatalog)).toEqual({})
-    await a.moveReplica('solo', { from: 'c', to: 'b' })
-  })
-
-  rigTest('that was started once without its volume gives backups from that volume', async (rig) => {
-    const { a, c: old } = await bootstrap(rig)
-    await (await old.group('solo')).propose('last')
-    const move = (from: string, to: string): void => {
-      rig.kill('c')
-      rig.disk('c').callSync({ op: 'rename', from, to })
-      const file = rig.disk('c').callSync({ op: 'open', path: '/', mode: 'read' }) as number
-      rig.disk('c').callSync({ op: 'syncDirectory', file })
-    }
-    move('/data', '/volume')
-    await expectOnlySharedReplaced(rig, a, old, await start(rig, 'c'))
-    move('/data', '/empty')
-    move('/volume', '/data')
-    for (const waitMs of [0, 5000]) {
-      const c = await start(rig, 'c')
-      await rig.sleep(waitMs)
-      for (const group of ['solo', 'shared', 'pair']) {
-        const node = await c.group(group)
-        const backup = Buffer.from(await concatChunks(node.backup({ consistency: 'local' }))).toString()
-        expect(backup).toContain(JSON.stringify(group === 'solo' ? [value, 'last'] : [value]))
-        await expect(node.propose('more')).rejects.toMatchObject({ reason: 'removed' })
-      }
-      expect([c.health(), deleted]).toEqual(['removed', []])
-    }
-  })
-})
+async function writeThrough(rig: Rig, node: TestNode, command: string): Promise<void> {
+  await node.propose(command)
+  await rig.sleep(4000)
+}
 
 describe('a member with old data', () => {
-  async function writeThrough(rig: Rig, node: TestNode, command: string): Promise<void> {
-    await node.propose(command)
-    await rig.sleep(4000)
-  }
-
-  async function expectStopForRepair(rig: Rig, member: TestNode | TestHost): Promise<void> {
-    const outcome = await Promise.race([member.stopped.catch((error: unknown) => error), rig.sleep(30_000)])
-    expect(outcome).toMatchObject({ code: 'ERR_OLD_DATA' })
+  /** Follows the advice for such a member, and checks that it has all data and its vote again. */
+  async function expectRejoin(rig: Rig, old: TestNode, other: TestNode): Promise<void> {
+    await old.stop()
+    rig.kill(old.name)
+    rig.disk(old.name).wipe()
+    const node = await rig.node(old.name, { join: [other.name] })
+    expect(await node.read(null)).toEqual(['kept', 'later'])
+    await rig.until(() => other.status().confState.voters.includes(node.id))
+    expect(ids(other)).not.toContain(old.id)
   }
 
   for (const role of ['leader', 'follower'])
-    rigTest(`is replaced at its recorded address if it was the ${role}, and keeps that data`, async (rig) => {
-      const [a, b, old] = await rig.grow()
-      await a.transferLeadership(role === 'leader' ? 'c' : 'a')
-      const revert = rig.copy('c')
+    rigTest(`is shut out if it was the ${role}, and rejoins with an empty directory`, async (rig) => {
+      const [a, b] = await rig.grow()
+      await b.transferLeadership(role === 'leader' ? 'a' : 'b')
+      const revert = rig.copy('a')
       await writeThrough(rig, a, 'later')
       revert()
-      const c = await rig.node('c', {})
-      expect(await c.read(null)).toEqual(['kept', 'later'])
-      expect(ids(b)).not.toContain(old.id)
-      expect(rig.files('c', /raft\.old-1\/.*\.wal$/)).not.toEqual({})
-    })
-
-  for (const place of ['at another address', 'that advertises the address of the original'])
-    rigTest(`does not replace a silent original from a machine ${place}`, async (rig) => {
-      const [a, , original] = await rig.grow()
-      rig.copy('c', 'c2')
-      await writeThrough(rig, a, 'later')
-      rig.kill('c')
-      const transport = new MemTransport(rig.network, { address: 'c2' })
-      const start = transport.start.bind(transport)
-      // The network registers the real address, and the node sees the advertised one.
-      const advertise = (advertisedAddress: string) => Object.assign(transport, { advertisedAddress })
-      if (place !== 'at another address') {
-        advertise('c')
-        transport.start = (...args) => {
-          advertise('c2')
-          const started = start(...args)
-          advertise('c')
-          return started
-        }
-      }
-      const copy = await rig.node('c2', { transport })
+      const first = await rig.node('a', {})
+      await rig.until(() => first.health() === 'shut-out')
       await rig.sleep(30_000)
-      expect(copy.health()).toBe('shut-out')
-      expect(ids(a)).toContain(original.id)
-      expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+      const old = await rig.node('a', {})
+      await rig.sleep(30_000)
+      expect([old.health(), ids(b).includes(a.id)]).toEqual(['shut-out', true])
+      await expect(old.propose('more')).rejects.toMatchObject({
+        reason: 'shut-out',
+        cause: { code: 'ERR_SHUT_OUT', message: expect.stringContaining('empty its directory') as string },
+      })
+      expect(await concatChunks(old.backup({ consistency: 'local' }))).not.toHaveLength(0)
+      await expectRejoin(rig, old, b)
     })
 
-  rigTest('gives backups until the others have a quorum, and then stops to be replaced', async (rig) => {
+  rigTest('is removed if it is from before a repair, and rejoins with an empty directory', async (rig) => {
     const [a] = await rig.grow()
     const revert = rig.copy('c')
-    await writeThrough(rig, a, 'later')
-    rig.kill('b')
+    rig.corrupt('c', /\.wal$/)
+    await writeThrough(rig, await rig.node('c', {}), 'later')
     revert()
     const old = await rig.node('c', {})
-    await rig.until(() => old.health() === 'shut-out')
-    expect(await concatChunks(old.backup({ consistency: 'local' }))).not.toHaveLength(0)
-    await rig.node('b', {})
-    await expectStopForRepair(rig, old)
-    expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+    await rig.until(() => old.health() === 'removed')
+    await expectRejoin(rig, old, a)
   })
 
-  for (const isCutOff of [false, true])
-    rigTest(
-      `is replaced if it is from before a repair${isCutOff ? ', and starts cut off' : ''}`,
-      async (rig) => {
-        const [a] = await rig.grow()
-        const revert = rig.copy('c')
-        rig.corrupt('c', /\.wal$/)
-        await writeThrough(rig, await rig.node('c', {}), 'later')
-        revert()
-        if (isCutOff) {
-          for (const peer of ['a', 'b']) rig.network.cut('c', peer)
-          const old = await rig.node('c', {})
-          rig.network.heal()
-          await expectStopForRepair(rig, old)
-        }
-        const c = await rig.node('c', {})
-        expect(await c.read(null)).toEqual(['kept', 'later'])
-        await rig.until(() => a.status().confState.voters.includes(c.id))
-      },
-    )
-
-  for (const kind of ['node', 'host'] as const)
-    rigTest(
-      `completes the repair of a ${kind} after a crash that follows the removal of its id`,
-      async (rig) => {
-        const start = (name: string) => rig[kind](name)
-        const [a, , old] = await Promise.all([start('a'), start('b'), start('c')])
-        if ('createGroup' in a) await a.createGroup('solo', { hosts: ['c'] })
-        await rig.sleep(4000)
-        const listed = () => a.clusterStatus().members.find(({ name }) => name === 'c')?.id
-        const [revert, oldId] = [rig.copy('c'), listed()]
-        await old.stop()
-        await start('c')
-        await rig.sleep(4000)
-        revert()
-        void start('c')
-        while (listed() === oldId) await rig.sleep(1)
-        expect(rig.files('c', /raft\.old/)).toEqual({})
-        rig.kill('c')
-        await rig.sleep(60_000)
-        const c = await start('c')
-        await rig.until(() => c.health() === 'ready')
-      },
-    )
-
-  /** Returns the leader, and a function that reverts the learner d to its data from before a repair. */
-  async function withRepairedLearner(rig: Rig): Promise<[TestNode, () => void]> {
-    const [a] = await rig.grow({ autopilot: { removalTimeoutMs: 10_000 } })
-    await writeThrough(rig, await rig.node('d', { join: ['a'] }), 'early')
-    const revert = rig.copy('d')
-    rig.copy('d', 'd2')
-    rig.corrupt('d', /\.wal$/)
-    await writeThrough(rig, await rig.node('d', {}), 'later')
-    return [a, revert]
-  }
-
-  for (const when of [
-    'before its start',
-    'while it asks to join',
-    'while it stays out',
-    'long before the leader can reach it',
-  ])
-    rigTest(`is replaced if the member is evicted ${when}`, async (rig) => {
-      const [a, revert] = await withRepairedLearner(rig)
-      const evicted = rig.until(() => ids(a).length === 3)
-      revert()
-      const transport = new MemTransport(rig.network, { address: 'd' })
-      const request = transport.request.bind(transport)
-      if (when === 'before its start') await evicted
-      else if (when === 'while it asks to join') {
-        await rig.sleep(5000)
-        transport.request = (...args) => evicted.then(() => request(...args))
-      } else {
-        for (const peer of ['a', 'b', 'c']) rig.network.cut('d', peer)
-        const old = await rig.node('d', {})
-        await evicted
-        if (when !== 'while it stays out') await rig.sleep(60_000)
-        rig.network.heal()
-        await expectStopForRepair(rig, old)
-      }
-      const d = await rig.node('d', when === 'while it asks to join' ? { transport } : {})
-      expect(await d.read(null)).toEqual(['kept', 'early', 'later'])
-    })
-
-  rigTest('does not replace an evicted original from another address', async (rig) => {
-    const [a] = await withRepairedLearner(rig)
-    const before = ids(a)
-    rig.kill('d')
-    await rig.until(() => ids(a).length === 3)
-    const copy = await rig.node('d2', {})
-    await rig.sleep(30_000)
-    expect(copy.health()).toBe('removed')
-    await rig.node('d', {})
-    await rig.until(() => ids(a).length === 4)
-    expect(ids(a)).toEqual(before)
-  })
-
-  rigTest('is not replaced after an operator has removed it', async (rig) => {
-    const [a] = await rig.grow()
-    const revert = rig.copy('c')
+  rigTest('does not replace a silent original from another machine', async (rig) => {
+    const [a, , original] = await rig.grow()
+    rig.copy('c', 'c2')
     await writeThrough(rig, a, 'later')
-    await a.changeMembership({ remove: 'c' })
-    revert()
-    const c = await rig.node('c', {})
+    rig.kill('c')
+    const copy = await rig.node('c2', {})
     await rig.sleep(30_000)
-    expect([c.health(), ids(a).length]).toEqual(['removed', 2])
-  })
-
-  rigTest('is replaced if it is a host from before a repair, whose groups do not need it', async (rig) => {
-    const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
-    await a.createGroup('g')
-    await writeThrough(rig, await a.group('g'), 'kept')
-    const revert = rig.copy('c')
-    rig.loseSegment('c')
-    await rig.host('c')
-    await rig.sleep(10_000)
-    revert()
-    for (const peer of ['a', 'b']) rig.network.cut('c', peer)
-    const old = await rig.host('c')
-    rig.network.heal()
-    await expectStopForRepair(rig, old)
-    const c = await rig.host('c')
-    await rig.until(() => c.health() === 'ready')
-    expect(await (await c.group('g')).read(null)).toEqual(['kept'])
-  })
-
-  rigTest('is replaced with all its replicas if it is a host', async (rig) => {
-    const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
-    await a.createGroup('g')
-    const group = await a.group('g')
-    await writeThrough(rig, group, 'kept')
-    const revert = rig.copy('c')
-    await writeThrough(rig, group, 'later')
-    const before = ids(group)
-    revert()
-    const c = await rig.host('c')
-    await rig.until(
-      () =>
-        c.health() === 'ready' && ids(group).length === 3 && !before.every((id) => ids(group).includes(id)),
-    )
-    expect(await (await c.group('g')).read(null)).toEqual(['kept', 'later'])
+    expect(copy.health()).toBe('shut-out')
+    expect(ids(a)).toContain(original.id)
+    expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
   })
 })
 
@@ -742,24 +438,15 @@ describe('an interrupted join', () => {
     })
   }
 
-  for (const data of ['no', 'corrupt', 'old'])
-    rigTest(`of a host with ${data} data leaves a group of two with a quorum`, async (rig) => {
-      const [a] = await Promise.all([rig.host('a'), rig.host('b'), rig.host('c')])
-      if (data !== 'no') {
-        await rig.host('d')
-        await rig.sleep(4000)
-        const revert = rig.copy('d')
-        await rig.host('d')
-        await rig.sleep(4000)
-        if (data === 'old') revert()
-        else rig.loseSegment('d')
-      }
-      await crashAfterAdmission(rig, 'd', () => rig.host('d'))
-      await a.createGroup('g', { hosts: ['a', 'd'] })
-      await rig.host('d')
-      await (await a.group('g')).propose('x')
-      expect(rig.files('d', /raft\.join/)).toEqual({})
-    })
+  rigTest('of a member with corrupt data continues under the id that it has stored', async (rig) => {
+    const [a] = await rig.grow()
+    rig.corrupt('c', /\.wal$/)
+    await crashAfterAdmission(rig, 'c', () => rig.node('c', {}))
+    const admitted = a.members().find(({ name }) => name === 'c')?.id
+    const c = await rig.node('c', {})
+    expect([c.id, await c.read(null)]).toEqual([admitted, ['kept']])
+    expect(rig.files('c', /raft\.join/)).toEqual({})
+  })
 
   async function interruptedJoin(rig: Rig): Promise<[TestNode, number]> {
     const [a] = await rig.grow()

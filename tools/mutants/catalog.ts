@@ -1841,14 +1841,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/clones.test.ts', 'test/server/repair.test.ts'],
   },
   {
-    id: 'N151',
-    description: 'the silence of a member lets a clone with old data replace it',
-    file: 'src/node/operations/old-data.ts',
-    find: 'if (reached.length === 0)',
-    replace: 'if (false)',
-    suites: ['test/server/repair.test.ts'],
-  },
-  {
     id: 'N153',
     description: 'a disk from before the end of a join resumes it, although the member has run since',
     file: 'src/node/formation/handshake.ts',

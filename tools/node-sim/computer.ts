@@ -151,20 +151,35 @@ export class Computer {
     this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
   }
 
-  /** Starts once without the volume, which replaces the member, and then with it, after which its health must become `outcome`. */
-  async missVolume(outcome: Health): Promise<void> {
+  /** Follows the advice for a member with old data: stops it, empties its disk, and starts it with `join`. */
+  replaceOldData(): void {
+    this.#world.note(`the operator empties the disk of node ${this.number}, whose data is old`)
+    this.#world.cover('old data replaced by the operator')
+    this.kill('crash')
+    this.leaveHistory()
+    this.disk.wipe()
+    this.initialMembers = null
+    this.contacts = null
+  }
+
+  /** Starts once without the volume, which replaces the member, and then with it, after which the operator must step in. */
+  async missVolume(): Promise<void> {
     const world = this.#world
-    const restart = async (swap: () => void, health: Health): Promise<void> => {
-      this.kill('powerLoss')
-      this.leaveHistory()
-      swap()
+    const expectHealth = async (health: Health, where: string): Promise<void> => {
       if (!(await world.waitFor(() => this.process?.node?.health() === health)))
-        world.violated('Liveness', `node ${this.number} does not become ${health} on the other volume`)
+        world.violated('Liveness', `node ${this.number} does not become ${health} ${where}`)
     }
     world.note(`node ${this.number} starts without its volume, and then with it`)
     this.wasWiped = true
-    let mount = (): void => {}
-    await restart(() => (mount = this.disk.unmount()), 'ready')
-    await restart(mount, outcome)
+    this.kill('powerLoss')
+    this.leaveHistory()
+    const mount = this.disk.unmount()
+    await expectHealth('ready', 'without its volume')
+    this.kill('powerLoss')
+    this.leaveHistory()
+    mount()
+    await expectHealth('removed', 'on its old volume')
+    this.replaceOldData()
+    await expectHealth('ready', 'on its emptied volume')
   }
 }

@@ -55,7 +55,7 @@ export const requiredCoverage: readonly string[] = [
   'node evacuated',
   'node learned of its removal',
   'node left',
-  'old data repaired',
+  'old data replaced by the operator',
   'power loss during a repair',
   'read during a restore',
   'recovered from a lost packet',

@@ -13,7 +13,7 @@ import { endFaults } from './nemesis.ts'
 import type { Operator } from './operator.ts'
 import type { Orchestrator } from './orchestrator.ts'
 import type { RunningProcess } from './process.ts'
-import { awaitRepairs, missVolume } from './repair.ts'
+import { awaitRepairs, missVolume, replaceOldData } from './repair.ts'
 import { firstPort } from './transport.ts'
 import { limitMs, type World } from './world.ts'
 
@@ -47,6 +47,7 @@ export class Healing {
     if (history === null) return world.cover('no cluster is left')
     this.#operator.voters.working = history
     await this.#checkOtherClusters(history)
+    replaceOldData(this.#deployment)
     if (world.config.isNamed) await this.#awaitJoins(history)
     await this.#awaitAutopilot(history)
     await this.#replaceLostMembers(history)

@@ -309,7 +309,6 @@ export class Process implements MessageObserver {
       )
     if (error instanceof StateMachineError) return error.cause === injectedFailure
     if (isWipeDetected(error)) return this.name === undefined && (wasWiped || histories.length > 1)
-    if (isRaftError(error) && error.code === 'ERR_OLD_DATA') return wasWiped
     return disk.explains(error, this.node === null)
   }
 

@@ -29,9 +29,20 @@ export function startCorruption(deployment: Deployment): void {
       // The leader may have replaced the member already, and the restored files are then old data.
       computer.wasWiped = true
     }
+    if (world.faults.isActive) replaceOldData(deployment)
     world.after(1_000, restoreIfStuck)
   }
   world.after(1_000, restoreIfStuck)
+}
+
+/** Empties the disk of each node that reports its removal because its restored files are from before its replacement. */
+export function replaceOldData({ all, leaders }: Deployment): void {
+  for (const computer of all) {
+    const { running, history, wasWiped } = computer
+    if (!wasWiped || running?.name === undefined || running.node.health() !== 'removed') continue
+    const members = leaders.find((leader) => leader.history === history)?.node.members() ?? []
+    if (members.some(({ id, name }) => name === running.name && id !== running.id)) computer.replaceOldData()
+  }
 }
 
 /** Returns whether the other voters of a node's cluster have a quorum without an operator's help. */
@@ -61,7 +72,7 @@ export async function awaitRepairs({ world, all }: Deployment): Promise<void> {
     world.violated('Liveness', `node ${corrupt.find(isDown)?.number} does not repair its corrupt data`)
 }
 
-/** Starts a member once without its volume, which replaces it. Back on that volume, it must rejoin once more. */
+/** Starts a member once without its volume, which replaces it. Back on that volume, it has old data. */
 export async function missVolume(deployment: Deployment, history: History): Promise<void> {
   const { world, all, histories } = deployment
   const voters = all.filter(({ id, running }) => running !== null && history.isVoter(id ?? 0))
@@ -69,6 +80,5 @@ export async function missVolume(deployment: Deployment, history: History): Prom
   const computer = world.rng.fork('volume').pick(voters)
   // The members that it first joined through may be gone.
   if (computer.contacts !== null) computer.contacts = voters
-  await computer.missVolume('ready')
-  world.cover('old data repaired')
+  await computer.missVolume()
 }

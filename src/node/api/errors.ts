@@ -292,7 +292,7 @@ export class ShutOutError extends RaftError {
       `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
       "Its data is kept, and `backup({ consistency: 'local' })` reads it. " +
         (typeof node === 'string'
-          ? 'If the member is running elsewhere, stop this process. Otherwise, start it with an empty storage. At the recorded address of the member, `openNode` stops with `ERR_OLD_DATA` once a restart is enough'
+          ? 'Stop this process. Unless the member is running elsewhere, empty its directory and start it with a running member in `join`, after which it rejoins'
           : 'Start this machine with an empty storage, and add it under a new id'),
       node,
     )

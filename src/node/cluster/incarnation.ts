@@ -60,7 +60,7 @@ export function isIncarnation(value: unknown): boolean {
   return [progress, generation, startedAt, token].every(isUint)
 }
 
-export function isIncarnationList(value: unknown): boolean {
+function isIncarnationList(value: unknown): boolean {
   return (
     Array.isArray(value) &&
     value.every((item: unknown) => Array.isArray(item) && isNodeId(item[0]) && isIncarnation(item[1]))

@@ -54,7 +54,7 @@ interface Accepted {
   challenger: number | null
 }
 
-/** These keep the metadata, hellos and the description of the cluster within their size limits. */
+/** These keep the metadata and hellos within their size limits. */
 const maxListed = 200
 const maxAncestors = 8
 

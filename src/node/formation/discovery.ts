@@ -8,15 +8,13 @@ import { JoinError, withoutFix } from '../api/errors.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
 import { type Cluster, initialMemberOf, isCluster, isInitialMembers } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'
-import { type IncarnationList, isIncarnationList } from '../cluster/incarnation.ts'
-import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'
 import { decodeResponse, encodeResponse } from '../cluster/request-envelope.ts'
 import type { Fields } from '../util/fields.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
-import { evictedOf, membersOf } from '../state/membership.ts'
+import { membersOf } from '../state/membership.ts'
 import { promiseTry, settlesWithin } from '../util/async.ts'
 
 interface Parts {
@@ -24,7 +22,6 @@ interface Parts {
   readonly applier: Pick<Applier, 'membership'>
   readonly identity: Pick<Identity, 'cluster'>
   readonly peers: Pick<Peers, 'activeLeader'>
-  readonly incarnations: Pick<Incarnations, 'list'>
   readonly formation: { readonly inviter: string | null }
 }
 
@@ -35,19 +32,13 @@ export interface Description {
   readonly cluster: Cluster
   /** The responder, the leader, and as many other members as fit. See {@link listMembers}. */
   readonly members: readonly Member[]
-  /** As many evicted members as fit after `members`, the latest first. */
-  readonly evicted: readonly Member[]
-  readonly incarnations: IncarnationList
 }
 
 /** The response of any other node. */
 interface NonMember {
-  readonly id: NodeId
   readonly advertised: string | null
   /** Its id, if it has joined a cluster but has not received the membership yet. */
   readonly joinedAs?: NodeId | undefined
-  /** Whether it has been shut out or removed. */
-  readonly staysOut?: boolean | undefined
   /** Its `members` option, if it is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
   /** The address of the node that has invited it, if any. */
@@ -99,14 +90,11 @@ export function describeCluster(
           id,
           leader: peers.activeLeader,
           cluster,
-          ...listMembers(id, members, evictedOf(membership), cluster, peers),
-          incarnations: parts.incarnations.list,
+          members: listMembers(id, members, cluster, peers),
         }
       : {
-          id,
           advertised: transport.advertisedAddress ?? null,
           joinedAs: isRunning && cluster !== null ? id : undefined,
-          staysOut,
           initialMembers: cluster === null ? initialMembers : null,
           inviter: parts.formation.inviter,
         }
@@ -120,22 +108,21 @@ export function describeCluster(
 function listMembers(
   self: NodeId,
   members: readonly Member[],
-  evicted: readonly Member[],
   cluster: Cluster,
   peers: Parts['peers'],
-): Pick<Description, 'members' | 'evicted'> {
+): readonly Member[] {
   const rank = ({ id, role }: Member): number => {
     if (id === self || id === peers.activeLeader) return 0
     if (initialMemberOf(cluster, id) !== undefined) return 1
     return role === 'voter' ? 2 : 3
   }
+  const listed: Member[] = []
   let bytes = 0
-  const fits = (member: Member): boolean =>
-    (bytes += encodeText(JSON.stringify(member)).length + 1) <= maxMemberListBytes
-  return {
-    members: members.toSorted((a, b) => rank(a) - rank(b)).filter(fits),
-    evicted: evicted.filter(fits),
+  for (const member of members.toSorted((a, b) => rank(a) - rank(b))) {
+    bytes += encodeText(JSON.stringify(member)).length + 1
+    if (bytes <= maxMemberListBytes) listed.push(member)
   }
+  return listed
 }
 
 /**
@@ -213,19 +200,11 @@ export async function discover(
 }
 
 function isDescription(value: unknown): boolean {
-  const { id, leader, cluster, members, evicted, incarnations, advertised, initialMembers, inviter } =
-    (value ?? {}) as Fields
+  const { id, leader, cluster, members, advertised, initialMembers, inviter } = (value ?? {}) as Fields
   if (advertised !== undefined)
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
       (inviter === null || typeof inviter === 'string')
     )
-  return (
-    isNodeId(id) &&
-    (leader === null || isNodeId(leader)) &&
-    isCluster(cluster) &&
-    isMemberList(members) &&
-    isMemberList(evicted) &&
-    isIncarnationList(incarnations)
-  )
+  return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members)
 }

@@ -118,7 +118,6 @@ export async function joinCluster(
   options: NodeConfig,
   parts: MemberParts,
   accepts: (description: Description) => boolean = () => true,
-  replaces?: NodeId,
 ): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity, formation } = parts
   const { name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
@@ -160,7 +159,7 @@ export async function joinCluster(
       )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {
-        const request = { type: 'join', name, address, replaces, timeoutMs } as const
+        const request = { type: 'join', name, address, timeoutMs } as const
         await rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
         // The request is repeated if the admission does not follow, because the leader may have evicted this node as silent.
         const retryAt = clock.now() + 5 * electionTimeoutMs

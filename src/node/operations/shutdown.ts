@@ -50,11 +50,6 @@ export class Shutdown {
     await this.#release(writeTimeoutMs).finally(this.#settle)
   }
 
-  /** Leaves the transport running when the node stops, so that another node can take it over. */
-  keepTransport(): void {
-    this.#disconnected ??= Promise.resolve()
-  }
-
   /** Stops the transport, once. */
   #disconnect(): Promise<void> {
     const { clock, transport } = this.#options

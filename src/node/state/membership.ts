@@ -142,16 +142,6 @@ export function membersOf(membership: Membership): readonly Member[] {
   }))
 }
 
-/** Returns the evicted members as they were last recorded, the latest first. */
-export function evictedOf({ evicted, addresses }: Membership): readonly Member[] {
-  return Array.from(evicted, ([id, name]): Member => ({
-    id,
-    name,
-    address: addresses.get(id) ?? null,
-    role: 'learner',
-  })).toReversed()
-}
-
 export function findMember(membership: Membership, name: string): Member | undefined {
   return membersOf(membership).find((member) => member.name === name)
 }
