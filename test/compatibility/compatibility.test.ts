@@ -144,6 +144,11 @@ describe.each(readdirSync(fixtures).filter((version) => !unsupported.includes(ve
       expect(await node.machines.values.get('kept')).toBe(1)
       expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
       expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
+
+      const { jobs } = node.machines
+      const run = new Promise((resolve) => jobs.schedule('paused', { everyMs: 86_400_000 }, resolve))
+      await jobs.trigger('paused')
+      expect(await run).toMatchObject({ attempt: 1 })
     })
 
     test('a backup is restored', async () => {

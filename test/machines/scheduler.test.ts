@@ -436,50 +436,49 @@ describe('a schedule', () => {
 
 describe('wrong clocks', () => {
   const everyMs = 10_000
-  type Runs = Awaited<ReturnType<typeof setUp>>['runs']
 
-  /** A slot that has run at or after its true time must never run again. */
-  function repeatsIn(runs: Runs): number[] {
-    const isRepeat = (slot: number, i: number) =>
-      runs.slice(0, i).some((run) => run.slot === slot && run.at >= slot)
-    return runs.map(({ slot }) => slot).filter(isRepeat)
-  }
+  for (const [title, offsets, expected, hasGoneBack] of [
+    ['a little ahead run slots early, and only once', [30], [40, 50, 60, 70, 80], false],
+    ['far ahead do not delay the job once they are corrected', [3600], [3630, 40, 50, 60, 70, 80], true],
+    ['a little behind repeat no slot', [-55], [40, 50, 60, 70, 80], false],
+    ['far behind repeat slots', [-3592], [-3560, 30, 40, 50, 60, 70, 80], true],
+    ['far ahead and then behind do not stop the job', [3600, -3600], [3630, 30, 40, 50, 60, 70, 80], true],
+  ] as const)
+    clusterTest(`that are ${title}`, async (cluster) => {
+      const { schedule, slots, runs, until, warnings } = await setUp(cluster)
+      schedule(all, { everyMs })
+      await until(30.2)
+      for (const offset of offsets) await setClocks(cluster, 1000 * offset, 4000 / offsets.length)
+      await setClocks(cluster, 0, 47_000)
+      expect(slots()).toEqual([10, 20, 30, ...expected])
+      expect(runs.at(-1)?.at).toBeCloseTo(80, 0)
+      expect(warnings().includes('the job a continues from the present')).toBe(hasGoneBack)
+    })
 
-  for (const offsets of [
-    [30],
-    [3600],
-    [-25],
-    [-3600],
-    [-3600, -7200],
-    [30, -25],
-    [30, -3600],
-    [3600, -25],
-    [3600, 30, -25],
-    [-25, 30],
-    [-25, 0, -25],
-    [30, 0, -30, 0, 30],
-    range(40).map((i) => (i % 2 === 0 ? -20 - i : 20 + i)),
-  ])
-    for (const missed of offsets.includes(3600) || offsets.length > 3
-      ? ['recent' as const]
-      : (['recent', 'all'] as const))
-      clusterTest(
-        `off by ${offsets.slice(0, 5).join(', ')} s repeat only early slots, with missed: ${missed}`,
-        async (cluster) => {
-          const { schedule, runs, until } = await setUp(cluster)
-          schedule(all, { everyMs, missed })
-          await until(31)
-          for (const offset of offsets) await setClocks(cluster, 1000 * offset, 3000)
-          const correctedAt = cluster.time.now / 1000
-          await setClocks(cluster, 0, 43_000)
-          expect(repeatsIn(runs)).toEqual([])
-          const first = 10 * Math.ceil((correctedAt + 2) / 10)
-          const onTime = runs.filter((run) => run.slot >= first && Math.abs(run.at - run.slot) < 1)
-          expect(onTime.map(({ slot }) => slot).slice(0, 4)).toEqual(range(4).map((i) => first + 10 * i))
-          // The default policy runs at most the slots of one minute for each step.
-          expect(runs.length).toBeLessThan(10 + 7 * offsets.length)
-        },
-      )
+  clusterTest('that were ahead at the registration cause no record of missed slots', async (cluster) => {
+    const { schedule, slots, until, history } = await setUp(cluster)
+    await until(3)
+    await setClocks(cluster, hour, 2000)
+    const cancel = schedule([2], { everyMs })
+    await until(11).then(cancel)
+    await setClocks(cluster, 0, 3000)
+    schedule([2], { everyMs })
+    await until(21)
+    schedule([3], { everyMs })
+    await until(22)
+    expect(slots()).toEqual([3610, 20])
+    expect(await history()).toEqual(['completed 3610 3610', 'completed 20 20'])
+  })
+
+  clusterTest('that step back do not make a changed schedule repeat slots', async (cluster) => {
+    const { schedule, slots, until } = await setUp(cluster)
+    const cancel = schedule([2], { everyMs })
+    await until(21).then(cancel)
+    await setClocks(cluster, -15_000, 2000)
+    schedule([3], { everyMs: 5000 })
+    await until(41)
+    expect(slots()).toEqual([10, 20, 25])
+  })
 
   clusterTest('repeat no slot after a small backward step', async (cluster) => {
     const { schedule, slots, until } = await setUp(cluster)
@@ -490,34 +489,9 @@ describe('wrong clocks', () => {
     expect(slots()).toEqual([4, 6, 8, 10, 12])
   })
 
-  clusterTest(
-    'that stay behind until they reach the slots that have run do not repeat them',
-    async (cluster) => {
-      const { schedule, slots, until } = await setUp(cluster)
-      schedule(all, { everyMs })
-      await until(21)
-      await setClocks(cluster, -28_000, 38_000)
-      expect(slots()).toEqual([10, 20, 0, 30])
-    },
-  )
-
-  clusterTest('that fall behind by the length of an earlier outage repeat no slot', async (cluster) => {
-    const { schedule, slots, until } = await setUp(cluster)
-    schedule(all, { everyMs })
-    await until(11)
-    for (const id of all) cluster.crash(id)
-    await until(41)
-    await Promise.all(all.map((id) => cluster.restart(id)))
-    schedule(all, { everyMs })
-    await until(61)
-    await setClocks(cluster, -30_000, 15_000)
-    await setClocks(cluster, 0, 5000)
-    expect(slots()).toEqual([10, 20, 30, 40, 50, 60, 70, 80])
-  })
-
   for (const [when, isAheadAtRestart, expected] of [
-    ['were ahead at a restart and are corrected later', true, [10, 3620, 20, 30, 40]],
-    ['go ahead and are corrected by a restart', false, [10, 3610, 20, 30, 40]],
+    ['were ahead at a restart and are corrected later', true, [10, 3620, 30, 40]],
+    ['go ahead and are corrected by a restart', false, [10, 3610, 30, 40]],
   ] as const)
     clusterTest(`that ${when} do not stop the job`, async (cluster) => {
       const { schedule, slots, until } = await setUp(cluster)

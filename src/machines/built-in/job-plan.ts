@@ -2,8 +2,7 @@
 
 import { OptionsError } from '../../core/errors.ts'
 import type { ClusterTime } from '../../node/api/state-machine.ts'
-import type { Job, Schedule, SlotRecord, Step } from './job-table.ts'
-import { coveredUntil } from './job-timeline.ts'
+import { isAhead, type Job, lastSlotOf, type Schedule, type SlotRecord, type Step } from './job-table.ts'
 
 /** A source of slots. A `Cron` of the croner package is one. */
 export interface Calendar {
@@ -74,14 +73,16 @@ export class Planner {
   plan(job: Job, { timestamp, elapsed }: ClusterTime, canRun: boolean): Plan {
     const { revision, pending, resumedAt } = job
     const isTriggered = job.triggeredAt !== null
-    const schedule = this.#uncoveredAfter(job, job.timeline.current.until)
+    const schedule = this.scheduleAfter(lastSlotOf(job))
     const due = schedule.next ?? Infinity
     const unchanged = { revision, skipped: null, slot: null, schedule }
     const skip = (to: number, reason: string): SlotRecord => ({ outcome: 'skipped', from: due, to, reason })
 
+    if (isAhead(job, timestamp))
+      return { step: { ...unchanged, schedule: this.scheduleAfter(timestamp) }, hasRun: false }
     if (resumedAt !== null) {
       const to = Math.min(resumedAt, timestamp)
-      const skipping = { ...unchanged, skipped: skip(to, 'paused'), schedule: this.#uncoveredAfter(job, to) }
+      const skipping = { ...unchanged, skipped: skip(to, 'paused'), schedule: this.scheduleAfter(to) }
       return { step: due <= to ? skipping : unchanged, hasRun: false }
     }
     if (!canRun || job.lease !== null) return { step: unchanged, hasRun: false }
@@ -92,24 +93,17 @@ export class Planner {
     if (isTriggered || job.isPaused || due > timestamp) return { step: unchanged, hasRun: isTriggered }
 
     const isTooLate = timestamp - due > maxLatenessMs[this.#options.missed ?? 'recent']
-    const slot = isTooLate ? this.#latest(job, due, timestamp) : due
+    const slot = isTooLate ? this.#latest(due, timestamp) : due
     const skipped = slot > due ? skip(slot - 1, 'missed') : null
-    return { step: { revision, skipped, slot, schedule: this.#uncoveredAfter(job, slot) }, hasRun: true }
-  }
-
-  /** Like `scheduleAfter`, but omits the slots that the job has passed before a jump of the clocks. */
-  #uncoveredAfter(job: Job, after: number): Schedule {
-    const schedule = this.scheduleAfter(after)
-    const until = coveredUntil(job.timeline, schedule.next ?? Infinity)
-    return until === undefined ? schedule : this.#uncoveredAfter(job, until)
+    return { step: { revision, skipped, slot, schedule: this.scheduleAfter(slot) }, hasRun: true }
   }
 
   /** Returns the last slot up to `now`, by a binary search, because a long outage may have left millions of slots. */
-  #latest(job: Job, first: number, now: number): number {
+  #latest(first: number, now: number): number {
     let slot = first
     for (let end = now; slot < end;) {
       const middle = Math.floor((slot + end) / 2)
-      const next = this.#uncoveredAfter(job, middle).next ?? Infinity
+      const next = this.scheduleAfter(middle).next ?? Infinity
       if (next <= now) slot = next
       else end = middle
     }

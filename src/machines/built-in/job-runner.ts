@@ -9,15 +9,15 @@ import { Planner, type SlotOptions } from './job-plan.ts'
 import {
   contestMs,
   type Grant,
+  isAhead,
   type Job,
   type JobCommands,
   type JobTable,
+  lastSlotOf,
   maxErrorLength,
-  type Observation,
   type Outcome,
   type Step,
 } from './job-table.ts'
-import { hasJumped, maxSkewMs } from './job-timeline.ts'
 import { Renewal } from './renewal.ts'
 import { retry, retryMs, sleep } from './waiting.ts'
 
@@ -60,8 +60,6 @@ export class JobRunner {
   readonly #cancelled = new AbortController()
   #wake = new AbortController()
   #isBusy = false
-  /** The timestamp minus the monotonic time, when the row last agreed with it. It is `null` before the registration. */
-  #offsetMs: number | null = null
   #contestAt = -Infinity
   /** The row as it was last read, so that only news is logged. */
   #known: Job | undefined
@@ -123,12 +121,10 @@ export class JobRunner {
     return this.#retry(signal, async () => {
       const job = await machine.get(this.#name)
       this.#known = job
-      const observation = this.#observe()
-      const schedule = this.#planner.scheduleAfter(
-        observation.now - Math.floor(context.clock.now() - calledAt),
-      )
+      const now = context.time().timestamp
+      const schedule = this.#planner.scheduleAfter(now - Math.floor(context.clock.now() - calledAt))
       const isDifferent = job !== undefined && !this.#planner.matches(job)
-      return machine.register(this.#name, schedule, observation, isDifferent)
+      return machine.register(this.#name, schedule, now, isDifferent)
     })
   }
 
@@ -144,41 +140,43 @@ export class JobRunner {
     const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
     const job = await this.#retry(signal, () => machine.get(name))
     const time = context.time()
-    this.#logNews(job, time.timestamp)
+    const now = time.timestamp
+    this.#logNews(job, now)
     if (job === undefined) return pollMs
-    const isBehindClocks = hasJumped(job.timeline, time)
-    if (!isBehindClocks) this.#offsetMs = time.timestamp - context.clock.now()
-    const observation = this.#observe()
 
     if (!this.#planner.matches(job)) {
       // The members that have the schedule in effect may all be gone, as after a rollback. The job would then never run again.
       if (context.clock.now() < this.#contestAt || context.isStopping()) return pollMs
-      const schedule = this.#planner.scheduleAfter(time.timestamp)
-      await this.#retry(signal, () => machine.contest(name, schedule, observation))
+      const schedule = this.#planner.scheduleAfter(now)
+      await this.#retry(signal, () => machine.contest(name, schedule, now))
       this.#contestAt = context.clock.now() + contestMs
       return retryMs
     }
 
     const { step, hasRun } = this.#planner.plan(job, time, !this.#isBusy && !context.isStopping())
     const { next } = step.schedule
-    if (hasRun) this.#startAttempt(step, observation)
-    else if (isBehindClocks || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
-      await this.#retry(signal, () => machine.advance(name, step, observation, null))
-    const waits = [(next ?? Infinity) - time.timestamp, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
+    const goesBack = isAhead(job, now)
+    if (goesBack) {
+      const slot = lastSlotOf(job)
+      const aheadSeconds = Math.round((slot - now) / 1000)
+      context.log(
+        'warn',
+        `the job ${name} continues from the present, because its last slot is ${aheadSeconds} s in the future; slots may run again`,
+        { job: name, slot },
+      )
+    }
+    if (hasRun) this.#startAttempt(step, now)
+    else if (goesBack || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
+      await this.#retry(signal, () => machine.advance(name, step, now, null))
+    const waits = [(next ?? Infinity) - now, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
     return Math.min(...waits.filter((ms) => ms > 0))
   }
 
-  #observe(): Observation {
-    const now = this.#context.time().timestamp
-    const offsetMs = now - this.#context.clock.now()
-    return { now, hasSeenJump: Math.abs(offsetMs - (this.#offsetMs ?? offsetMs)) > maxSkewMs }
-  }
-
   /** The loop continues meanwhile, because it must notice a jump of the clocks, a contest or an overdue slot also during a long run. */
-  #startAttempt(step: Step, observation: Observation): void {
+  #startAttempt(step: Step, now: number): void {
     const context = this.#context
     const stopped = new AbortController()
-    const attempt = this.#attempt(step, observation, stopped.signal).catch((error: unknown) => {
+    const attempt = this.#attempt(step, now, stopped.signal).catch((error: unknown) => {
       if (stopped.signal.aborted) return undefined
       this.#logError(error)
       return sleep(context, pollMs, stopped.signal)
@@ -193,7 +191,7 @@ export class JobRunner {
     })
   }
 
-  async #attempt(step: Step, observation: Observation, signal: AbortSignal): Promise<void> {
+  async #attempt(step: Step, now: number, signal: AbortSignal): Promise<void> {
     const context = this.#context
     const { clock, random } = context
     const name = this.#name
@@ -203,7 +201,7 @@ export class JobRunner {
     let sentAt = 0
     const grant = await this.#retry(signal, () => {
       sentAt = clock.now()
-      return machine.advance(name, step, observation, claim)
+      return machine.advance(name, step, now, claim)
     })
     if (grant === null) return sleep(context, retryMs, signal)
     const finish = (outcome: Outcome, error: string): Promise<void> =>

@@ -17,16 +17,15 @@ export function jobSchemas(): Record<keyof JobCommands, never> {
   const isBoolean: Check = (value) => typeof value === 'boolean'
   const isCount = positiveInteger[1]
   const schedule = shape({ description: isText, after: isTime, next: orNull(isTime) })
-  const observation = shape({ now: isTime, hasSeenJump: isBoolean })
   const skipped = shape({ outcome: oneOf('skipped'), from: isTime, to: isTime, reason: isText })
   const step = shape({ revision: isCount, skipped: orNull(skipped), slot: orNull(isTime), schedule })
   const claim = shape({ id: isText, member: isText, ttlMs: leaseTime[1], maxAttempts: isCount })
   const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
   const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
   return {
-    register: afterName(schedule, observation, isBoolean),
-    contest: afterName(schedule, observation),
-    advance: afterName(step, observation, orNull(claim)),
+    register: afterName(schedule, isTime, isBoolean),
+    contest: afterName(schedule, isTime),
+    advance: afterName(step, isTime, orNull(claim)),
     renew: afterName(isCount),
     finish: afterName(grant, outcome, isText),
     pause: afterName(),

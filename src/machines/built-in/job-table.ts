@@ -8,14 +8,6 @@
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import type { CommandContext } from '../definition.ts'
 import type { Table } from '../table.ts'
-import {
-  createTimeline,
-  followClocks,
-  markSkipped,
-  markStarted,
-  maxSkewMs,
-  type Timeline,
-} from './job-timeline.ts'
 
 /** The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch. */
 export interface SlotRecord {
@@ -69,11 +61,12 @@ export interface Job {
   revision: number
   /** The schedule in effect. Its `next` is the next slot to start. */
   schedule: Schedule
-  /** The time from which the schedule applies, or `null` once the timestamp has jumped. */
+  /** The time from which the schedule applies, or `null` once the job has gone back to the present. */
   since: number | null
   /** Set when a member with another schedule asks whether any member still has this one. */
   contested: { readonly elapsed: number; readonly term: number } | null
-  readonly timeline: Timeline
+  /** The last slot that was started, or the end of the last skipped ones. Until it is set, `schedule.after` takes its place. */
+  lastSlot?: number
   isPaused: boolean
   /** The time up to which the slots of a pause have yet to be recorded as skipped. */
   resumedAt: number | null
@@ -88,14 +81,6 @@ export interface Job {
 
 export interface JobTable {
   readonly jobs: Table<Job>
-}
-
-/** What a member knows about the time when it sends a command. */
-export interface Observation {
-  /** Its estimate of the timestamp. */
-  readonly now: number
-  /** Whether it has seen the timestamp jump against its monotonic clock. */
-  readonly hasSeenJump: boolean
 }
 
 export interface Step {
@@ -113,6 +98,7 @@ export type Outcome = 'completed' | 'failed' | 'interrupted' | 'not-started'
 
 type Context = CommandContext<JobTable>
 
+/** `now` is the sender's estimate of the timestamp. */
 export interface JobCommands {
   /**
    * Puts a schedule into effect from its `after`, unless it already is. Returns false if the member's time is too far off.
@@ -122,17 +108,17 @@ export interface JobCommands {
     context: Context,
     name: string,
     schedule: Schedule,
-    observation: Observation,
+    now: number,
     isDifferent: boolean,
   ) => boolean
   /** Puts a schedule into effect if no member has called `advance` since an earlier `contest`, at least `contestMs` ago. */
-  readonly contest: (context: Context, name: string, schedule: Schedule, observation: Observation) => void
+  readonly contest: (context: Context, name: string, schedule: Schedule, now: number) => void
   /** Carries out a step. Returns the attempt that it has granted to `claim`, if any. */
   readonly advance: (
     context: Context,
     name: string,
     step: Step,
-    observation: Observation,
+    now: number,
     claim: Claim | null,
   ) => Grant | null
   /** Returns false if the attempt has lost its lease. */
@@ -149,42 +135,45 @@ export const contestMs = 5000
 export const maxErrorLength = 500
 const maxHistory = 20
 const maxRetryDelayMs = 60_000
+/** The most by which a member's estimate may differ from the timestamp of its command. */
+const maxSkewMs = 5000
+/** A job waits out a backward step of the clocks, unless its last slot is now further in the future than this. */
+const maxAheadMs = 60_000
 
 export const jobCommands: JobCommands = {
-  register(context, name, schedule, observation, isDifferent) {
-    if (!isCurrent(context, observation)) return false
+  register(context, name, schedule, now, isDifferent) {
+    if (!isCurrent(context, now)) return false
     const job = context.state.jobs.get(name)
     if (job === undefined) context.state.jobs.set(name, createJob(context, schedule))
     else {
-      observe(context, job, observation)
       if (isDifferent || schedule.description !== job.schedule.description) replace(context, job, schedule)
-      else if (job.since !== null && schedule.after < job.since) startEarlier(context, job, schedule)
+      else startEarlier(context, job, schedule)
       job.contested = null
     }
     return true
   },
 
-  contest(context, name, schedule, observation) {
+  contest(context, name, schedule, now) {
     const { state, elapsed, term } = context
     const job = state.jobs.get(name)
-    if (job === undefined || !isCurrent(context, observation)) return
-    observe(context, job, observation)
+    if (job === undefined || !isCurrent(context, now)) return
     // Nobody could respond during an election.
     if (job.contested?.term !== term) job.contested = { elapsed, term }
     else if (elapsed - job.contested.elapsed >= contestMs) replace(context, job, schedule)
   },
 
-  advance(context, name, { revision, skipped, slot, schedule }, observation, claim) {
+  advance(context, name, { revision, skipped, slot, schedule }, now, claim) {
     const job = context.state.jobs.get(name)
     if (job === undefined) return null
     if (claim !== null && job.lease?.id === claim.id) return startLease(context, name, job.lease)
-    observe(context, job, observation)
-    if (job.revision !== revision || !isCurrent(context, observation, claim?.ttlMs)) return null
-    Object.assign(job, { revision: context.revision, schedule, contested: null, resumedAt: null })
-    if (skipped !== null) {
-      markSkipped(job.timeline, skipped.to)
-      record(job, skipped)
-    }
+    if (job.revision !== revision || !isCurrent(context, now, claim?.ttlMs)) return null
+    if (schedule.after < lastSlotOf(job)) job.since = null
+    job.revision = context.revision
+    job.schedule = schedule
+    job.lastSlot = schedule.after
+    job.contested = null
+    job.resumedAt = null
+    if (skipped !== null) record(job, skipped)
     if (claim === null) return null
     job.pending ??= startSlot(context, job, slot)
     job.lease = { ...claim, slot: job.pending.slot, attempt: ++job.pending.attempts, token: context.revision }
@@ -232,13 +221,25 @@ export function expireAttempt(context: Context, name: string): void {
   endAttempt(context, name, 'interrupted', error)
 }
 
+/** Returns the time after which the job continues. */
+export function lastSlotOf({ lastSlot, schedule }: Job): number {
+  return lastSlot ?? schedule.after
+}
+
+/**
+ * Returns whether the job must continue from the present instead of after its last slot. If it always waited, one slot under
+ * clocks that were a year ahead would stop it for a year. Slots may then run again (docs/internals/adr/0022-cluster-time.md).
+ */
+export function isAhead(job: Job, timestamp: number): boolean {
+  return lastSlotOf(job) > timestamp + maxAheadMs
+}
+
 function createJob(context: Context, schedule: Schedule): Job {
   return {
     revision: context.revision,
     schedule,
     since: schedule.after,
     contested: null,
-    timeline: createTimeline(schedule.after, context),
     isPaused: false,
     resumedAt: null,
     triggeredAt: null,
@@ -259,32 +260,30 @@ function change({ state, revision }: Context, name: string): Job {
 }
 
 /** A member's estimate is wrong while it replays its log, and a command may have waited through an outage. */
-function isCurrent({ timestamp }: Context, { now }: Observation, maxAgeMs = 0): boolean {
+function isCurrent({ timestamp }: Context, now: number, maxAgeMs = 0): boolean {
   return now <= timestamp + maxSkewMs && now >= timestamp - Math.max(maxSkewMs, maxAgeMs)
-}
-
-function observe(context: Context, job: Job, { hasSeenJump }: Observation): void {
-  if (!followClocks(job.timeline, context, hasSeenJump)) return
-  job.revision = context.revision
-  job.since = null
 }
 
 /** The new schedule starts from the present. What was due by either schedule, and will not run, goes on record. */
 function replace(context: Context, job: Job, schedule: Schedule): void {
-  markSkipped(job.timeline, schedule.after)
   const from = Math.min(job.schedule.next ?? Infinity, schedule.next ?? Infinity)
-  const to = Math.min(job.timeline.current.until, context.timestamp)
+  const to = isAhead(job, context.timestamp) ? schedule.after : Math.max(lastSlotOf(job), schedule.after)
   if (from <= to) record(job, { outcome: 'skipped', from, to, reason: 'schedule-changed' })
-  Object.assign(job, { revision: context.revision, schedule, since: schedule.after, contested: null })
+  job.revision = context.revision
+  job.schedule = schedule
+  job.lastSlot = to
+  job.since = schedule.after
+  job.contested = null
 }
 
 /** Handles a member that called `schedule` earlier than the one whose registration was committed first. */
 function startEarlier(context: Context, job: Job, schedule: Schedule): void {
-  const { current } = job.timeline
-  const since = job.since as number
-  if (current.from === since && current.until === since) {
-    Object.assign(current, { from: schedule.after, until: schedule.after, dueUntil: schedule.after })
-    Object.assign(job, { revision: context.revision, schedule })
+  const { since } = job
+  if (since === null || schedule.after >= since || isAhead(job, context.timestamp)) return
+  if (job.pending === null && job.history.length === 0) {
+    job.revision = context.revision
+    job.schedule = schedule
+    job.lastSlot = schedule.after
   } else if (schedule.next !== null && schedule.next <= since)
     record(job, { outcome: 'skipped', from: schedule.next, to: since, reason: 'missed' })
   job.since = schedule.after
@@ -300,7 +299,6 @@ function startSlot({ revision, timestamp, elapsed }: Context, job: Job, slot: nu
     retryAt: { timestamp, elapsed },
   }
   if (slot === null) job.triggeredAt = null
-  else markStarted(job.timeline, slot, timestamp)
   return pending
 }
 
@@ -355,5 +353,6 @@ function record({ history }: Job, next: SlotRecord): void {
   const last = history.at(-1)
   const isSame = last?.outcome === next.outcome && last.reason === next.reason && next.outcome !== 'failed'
   if (isSame && last.to < next.from) history[history.length - 1] = { ...last, to: next.to }
-  else if (history.push(next) > maxHistory) history.shift()
+  else history.push(next)
+  if (history.length > maxHistory) history.shift()
 }

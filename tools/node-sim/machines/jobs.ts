@@ -2,6 +2,7 @@
 
 import type { JobRun } from '../../../src/machines/built-in/job-attempt.ts'
 import type { JobInfo } from '../../../src/machines/built-in/job-info.ts'
+import type { Step } from '../../../src/machines/built-in/job-table.ts'
 import { scheduler, type SchedulerClient } from '../../../src/machines/built-in/scheduler.ts'
 import { isTemporary } from '../../../src/machines/built-in/waiting.ts'
 import type { MachineCall } from '../../../src/machines/call.ts'
@@ -23,7 +24,9 @@ import type {
 const slotMs = 700
 const otherSlotMs = 1100
 const limits = { ttlMs: 1000, timeoutMs: 1500, maxAttempts: 2 }
-/** As documented, a job waits out a backward step of up to this size. */
+/** As documented, a job waits for its last slot unless that is further in the future than this. */
+const maxAheadMs = 60_000
+/** The most by which the scheduler lets a member's estimate differ from the timestamp. */
 const maxSkewMs = 5000
 /** As documented, a job runs all slots that are at most this late, unless its `missed` is `latest`. */
 const maxBacklogMs = 60_000
@@ -55,26 +58,27 @@ type Member = SimulatedMember<JobMachines>
 function factsIn(log: CommandLog) {
   const done = new Set<number>()
   const triggers = new Set<number>()
-  /** The times from which a member has asked for its schedule to apply. */
+  /** The times from which a member has asked for its schedule to apply, or for the job to continue. */
   const starts: number[] = []
-  let hasJumped = false
-  let offsetMs: number | undefined
-  for (const { bytes, timestamp, elapsed } of log.all) {
+  /** Whether the timestamp has fallen so far that the job may have continued from the present. */
+  let hasGoneBack = false
+  let latest = -Infinity
+  for (const { bytes, timestamp } of log.all) {
     // A migration has no content.
     const [machine, method, ...args] = bytes.length === 0 ? [] : codec.decode(bytes)
     if (machine === 'slots') done.add(args[0] as number)
     if (machine !== 'jobs') continue
-    hasJumped ||= Math.abs(timestamp - elapsed - (offsetMs ?? timestamp - elapsed)) > maxSkewMs
-    offsetMs = timestamp - elapsed
+    latest = Math.max(latest, timestamp)
+    hasGoneBack ||= latest - timestamp > maxAheadMs - 2 * maxSkewMs
+    const step = method === 'advance' ? (args[1] as Step) : null
+    if (hasGoneBack && step?.slot === null && step.skipped === null) starts.push(step.schedule.after)
     if (method === 'trigger') triggers.add(timestamp)
     if (method === 'register' || method === 'contest') starts.push((args[1] as { after: number }).after)
   }
-  return { done, triggers, starts, hasJumped }
+  return { done, triggers, starts, hasGoneBack }
 }
 
 interface Attempt extends Omit<JobRun, 'signal'> {
-  /** Whether the slot was due by the true time. */
-  readonly isDue: boolean
   readonly clock: VirtualClock
   /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused one. */
   isAborted: boolean
@@ -85,12 +89,12 @@ const attemptsOf = new WeakMap<object, Attempt[]>()
 function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...run }: JobRun): void {
   const { slot, attempt, token } = run
   const others = attemptsOf.get(cluster()) ?? []
-  const { done, triggers, hasJumped } = factsIn(cluster())
+  const { done, triggers, hasGoneBack } = factsIn(cluster())
   if (done.has(slot)) world.cover('slot repeated')
   if (attempt > limits.maxAttempts) world.violated('JobAttempts', `the slot ${slot} got attempt ${attempt}`)
   for (const other of others) {
-    // Only a slot that has run early may start again from its first attempt. A trigger may coincide with a slot.
-    const isSameSlot = other.slot === slot && (other.isDue || !hasJumped) && !triggers.has(slot)
+    // A slot may start again from its first attempt only after a large backward step. A trigger may coincide with a slot.
+    const isSameSlot = other.slot === slot && !hasGoneBack && !triggers.has(slot)
     if (isSameSlot && other.token <= token && other.attempt >= attempt)
       world.violated(
         'JobAttempts',
@@ -103,15 +107,14 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
           world.violated('MutualExclusion', `the slot ${slot} started while ${other.slot} was running`)
       })
   }
-  const isDue = slot <= wallEpoch + world.time.now
-  const current = { ...run, isDue, clock, isAborted: signal.aborted }
+  const current = { ...run, clock, isAborted: signal.aborted }
   signal.addEventListener('abort', () => (current.isAborted = true))
   attemptsOf.set(cluster(), [...others, current])
 }
 
 /** Checks, during a run of `slot`, that the slot before it is on record, and that the records of completed slots are true. */
 function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: number, everyMs: number): void {
-  const { done, triggers, starts, hasJumped } = factsIn(cluster())
+  const { done, triggers, starts } = factsIn(cluster())
   const { history, current } = job
   for (const { outcome, from, to, reason } of history)
     if (outcome !== 'completed')
@@ -128,10 +131,7 @@ function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: nu
   const previous = slot - everyMs
   const isRecorded = history.some(({ from, to }) => from <= previous && previous <= to)
   const isFirst = starts.some((time) => previous <= time && time < slot)
-  // After a jump, the job may continue from the present, or from a slot whose record has left the history.
-  const mayBeGone =
-    hasJumped && (history.length === maxHistory || history.every(({ from }) => from > previous))
-  if (!isRecorded && !isFirst && !mayBeGone)
+  if (!isRecorded && !isFirst)
     world.violated('NoLostSlot', `the slot ${slot} ran, but the slot ${previous} is not on record`)
 }
 
@@ -238,10 +238,9 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const resume = async (): Promise<boolean> => {
     const [job] = await jobs.list()
     if (job?.isPaused === true) await jobs.resume('job')
-    // As documented, a slot that ran early is not repeated if the jump may have been an outage.
-    const next = job?.nextSlot ?? 0
-    const isPassed = ({ slot, isDue }: Attempt): boolean => !isDue && Math.abs(slot - now()) < 2 * otherSlotMs
-    return next > now() + maxSkewMs && attemptsOf.get(cluster())?.some(isPassed) === true
+    // As documented, a job waits out a backward step of up to a minute.
+    const waitMs = (job?.nextSlot ?? 0) - now()
+    return waitMs > maxSkewMs && waitMs <= maxAheadMs + otherSlotMs
   }
   let cancel = schedule('job', 'recent', record)
   await expectSlot(isCurrent, 'does not resume after the faults', resume)
@@ -249,39 +248,34 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   // A job that skips its backlog has no reason to be late, however slow its runs are.
   cancel = schedule('job', 'latest', async (run) => {
     const [[job]] = await Promise.all([jobs.list(), record(run)])
-    if (job !== undefined && !factsIn(cluster()).hasJumped) checkRecords(attached, job, run.slot, slotMs)
+    if (job !== undefined && !factsIn(cluster()).hasGoneBack) checkRecords(attached, job, run.slot, slotMs)
   })
   await expectSlot(isOnTime, 'does not reach the true time after the faults', resume)
   cancel()
 
   const point = 'job followed wrong clocks and their correction'
   if (world.config.faults.clockJump === 0) return
-  const onTime = new Set<number>()
-  const checkRepetition = ({ slot, attempt }: JobRun): void => {
-    if (onTime.has(slot) && attempt === 1)
-      world.violated('JobAttempts', `the slot ${slot} ran on time, and again`)
-    // Under clocks that are ahead, a slot may be claimed early and start when it is due. That takes less than half of the lease.
-    if (slot <= now() - (clocks.isCorrectAt(time.now) ? 0 : limits.ttlMs / 2)) onTime.add(slot)
-  }
-  cancel = schedule('new job', 'recent', checkRepetition)
+  let lastSlot = -Infinity
+  cancel = schedule('new job', 'recent', ({ slot, attempt }) => {
+    if (slot <= lastSlot && attempt === 1)
+      world.violated('JobAttempts', `the slot ${slot} followed ${lastSlot} after a small backward step`)
+    lastSlot = slot
+  })
   const step = (offsetMs: number, matches: (slot: number) => boolean, problem: string): Promise<void> => {
     clocks.setAll(offsetMs)
     return expectSlot(matches, problem)
   }
   await expectSlot(isCurrent, 'does not start')
+  const steppedAt = now()
+  await step(-maxSkewMs, (slot) => slot > steppedAt + slotMs, 'does not wait out a small backward step')
+  cancel()
+  cancel = schedule('new job', 'recent', () => {})
   await step(monthMs, (slot) => slot > now() + monthMs / 2, 'does not follow clocks that are ahead')
   await step(0, isCurrent, 'does not return to the true time after the clocks were ahead')
-  // A job with slow runs does not clear this backlog either. It must then still be working on it.
-  const slowAt = time.now + 2 * maxSkewMs
-  const isAhead = (slot: number): boolean =>
-    slot > now() + 7 * maxSkewMs || (time.now > slowAt && isBacklog(slot))
-  await step(8 * maxSkewMs, isAhead, 'does not run the slots that seem due')
-  const earlyUntil = now() + 7 * maxSkewMs
   await step(-monthMs, (slot) => slot < wallEpoch, 'does not follow clocks that are behind')
-  const isRepeated = (slot: number): boolean => isCurrent(slot) && slot < earlyUntil
-  await step(0, isRepeated, 'does not repeat the slots that ran early when they are due')
+  await step(0, isCurrent, 'does not return to the true time after the clocks were behind')
   cancel()
-  cancel = schedule('new job', 'latest', checkRepetition)
+  cancel = schedule('new job', 'latest', () => {})
   await expectSlot(isOnTime, 'does not reach the true time after the clocks were corrected')
   cancel()
   world.cover(point)
