@@ -14,11 +14,7 @@ export function running(machines: Machines, options: NodeOptions = {}): NodeOpti
 
 /** Starts three nodes, of which node 1 leads, and returns a function that gives the machines of a node. */
 export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
-  cluster.initialMembers = [1, 2, 3]
-  cluster.options = running(machines, options)
-  await Promise.all(cluster.initialMembers.map((id) => cluster.start(id)))
-  await (await cluster.leader()).transferLeadership(1)
-  await Promise.all(cluster.ids.map((id) => cluster.node(id).barrier()))
+  await cluster.bootstrap(3, running(machines, options))
   return (id: number) => (cluster.node(id) as MachineNode<M>).machines
 }
 

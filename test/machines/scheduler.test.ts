@@ -519,7 +519,7 @@ describe('wrong clocks', () => {
     const clock = cluster.time.createClock()
     cluster.host(4).clock = clock
     const storage = await cluster.openStorage(4)
-    await restoreBackup(storage, { id: 4, backup, clock }).then(() => storage.close())
+    await restoreBackup(storage, { name: 'n4', backup, clock }).then(() => storage.close())
     await cluster.start(4)
     expect(seconds((await run(4)).slot)).toBeLessThan(20)
   })

@@ -145,7 +145,6 @@ describe('a watcher without a position', () => {
     async 'has just joined'(cluster, on, count) {
       await write(on, count)
       await cluster.start(4)
-      void cluster.node(1).changeMembership({ add: 4, as: 'learner' })
       return 4
     },
     async 'has just restarted'(cluster, on, count) {

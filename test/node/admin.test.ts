@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, ListMachine, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import {
   fill,
   forgeRequest,
@@ -35,7 +35,7 @@ async function firstElected(cluster: TestCluster): Promise<number> {
 }
 
 describe('changeMembership', () => {
-  clusterTest(
+  numericIdTest(
     'a new voter catches up as a learner first, and a repeated change does nothing',
     async (cluster) => {
       await fill(await cluster.bootstrap(3), 100)
@@ -53,21 +53,23 @@ describe('changeMembership', () => {
   clusterTest('a distant learner that keeps pace with constant writes is promoted', async (cluster) => {
     const leader = await cluster.bootstrap(1)
     cluster.latencyMs = 25
-    await cluster.start(2)
-    const change = track(leader.changeMembership({ add: 2 }))
+    const change = track(cluster.join(2))
     while (change.outcome === 'pending') await Promise.all([leader.propose('a'), cluster.sleep(5)])
     expect(change.outcome).toBe('ok')
   })
 
-  clusterTest('replace uses joint consensus, after which the old voters are not needed', async (cluster) => {
-    await cluster.bootstrap(3)
-    for (const id of [4, 5]) await cluster.start(id)
-    await cluster.node(3).changeMembership({ replace: { voters: [3, 4, 5] } })
-    expect(history(cluster)).toEqual(['1,2,3|1,2,3|4,5', '1,2,3||4,5', '3,4,5|1,2,3|', '3,4,5||'])
-    for (const id of [1, 2]) cluster.crash(id)
-    await cluster.node(3).propose('a')
-    expect(await cluster.converged()).toEqual(['a'])
-  })
+  numericIdTest(
+    'replace uses joint consensus, after which the old voters are not needed',
+    async (cluster) => {
+      await cluster.bootstrap(3)
+      for (const id of [4, 5]) await cluster.start(id)
+      await cluster.node(3).changeMembership({ replace: { voters: [3, 4, 5] } })
+      expect(history(cluster)).toEqual(['1,2,3|1,2,3|4,5', '1,2,3||4,5', '3,4,5|1,2,3|', '3,4,5||'])
+      for (const id of [1, 2]) cluster.crash(id)
+      await cluster.node(3).propose('a')
+      expect(await cluster.converged()).toEqual(['a'])
+    },
+  )
 
   for (const [role, id] of [
     ['leader', 1],
@@ -81,7 +83,7 @@ describe('changeMembership', () => {
       await (await cluster.leader()).propose('a')
     })
 
-  clusterTest('refuses invalid changes, and runs concurrent ones in turn', async (cluster) => {
+  numericIdTest('refuses invalid changes, and runs concurrent ones in turn', async (cluster) => {
     const leader = await cluster.bootstrap(3)
     const change = (...args: Parameters<typeof leader.changeMembership>) =>
       outcomeOf(cluster.node(2).changeMembership(...args))
@@ -113,20 +115,20 @@ describe('changeMembership', () => {
 
   clusterTest('a learner is promoted only once it has restored the snapshot', async (cluster) => {
     const leader = await cluster.bootstrap(1)
-    await cluster.start(2)
-    cluster.host(2).machine.restore = () => cluster.sleep(5000)
-    const change = track(leader.changeMembership({ add: 2 }, { timeoutMs: 10_000 }))
+    await leader.changeMembership({ voterCount: 2 })
+    const machine = () => Object.assign(new ListMachine(), { restore: () => cluster.sleep(5000) })
+    const { id } = await cluster.start(2, { machine })
     await cluster.sleep(4900)
-    expect(leader.status().confState).toMatchObject({ voters: [1], learners: [2] })
-    await cluster.until(() => change.outcome !== 'pending')
-    expect(leader.status().confState.voters).toEqual([1, 2])
+    expect(leader.status().confState).toMatchObject({ voters: [1], learners: [id] })
+    await cluster.until(() => cluster.node(2).health() === 'ready')
+    expect(leader.status().confState.voters).toEqual([1, id])
   })
 
   for (const [role, id] of [
     ['leader', 1],
     ['follower', 2],
   ] as const) {
-    clusterTest(`a change requested on the ${role} reports how far it got`, async (cluster) => {
+    numericIdTest(`a change requested on the ${role} reports how far it got`, async (cluster) => {
       await cluster.bootstrap(3)
       const node = cluster.node(id)
       expect(await rejectionOf(node.changeMembership({ add: 4 }, { timeoutMs: 500 }))).toMatchObject({
@@ -139,7 +141,7 @@ describe('changeMembership', () => {
         expect(await outcomeOf(node.changeMembership(change, { timeoutMs: 300 }))).toBe('learner-behind')
     })
 
-    clusterTest(`a change requested on the ${role} resumes on the next leader`, async (cluster) => {
+    numericIdTest(`a change requested on the ${role} resumes on the next leader`, async (cluster) => {
       const leader = await cluster.bootstrap(3)
       const change = cluster.node(id).changeMembership({ replace: { voters: [1, 2, 3, 4, 5] } })
       await untilLearner(cluster, 5)
@@ -150,7 +152,7 @@ describe('changeMembership', () => {
     })
   }
 
-  clusterTest('a change resumes if the leader stops while a learner catches up', async (cluster) => {
+  numericIdTest('a change resumes if the leader stops while a learner catches up', async (cluster) => {
     const leader = await cluster.bootstrap(3)
     const change = cluster.node(2).changeMembership({ add: 4 })
     await untilLearner(cluster, 4)
@@ -159,7 +161,7 @@ describe('changeMembership', () => {
     expect((await change).voters).toEqual([1, 2, 3, 4])
   })
 
-  clusterTest('a resumed change does not override a later one', async (cluster) => {
+  numericIdTest('a resumed change does not override a later one', async (cluster) => {
     const leader = await cluster.bootstrap(3)
     const change = rejectionOf(leader.changeMembership({ replace: { voters: [1, 2, 3, 4] } }))
     await untilLearner(cluster, 4)
@@ -201,11 +203,11 @@ describe('changeMembership', () => {
     'a request that arrives before the removal of its sender is applied is refused',
     async (cluster) => {
       const leader = await cluster.bootstrap(3)
-      await cluster.join(4, 'learner')
+      const { id } = await cluster.join(4, 'learner')
       const { commit } = leader.status()
-      cluster.network.isolate(4)
+      cluster.network.isolate(id)
       cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
-      await leader.changeMembership({ remove: 4 })
+      await leader.changeMembership({ remove: id })
       cluster.crash(1)
       const elected = cluster.host(await firstElected(cluster))
       const request = {
@@ -215,7 +217,7 @@ describe('changeMembership', () => {
         expectedConfIndex: null,
         timeoutMs: 1000,
       } as const
-      const response = await forgeRequest(elected, 4, request)
+      const response = await forgeRequest(elected, id, request)
       expect(response.error?.reason).toBe('removed')
     },
   )
@@ -263,10 +265,10 @@ describe('transferLeadership', () => {
 
   clusterTest('refuses a learner, a non-member and an unreachable voter', async (cluster) => {
     const leader = await cluster.bootstrap(3)
-    await cluster.join(4, 'learner')
+    const learner = await cluster.join(4, 'learner')
     cluster.network.isolate(3)
     expect(await outcomeOf(leader.transferLeadership(3))).toBe('transferee-not-ready')
-    for (const target of [4, 9])
+    for (const target of [learner.id, 9])
       expect(await outcomeOf(leader.transferLeadership(target))).toBe('not-a-voter')
     expect(await leader.transferLeadership()).toBe(2)
   })

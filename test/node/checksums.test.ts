@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { clusterTest, type Host, ListMachine } from '../support/driver-cluster.ts'
+import { clusterTest, type Host, ListMachine, numericIdTest } from '../support/driver-cluster.ts'
 import { fill } from './helpers.ts'
 
 class CheckedMachine extends ListMachine {
@@ -33,7 +33,7 @@ clusterTest(
       ),
     ]
     expect(cluster.ids.map((id) => peersOf(id).sort((a, b) => a - b))).toEqual([[3], [3], [1, 2]])
-    expect(cluster.host(1).warnings[0]).toContain('differs from that of node 3')
+    expect(cluster.host(1).warnings[0]).toContain('differs from that of node n3')
     expect(leader.metrics().stateMismatches).toBeGreaterThan(0)
   },
 )
@@ -58,7 +58,7 @@ describe('initial states', () => {
   })
 
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
-    clusterTest(
+    numericIdTest(
       `a late initial member with a different state stays out (bootstrap: ${bootstrap !== undefined})`,
       async (cluster) => {
         cluster.initialMembers = [1, 2, 3]

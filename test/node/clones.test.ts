@@ -13,8 +13,9 @@ const timeoutMs = 150
 /** Starts a copy of a node's disk. The peers reach the copy if it takes over, and otherwise the original. */
 async function startClone(cluster: TestCluster, id: number, takesOver: boolean): Promise<void> {
   cluster.host(clone).owner = id
-  await cluster.start(clone, { id })
-  if (!takesOver) cluster.network.register(id, cluster.host(id).transport)
+  cluster.host(clone).options = cluster.host(id).options
+  await cluster.start(clone, { address: `host-${id}` })
+  if (!takesOver) cluster.network.register(cluster.node(id).id, cluster.host(id).transport)
 }
 
 async function writeFor(cluster: TestCluster, timeouts: number, through = 1): Promise<void> {

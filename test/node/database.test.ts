@@ -4,7 +4,7 @@ import { deferred } from '../../src/node/util/async.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { clusterTest, type Host, type TestCluster } from '../support/driver-cluster.ts'
-import { fill, range, rejectionOf } from './helpers.ts'
+import { fill, range, rejectionOf, track } from './helpers.ts'
 import { inNewSession } from './sessions.ts'
 
 /** Bootstraps a cluster of on-disk state machines, and returns their disks. */
@@ -94,14 +94,13 @@ for (const delayMs of [0, 3000])
     async (cluster) => {
       const { leader, machine } = await bootstrapOnDisk(cluster, 1)
       const host = cluster.host(1)
-      await cluster.start(2)
-      await leader.changeMembership({ add: 2, as: 'learner' })
+      track(cluster.start(2))
       await cluster.until(() => machine(1).calls.includes('snapshot'))
       cluster.crash(2)
       await cluster.until(() => host.logs.some(({ message }) => message.startsWith('could not send')))
       await cluster.sleep(delayMs)
       expect(host.snapshotFiles).toHaveLength(1)
-      await leader.changeMembership({ remove: 2 })
+      await leader.changeMembership({ remove: 'n2' })
       await cluster.sleep(3000)
       expect(host.snapshotFiles).toEqual([])
     },
@@ -132,7 +131,7 @@ for (const crashAt of ['before', 'after'])
 clusterTest('a restore that a crash interrupts is repeated', async (cluster) => {
   const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   await fill(leader, 5)
-  await cluster.start(2)
+  const started = cluster.start(2)
   const joiner = machine(2)
   const restore = joiner.restore.bind(joiner)
   joiner.restore = async (bytes) => {
@@ -141,7 +140,7 @@ clusterTest('a restore that a crash interrupts is repeated', async (cluster) => 
     joiner.sync()
     return new Promise(() => {})
   }
-  await leader.changeMembership({ add: 2, as: 'learner' })
+  await started
   await cluster.until(() => joiner.items.includes('incomplete'))
   await cluster.restart(2)
   expect(await cluster.converged()).toEqual(range(5))
@@ -206,7 +205,7 @@ describe('start refuses a database that', () => {
     await expectMismatch(cluster, 1, 'another Raft log')
     // The advice of the error.
     disk(1).synced.records.clear()
-    await cluster.restart(1, { bootstrap: { voters: [1] } })
+    await cluster.restart(1, { members: undefined })
     expect(await cluster.converged([1])).toEqual(['a'])
   })
 })

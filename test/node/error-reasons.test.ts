@@ -1,7 +1,7 @@
 import { LogLostError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import { commandEntry, forgeRequest } from './helpers.ts'
 
 /** Sends a request from node 77, which is not a member, to node 1, and returns the reason for the refusal. */
@@ -32,7 +32,7 @@ describe('the reason for a refusal between members', () => {
   })
 })
 
-clusterTest('a wiped node reports no commit index', async (cluster) => {
+numericIdTest('a wiped node reports no commit index', async (cluster) => {
   await (await cluster.bootstrap(3)).propose('a')
   cluster.wipe(3)
   await cluster.start(3)

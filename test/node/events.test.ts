@@ -12,7 +12,7 @@ async function collect(stream: AsyncIterable<NodeEvent>): Promise<NodeEvent[]> {
 }
 
 clusterTest('a stream delivers every event in order, and ends when the node stops', async (cluster) => {
-  const node = await cluster.start(1, { bootstrap: { voters: [1] } })
+  const node = await cluster.start(1)
   const collected = collect(node.events())
   await node.barrier()
   await node.snapshot()
@@ -118,7 +118,7 @@ clusterTest('a listener that throws or rejects is logged, and affects nothing el
 })
 
 clusterTest('a listener may call the node', async (cluster) => {
-  const node = await cluster.start(1, { bootstrap: { voters: [1] } })
+  const node = await cluster.start(1)
   await new Promise((resolve) => node.once('leaderElected', () => resolve(node.propose('a'))))
   node.once('applied', () => void node.stop({ timeoutMs: 0 }))
   await Promise.all([node.propose('b'), node.stopped])

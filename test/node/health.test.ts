@@ -89,14 +89,14 @@ clusterTest('any member describes all members, also without a quorum', async (cl
   const alive = { isAlive: true, health: 'ready', lagEntries: 0 }
   for (const id of cluster.ids)
     expect(cluster.node(id).clusterStatus()).toMatchObject({
-      leader: '1',
+      leader: 'n1',
       failureTolerance: 0,
       members: [
-        { name: '1', role: 'voter', ...alive },
-        { name: '2', role: 'voter', ...alive },
-        { name: '3', role: 'voter', isAlive: false, health: null, lagEntries: 7 },
-        { name: '4', role: 'learner', ...alive },
-        { name: '5', role: 'learner', ...alive },
+        { name: 'n1', role: 'voter', ...alive },
+        { name: 'n2', role: 'voter', ...alive },
+        { name: 'n3', role: 'voter', isAlive: false, health: null, lagEntries: 7 },
+        { name: 'n4', role: 'learner', ...alive },
+        { name: 'n5', role: 'learner', ...alive },
       ],
     })
 

@@ -28,7 +28,7 @@ async function rebuild(cluster: TestCluster, backup: Uint8Array | null, wallOffs
   cluster.host(1).clock = clock
   const storage = await cluster.openStorage(1)
   if (backup === null) await recoverCluster(storage, { acceptDataLoss: true, clock })
-  else await restoreBackup(storage, { backup, clock })
+  else await restoreBackup(storage, { name: 'n1', backup, clock })
   await storage.close()
   return cluster.start(1)
 }

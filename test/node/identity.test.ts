@@ -1,6 +1,6 @@
 import { MemStorage, type NodeId, LogLostError } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { clusterTest, TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, numericIdTest, TestCluster } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, recordRequests, rejectionOf, track } from './helpers.ts'
 
 function startAll(cluster: TestCluster, ids: readonly NodeId[]): Promise<unknown> {
@@ -44,7 +44,7 @@ describe('bootstrapping', () => {
   clusterTest('each bootstrapping gets a unique id, which survives a restart', async (cluster) => {
     const { clusterId } = (await cluster.bootstrap(3)).status()
     expect(clusterId).toMatch(/^[\da-f]{13}$/)
-    expect((await cluster.restart(2, { bootstrap: undefined })).status().clusterId).toBe(clusterId)
+    expect((await cluster.restart(2, { members: undefined })).status().clusterId).toBe(clusterId)
     await expectOneCluster(cluster)
     for (const id of [1, 2, 3]) cluster.wipe(id)
     expect((await cluster.bootstrap(3)).status().clusterId).not.toBe(clusterId)
@@ -104,7 +104,7 @@ describe('bootstrapping', () => {
   })
 
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
-    clusterTest(
+    numericIdTest(
       `a late initial member joins ${bootstrap ? 'with' : 'without'} bootstrap, and the cluster id stays`,
       async (cluster) => {
         cluster.initialMembers = [1, 2, 3]
@@ -131,7 +131,7 @@ describe('bootstrapping', () => {
     await expectOneCluster(cluster)
   })
 
-  clusterTest(
+  numericIdTest(
     'initial members with different voters report it and never form two histories',
     async (cluster) => {
       for (const id of [1, 2, 3])
@@ -154,7 +154,7 @@ describe('bootstrapping', () => {
     },
   )
 
-  clusterTest('initial members with different addresses report it', async (cluster) => {
+  numericIdTest('initial members with different addresses report it', async (cluster) => {
     for (const id of [1, 2])
       await cluster.start(id, { bootstrap: { voters: [1, 2], addresses: { 1: `host${id}` } } })
     await cluster.sleep(1000)
@@ -165,7 +165,7 @@ describe('bootstrapping', () => {
   })
 
   for (const corrected of ['its', 'their'])
-    clusterTest(
+    numericIdTest(
       `an unreachable initial member that disagreed blocks the others until ${corrected} options are corrected`,
       async (cluster) => {
         cluster.initialMembers = [1, 2, 3]
@@ -187,7 +187,7 @@ describe('bootstrapping', () => {
 
 describe('wiped storage', () => {
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
-    clusterTest(
+    numericIdTest(
       `a wiped initial member stops ${bootstrap ? 'with' : 'without'} bootstrap, even if there is no leader`,
       async (cluster) => {
         await cluster.bootstrap(3)
@@ -200,7 +200,7 @@ describe('wiped storage', () => {
       },
     )
 
-  clusterTest(
+  numericIdTest(
     'initial members that were found wiped cannot start while the third is down',
     async (cluster) => {
       await cluster.bootstrap(3)
@@ -214,19 +214,22 @@ describe('wiped storage', () => {
     },
   )
 
-  clusterTest('a wiped initial member waits for the slower peer that knows its storage', async (cluster) => {
-    cluster.initialMembers = [1, 2, 3]
-    await startAll(cluster, [1, 2])
-    await cluster.node(1).propose('a')
-    cluster.wipe(2)
-    cluster.intercept = ({ from, to }, send) =>
-      from === 1 || to === 1 ? cluster.sleep(200).then(send) : send()
-    await startAll(cluster, [2, 3])
-    expect(await cluster.failure(2)).toBeInstanceOf(LogLostError)
-    expect(await cluster.converged()).toEqual(['a'])
-  })
+  numericIdTest(
+    'a wiped initial member waits for the slower peer that knows its storage',
+    async (cluster) => {
+      cluster.initialMembers = [1, 2, 3]
+      await startAll(cluster, [1, 2])
+      await cluster.node(1).propose('a')
+      cluster.wipe(2)
+      cluster.intercept = ({ from, to }, send) =>
+        from === 1 || to === 1 ? cluster.sleep(200).then(send) : send()
+      await startAll(cluster, [2, 3])
+      expect(await cluster.failure(2)).toBeInstanceOf(LogLostError)
+      expect(await cluster.converged()).toEqual(['a'])
+    },
+  )
 
-  clusterTest(
+  numericIdTest(
     'a late initial member is recognized when it is wiped, by peers that have restarted',
     async (cluster) => {
       cluster.initialMembers = [1, 2, 3]
@@ -241,7 +244,7 @@ describe('wiped storage', () => {
   )
 
   for (const source of ['log', 'snapshot'])
-    clusterTest(`a wiped joiner is recognized from the ${source}, and can be replaced`, async (cluster) => {
+    numericIdTest(`a wiped joiner is recognized from the ${source}, and can be replaced`, async (cluster) => {
       await cluster.bootstrap(3, { snapshots: false })
       await cluster.join(4)
       await cluster.converged()
@@ -309,25 +312,28 @@ describe('joining', () => {
     const progress = { step: 0, hasCrashed: true }
     while (progress.hasCrashed)
       await new TestCluster(++progress.step).run(async (cluster) => {
-        const change = (await cluster.bootstrap(1)).changeMembership({ add: 2 }, { timeoutMs: 20_000 })
+        await (await cluster.bootstrap(1)).changeMembership({ voterCount: 2 })
         progress.hasCrashed = await crashWhileStarting(cluster, 2, progress.step)
-        await change
+        await cluster.until(() => cluster.node(1).status().confState.voters.length === 2)
         await expectOneCluster(cluster)
       })
     expect(progress.step).toBeGreaterThan(10)
   })
 
-  clusterTest('a node that has bootstrapped its own cluster cannot be added to another', async (cluster) => {
-    const leader = await cluster.bootstrap(3)
-    await fill(leader, 3)
-    const other = await cluster.start(4, { bootstrap: { voters: [4] } })
-    await other.propose('other')
-    await expect(leader.changeMembership({ add: 4 }, { timeoutMs: 1000 })).rejects.toMatchObject({
-      reason: 'learner-behind',
-    })
-    expect(await other.read(null)).toEqual(['other'])
-    expect([1, 4].map((id) => mismatchedPeers(cluster, id))).toEqual([[4], [1]])
-  })
+  numericIdTest(
+    'a node that has bootstrapped its own cluster cannot be added to another',
+    async (cluster) => {
+      const leader = await cluster.bootstrap(3)
+      await fill(leader, 3)
+      const other = await cluster.start(4, { bootstrap: { voters: [4] } })
+      await other.propose('other')
+      await expect(leader.changeMembership({ add: 4 }, { timeoutMs: 1000 })).rejects.toMatchObject({
+        reason: 'learner-behind',
+      })
+      expect(await other.read(null)).toEqual(['other'])
+      expect([1, 4].map((id) => mismatchedPeers(cluster, id))).toEqual([[4], [1]])
+    },
+  )
 
   clusterTest('nodes with equal identities exchange no hello requests', async (cluster) => {
     await cluster.bootstrap(3)
@@ -339,7 +345,7 @@ describe('joining', () => {
 })
 
 describe('start', () => {
-  clusterTest('rejects the storage of another node', async (cluster) => {
+  numericIdTest('rejects the storage of another node', async (cluster) => {
     const storage = new MemStorage()
     await cluster.start(1, { storage })
     await expect(cluster.start(2, { storage })).rejects.toThrow('1, as for the node that wrote this storage')

@@ -39,7 +39,7 @@ clusterTest('a node is starting until it has caught up', async (cluster) => {
 
 clusterTest('a graceful stop causes no warning, and does not hide a later crash', async (cluster) => {
   await cluster.bootstrap(3)
-  const logged = () => cluster.host(1).logs.filter(({ fields }) => fields['peer'] === '2')
+  const logged = () => cluster.host(1).logs.filter(({ fields }) => fields['peer'] === 'n2')
   await cluster.sleep(1000)
   await cluster.node(2).stop()
   await cluster.stop(2)
@@ -71,15 +71,15 @@ clusterTest(
     const { term } = leader.status()
     const logged = (id: number, text: string) =>
       cluster.host(id).logs.findLast(({ message }) => message.includes(text))
-    expect(logged(1, 'started an election')).toMatchObject({ level: 'info', fields: { node: '1', term } })
-    expect(logged(3, 'is the leader')?.fields).toEqual({ node: '3', leader: '1', term })
-    expect(logged(3, 'membership')?.fields).toMatchObject({ voters: ['1', '2', '3', '4'], learners: [] })
+    expect(logged(1, 'started an election')).toMatchObject({ level: 'info', fields: { node: 'n1', term } })
+    expect(logged(3, 'is the leader')?.fields).toEqual({ node: 'n3', leader: 'n1', term })
+    expect(logged(3, 'membership')?.fields).toMatchObject({ voters: ['n1', 'n2', 'n3', 'n4'], learners: [] })
     expect(logged(1, 'took a snapshot')?.fields).toHaveProperty('durationMs')
-    expect(logged(1, 'sent the snapshot')?.fields).toMatchObject({ peer: '4' })
+    expect(logged(1, 'sent the snapshot')?.fields).toMatchObject({ peer: 'n4' })
     expect(logged(4, 'restored')?.fields).toHaveProperty('index')
     expect(cluster.host(1).logs.filter(({ message }) => message.includes('contact'))).toMatchObject([
-      { level: 'warn', fields: { peer: '2' } },
-      { level: 'info', fields: { peer: '2' } },
+      { level: 'warn', fields: { peer: 'n2' } },
+      { level: 'info', fields: { peer: 'n2' } },
     ])
   },
 )
@@ -97,8 +97,8 @@ clusterTest('metrics report latencies, queues, lag and leader changes', async (c
     5, 20, 2,
   ])
   expect(metrics.followers).toMatchObject([
-    { name: '2', lagEntries: 0, isActive: true },
-    { name: '3', lagEntries: 20, isActive: false },
+    { name: 'n2', lagEntries: 0, isActive: true },
+    { name: 'n3', lagEntries: 20, isActive: false },
   ])
   const resume = stallDisk(cluster.host(1))
   const pending = Promise.all([fill(leader, 5), leader.waitForApplied(21)])

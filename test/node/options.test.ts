@@ -75,7 +75,7 @@ clusterTest('a Storage may have helpers that are named like methods of AsyncStor
     writeSnapshot: helper,
     writeMetadata: helper,
   })
-  const node = await cluster.start(1, { bootstrap: { voters: [1] }, storage })
+  const node = await cluster.start(1, { storage })
   await node.propose('a')
   await node.snapshot()
   expect(helper).not.toHaveBeenCalled()

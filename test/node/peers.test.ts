@@ -1,7 +1,7 @@
 import type { NodeId, PeerMessage } from 'quorate'
 import { describe, expect } from 'vitest'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests } from './helpers.ts'
 
 const command = commandEntry('"forged"')
@@ -175,30 +175,40 @@ describe('forged input', () => {
 })
 
 describe('a removed node', () => {
+  /** Removes node 4 while it is in a situation, and expects it to learn of that without affecting the others. */
+  async function learnsOfRemoval(cluster: TestCluster, role: 'voter' | 'learner', situation: string) {
+    const leader = await cluster.bootstrap(3)
+    const { id } = await cluster.join(4, role)
+    if (situation === 'down') cluster.crash(4)
+    else if (situation === 'wiped') cluster.wipe(4)
+    else if (situation === 'partitioned') cluster.network.isolate(id)
+    await leader.changeMembership({ remove: id })
+    const host = cluster.host(4)
+    await expectNoEffect(cluster, async () => {
+      cluster.network.heal()
+      if (situation === 'down') await cluster.start(4)
+      // An empty node contacts only the nodes in its `bootstrap` option.
+      if (situation === 'wiped') await cluster.start(4, { bootstrap: { voters: [1, 2, 3, 4] } })
+      const outcomes = await Promise.all(
+        [host.node.waitForApplied(99), host.node.propose('a')].map(outcomeOf),
+      )
+      expect(outcomes).toEqual(['removed', 'removed'])
+    })
+    expect(host.node.status().state).toBe('removed')
+    expect(host.eventsOf('removed')).toHaveLength(1)
+    expect(host.warnings).toEqual([expect.stringContaining('has been removed')])
+    expect(await outcomeOf(host.node.read(null, { consistency: 'local' }))).toBe('removed')
+  }
+
   for (const role of ['voter', 'learner'] as const) {
-    for (const situation of ['running', 'down', 'partitioned', 'wiped'])
-      clusterTest(`learns of its removal if it was a ${situation} ${role}`, async (cluster) => {
-        const leader = await cluster.bootstrap(3)
-        await cluster.join(4, role)
-        if (situation === 'down') cluster.crash(4)
-        else if (situation === 'wiped') cluster.wipe(4)
-        else if (situation === 'partitioned') cluster.network.isolate(4)
-        await leader.changeMembership({ remove: 4 })
-        const host = cluster.host(4)
-        await expectNoEffect(cluster, async () => {
-          cluster.network.heal()
-          // An empty node contacts only the nodes in its `bootstrap` option.
-          if (!host.isUp) await cluster.start(4, { bootstrap: { voters: [1, 2, 3, 4] } })
-          const outcomes = await Promise.all(
-            [host.node.waitForApplied(99), host.node.propose('a')].map(outcomeOf),
-          )
-          expect(outcomes).toEqual(['removed', 'removed'])
-        })
-        expect(host.node.status().state).toBe('removed')
-        expect(host.eventsOf('removed')).toHaveLength(1)
-        expect(host.warnings).toEqual([expect.stringContaining('has been removed')])
-        expect(await outcomeOf(host.node.read(null, { consistency: 'local' }))).toBe('removed')
-      })
+    for (const situation of ['running', 'down', 'partitioned'])
+      clusterTest(`learns of its removal if it was a ${situation} ${role}`, (cluster) =>
+        learnsOfRemoval(cluster, role, situation),
+      )
+    // A named node that was wiped joins under a new id.
+    numericIdTest(`learns of its removal if it was a wiped ${role}`, (cluster) =>
+      learnsOfRemoval(cluster, role, 'wiped'),
+    )
   }
 
   clusterTest('cannot be added again', async (cluster) => {
@@ -209,7 +219,7 @@ describe('a removed node', () => {
 })
 
 describe('addresses', () => {
-  clusterTest('are replicated, survive snapshots, and reach the transport', async (cluster) => {
+  numericIdTest('are replicated, survive snapshots, and reach the transport', async (cluster) => {
     const bootstrap = { voters: [1], addresses: { 1: 'one' } }
     const leader = await cluster.bootstrap(1, { bootstrap, snapshots: false })
     await leader.changeMembership({ add: 3, as: 'learner', address: 'three' })

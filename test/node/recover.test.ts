@@ -10,7 +10,6 @@ async function recover(cluster: TestCluster, id: NodeId): Promise<TestNode> {
   for (const other of cluster.ids) cluster.crash(other)
   const storage = await cluster.openStorage(id)
   await recoverCluster(storage, {
-    id,
     acceptDataLoss: true,
     random: () => 0.5,
     clock: cluster.time.createClock(),
@@ -34,7 +33,9 @@ clusterTest(
     for (const id of [4, 5]) await cluster.join(id)
     cluster.crash(1)
     expect(await cluster.converged()).toEqual(['committed', 'uncommitted'])
-    expect(cluster.node(4).status().confState.voters).toEqual([1, 4, 5])
+    expect(cluster.node(4).status().confState.voters).toEqual(
+      [1, 4, 5].map((host) => cluster.node(host).id).sort((a, b) => a - b),
+    )
   },
 )
 
@@ -58,7 +59,7 @@ clusterTest('two survivors that are both recovered form separate clusters', asyn
   await cluster.bootstrap(3)
   await cluster.stop(2)
   const storage = await cluster.openStorage(2)
-  await recoverCluster(storage, { id: 2, acceptDataLoss: true, clock: cluster.time.createClock() })
+  await recoverCluster(storage, { acceptDataLoss: true, clock: cluster.time.createClock() })
   await storage.close()
   const first = await recover(cluster, 1)
   expect((await cluster.start(2)).status().clusterId).not.toBe(first.status().clusterId)
@@ -94,7 +95,7 @@ clusterTest('an interrupted recovery can be repeated', async (cluster) => {
   const storage = await cluster.openStorage(1)
   storage.write = () => Promise.reject(new Error('interrupted'))
   const clock = cluster.time.createClock()
-  await expect(recoverCluster(storage, { id: 1, acceptDataLoss: true, clock })).rejects.toThrow('interrupted')
+  await expect(recoverCluster(storage, { acceptDataLoss: true, clock })).rejects.toThrow('interrupted')
   await cluster.restart(1)
   await recover(cluster, 1)
   await recover(cluster, 1)

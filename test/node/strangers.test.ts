@@ -4,18 +4,7 @@ import { expect } from 'vitest'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
-import { clusterTest, ListMachine, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
-
-const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
-
-function start(cluster: TestCluster, host: number, options: NodeOptions = {}) {
-  return cluster.start(host, { name: `n${host}`, members, ...options })
-}
-
-async function bootstrap(cluster: TestCluster) {
-  for (const host of [1, 2, 3]) await start(cluster, host)
-  return cluster.elect(1)
-}
+import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 
 async function respond(cluster: TestCluster, host: number, request: object, name?: string): Promise<string> {
   const { handler, fingerprint } = cluster.host(host)
@@ -84,7 +73,9 @@ for (const [title, voters, limitMs] of [
     await cluster.bootstrap(3, { autopilot: false })
     cluster.crash(3)
     for (const id of [4, 5]) await cluster.join(id)
-    await (await cluster.elect(4)).changeMembership({ replace: { voters } })
+    await (
+      await cluster.elect(4)
+    ).changeMembership({ replace: { voters: voters.map((host) => cluster.node(host).id) } })
     for (const id of [1, 2]) if (!(voters as readonly number[]).includes(id)) cluster.crash(id)
     await cluster.node(4).propose('a')
     await cluster.start(3)
@@ -96,18 +87,18 @@ for (const [role, host] of [
   ['follower', 3],
 ] as const)
   clusterTest(`revoking the ${role} removes it, and keeps its name out`, async (cluster) => {
-    await bootstrap(cluster)
+    await cluster.bootstrap(3)
     const name = `n${host}`
     for (let i = 0; i < 2; i++) await cluster.node(2).revoke(name)
     expect(cluster.node(2).members()).toHaveLength(2)
     expect(cluster.host(2).revoked).toEqual([name])
     expect(await respond(cluster, 2, { type: 'applied', index: 1 }, name)).toContain('has been revoked')
     cluster.wipe(host)
-    await expect(start(cluster, host)).rejects.toThrow(`The name ${name} has been revoked`)
+    await expect(cluster.start(host)).rejects.toThrow(`The name ${name} has been revoked`)
   })
 
 clusterTest('a revocation is refused if it would lose the quorum, or names the caller', async (cluster) => {
-  const leader = await bootstrap(cluster)
+  const leader = await cluster.bootstrap(3)
   await expect(cluster.node(2).revoke('n2')).rejects.toThrow('cannot revoke itself')
   await expect(leader.revoke('n 2')).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
   cluster.crash(3)
@@ -119,17 +110,17 @@ clusterTest('a revocation is refused if it would lose the quorum, or names the c
 clusterTest(
   'a revocation holds from the start of a process, and in snapshots and backups',
   async (cluster) => {
-    const leader = await bootstrap(cluster)
+    const leader = await cluster.bootstrap(3)
     await leader.propose('a')
     await leader.revoke('former')
     await cluster.converged()
     cluster.crash(2)
     // This state machine never gets as far as the revocation.
-    await start(cluster, 2, {
+    await cluster.start(2, {
       machine: () => Object.assign(new ListMachine(), { apply: () => new Promise(() => {}) }),
     })
     await leader.snapshot()
-    await start(cluster, 4, { role: 'learner' })
+    await cluster.start(4, { role: 'learner' })
     await cluster.node(4).barrier()
     cluster.host(5).clock = cluster.time.createClock()
     const storage = await cluster.openStorage(5)

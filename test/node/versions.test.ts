@@ -1,6 +1,6 @@
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
-import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
 import { inNewSession } from './sessions.ts'
 
@@ -39,7 +39,7 @@ describe('an upgrade', () => {
     await cluster.sleep(2000)
     expect(cluster.node(3).clusterStatus()).toMatchObject({
       version: 1,
-      blockedBy: ['1'],
+      blockedBy: ['n1'],
       members: [{ version: 1 }, { version: 2 }, { version: 2 }],
     })
     expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
@@ -64,7 +64,7 @@ describe('an upgrade', () => {
       await cluster.stop(2)
       await upgrade(cluster, [5])
       await cluster.sleep(3000)
-      expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['2'] })
+      expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['n2'] })
       await cluster.start(2)
       await cluster.sleep(3000)
       expect(await cluster.converged()).toEqual([])
@@ -77,8 +77,8 @@ describe('an upgrade', () => {
     cluster.crash(4)
     await upgrade(cluster, [1, 2, 3])
     await expect(cluster.node(1).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
-    expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['4'] })
-    await cluster.node(1).changeMembership({ remove: 4 })
+    expect(cluster.node(1).clusterStatus()).toMatchObject({ version: 1, blockedBy: ['n4'] })
+    await cluster.node(1).changeMembership({ remove: 'n4' })
     await activated(cluster)
   })
 
@@ -105,7 +105,6 @@ describe('an upgrade', () => {
 
   clusterTest('is not activated by an entry that follows the addition of a member', async (cluster) => {
     await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
-    await cluster.start(4, at(1))
     await cluster.sleep(1000)
     cluster.intercept = async ({ type }, send) => {
       if (type === 'propose') await cluster.node(1).changeMembership({ add: 4, as: 'learner' })
@@ -144,7 +143,7 @@ describe('after activation, earlier code', () => {
     expect(await cluster.converged()).toEqual(['migrated to 2', 'v2'])
   })
 
-  clusterTest('refuses to join, by name or by id', async (cluster) => {
+  numericIdTest('refuses to join, by name or by id', async (cluster) => {
     await (await cluster.start(1, { ...at(2), name: 'a' })).barrier()
     await expect(cluster.start(2, { ...at(1), name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
     expect(cluster.node(1).members()).toHaveLength(1)
@@ -158,9 +157,10 @@ describe('after activation, earlier code', () => {
     cluster.host(2).clock = cluster.time.createClock()
     const storage = await cluster.openStorage(2)
     expect(
-      await restoreBackup(storage, { id: 2, backup: node.backup(), clock: cluster.host(2).clock }),
+      await restoreBackup(storage, { name: 'n2', backup: node.backup(), clock: cluster.host(2).clock }),
     ).toMatchObject({ version: 2 })
     await storage.close()
+    cluster.crash(1)
     await expect(cluster.start(2, at(1))).rejects.toMatchObject(tooOld)
     expect(await (await cluster.start(2)).read(null)).toEqual(['migrated to 2'])
   })

@@ -1,4 +1,10 @@
-/** Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork. */
+/**
+ * Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork.
+ *
+ * The nodes are named members, as with `openNode`. The node on host 1 has the name `n1` and the address `host-1`. The
+ * methods of {@link TestCluster} take the numbers of hosts. Only an initial member has that number as its id, so use
+ * `cluster.node(host).id` for any other in messages, partitions and membership changes.
+ */
 
 import {
   MemNetwork,
@@ -67,6 +73,8 @@ export class Host {
   owner: NodeId
   readonly logs: { level: keyof Logger; message: string; fields: Readonly<Record<string, unknown>> }[] = []
   readonly events: NodeEvent[] = []
+  /** The options of every later start on this host. */
+  options: NodeOptions = {}
   /** The duration of each later file system call. */
   diskLatencyMs = 0.1
   clock!: VirtualClock
@@ -132,6 +140,11 @@ export function clusterTest(title: string, body: (cluster: TestCluster) => Promi
   test(title, () => new TestCluster().run(body))
 }
 
+/** Like {@link clusterTest}, but the nodes are started with `id` and `bootstrap`. Use it only for behavior of that mode. */
+export function numericIdTest(title: string, body: (cluster: TestCluster) => Promise<void>): void {
+  test(`with numeric ids, ${title}`, () => new TestCluster(1, 'numeric').run(body))
+}
+
 export class TestCluster {
   readonly time = new VirtualTime()
   readonly network = new MemNetwork({
@@ -139,7 +152,10 @@ export class TestCluster {
   })
   /** The one-way delay of the network. */
   latencyMs = 1
-  /** The `bootstrap` option of these nodes lists them. Other nodes wait to be added. */
+  /**
+   * The hosts that `members` lists, from 1 upward. Other nodes join through them. With numeric ids, `bootstrap` lists them,
+   * and other nodes wait to be added.
+   */
   initialMembers: readonly NodeId[] = []
   /** The options of every later start. */
   options: NodeOptions = {}
@@ -164,8 +180,10 @@ export class TestCluster {
   readonly #hosts = new Map<NodeId, Host>()
   readonly #conditions = new Set<() => boolean>()
   readonly #random: () => number
+  readonly #mode: 'named' | 'numeric'
 
-  constructor(seed = 1) {
+  constructor(seed = 1, mode: 'named' | 'numeric' = 'named') {
+    this.#mode = mode
     this.#random = seededRandom(seed)
   }
 
@@ -190,7 +208,7 @@ export class TestCluster {
     return this.elect(1)
   }
 
-  /** Starts a process on the node's disk. */
+  /** Starts a process on the node's disk. A test that passes `name` also passes any `members` or `join`. */
   async start(id: NodeId, overrides: NodeOptions = {}): Promise<TestNode> {
     const host = this.host(id)
     const {
@@ -198,8 +216,8 @@ export class TestCluster {
       address = `host-${id}`,
       release = { RaftNode },
       ...options
-    } = { ...this.options, ...overrides }
-    const isNamed = options.name !== undefined
+    } = { ...this.options, ...host.options, ...overrides }
+    const isNamed = this.#mode === 'named' || options.name !== undefined
     host.clock = this.time.createClock()
     host.transport = new MemTransport(this.network, isNamed ? { address } : {})
     host.peers = new Map()
@@ -207,10 +225,7 @@ export class TestCluster {
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
     host.node = await release.RaftNode.start({
-      ...(!isNamed && {
-        id,
-        bootstrap: this.initialMembers.includes(id) ? { voters: this.initialMembers } : undefined,
-      }),
+      ...(options.name === undefined && this.#identityOptions(host)),
       stateMachine: host.machine,
       storage: host.storage,
       transport: this.#connect(host),
@@ -232,13 +247,26 @@ export class TestCluster {
     return host.node
   }
 
-  /** Starts a new node and adds it to the cluster. */
-  async join(id: NodeId, as: 'voter' | 'learner' = 'voter'): Promise<TestNode> {
+  /** Starts a new node, and waits until it is current and has the role. For a voter, `voterCount` is raised by one. */
+  async join(id: NodeId, role: 'voter' | 'learner' = 'voter'): Promise<TestNode> {
     const leader = await this.leader()
-    const node = await this.start(id)
-    await leader.changeMembership({ add: id, as })
-    await node.barrier()
-    return node
+    if (this.#mode === 'numeric') {
+      await this.start(id)
+      await leader.changeMembership({ add: id, as: role })
+    } else {
+      this.host(id).options = { role, join: this.ids.map((other) => `host-${other}`) }
+      const voterCount = leader.status().confState.voters.length + 1
+      const node = await this.start(id)
+      if (role === 'voter') {
+        await leader.changeMembership(
+          this.options.autopilot === false ? { promote: node.id } : { voterCount },
+        )
+        await this.until(() => node.status().confState.voters.includes(node.id))
+      }
+      await this.until(() => node.health() === 'ready')
+    }
+    await this.node(id).barrier()
+    return this.node(id)
   }
 
   /** Stops a node without a leadership transfer, and closes its storage. */
@@ -363,6 +391,14 @@ export class TestCluster {
       onWarning() {},
     }
     return WalStorage.open({ ...options, fileSystem, random: this.#random })
+  }
+
+  #identityOptions({ id, owner }: Host): NodeOptions {
+    const voters = this.initialMembers
+    if (this.#mode === 'numeric')
+      return { id: owner, bootstrap: voters.includes(id) ? { voters } : undefined }
+    const members = Object.fromEntries(voters.map((voter) => [`n${voter}`, `host-${voter}`]))
+    return { name: `n${owner}`, members: voters.length > 0 ? members : undefined }
   }
 
   /** Returns a transport whose input waits while the process is blocked. */
