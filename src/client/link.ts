@@ -127,7 +127,7 @@ export class Link {
         if (this.#isStopped) return
         const { error, wasOpen } = await this.#use(address)
         if (this.#isStopped as boolean) return
-        // A member that has rejected the credentials says more than one that is down.
+        // A member that has rejected the credentials, or belongs to another cluster, says more than one that is down.
         if (rejections === 0 || wasOpen) this.problem = error
         if (error.isPermanent === true) rejections++
         if (!wasOpen) continue
@@ -198,11 +198,10 @@ export class Link {
   #open(status: MemberStatus): void {
     const { name, clusterId } = status
     // Another cluster may have taken over an address. Its locks and its data are unrelated to those that this client has seen.
-    if (this.status !== null && clusterId !== this.status.clusterId)
-      throw new RefusedError(
-        'unreachable',
-        `${name} belongs to the cluster ${clusterId}, but this client has used ${this.status.clusterId} (restart the client if the cluster was restored)`,
-      )
+    if (this.status !== null && clusterId !== this.status.clusterId) {
+      const problem = `${name} belongs to the cluster ${clusterId}, but this client has used ${this.status.clusterId} (restart the client if the cluster was restored)`
+      throw Object.assign(new RefusedError('unreachable', problem), { isPermanent: true })
+    }
     this.#adopt(status)
     this.#isOpen = true
     this.opened.resolve()

@@ -90,7 +90,7 @@ describe('the calls of a client', () => {
     const { client, network } = await connectTo(cluster, machines)
     loseNextResult(network)
     expect(await client.machines.counter.add(1)).toBe(1)
-    expect(client.member).not.toBe('2')
+    expect(client.member).not.toBe('n2')
     expect(await on(1).counter.total()).toBe(1)
   })
 
@@ -164,7 +164,7 @@ describe('the calls of a client', () => {
       controller.abort()
       expect(await flood[100]).toMatchObject({ reason: 'aborted' })
       expect(await remote.add(1)).toBe(2)
-      expect([client.member, cluster.host(2).warnings]).toEqual(['2', []])
+      expect([client.member, cluster.host(2).warnings]).toEqual(['n2', []])
     },
   )
 })
@@ -175,7 +175,7 @@ describe('a client', () => {
     const { client, reach } = await connectTo(cluster, machines, [2, 1])
     cluster.partition([2], [1, 3])
     expect(await client.machines.counter.add(1)).toBe(1)
-    expect(client.member).toBe('1')
+    expect(client.member).toBe('n1')
 
     cluster.network.heal()
     await cluster.node(2).barrier()
@@ -197,8 +197,9 @@ describe('a client', () => {
     await cluster.restart(2)
     cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
     await cluster.until(() => client.member === null)
+    // The client also tries the other members, which it cannot reach.
     await expect(client.machines.counter.total()).rejects.toThrow(/belongs to the cluster other/)
-    expect(warnings.join()).toContain('this client is waiting for a member')
+    expect(new Set(warnings)).toEqual(new Set([expect.stringMatching(/waiting for a member: n2 belongs to/)]))
   })
 
   clusterTest('cannot connect without a quorum', async (cluster) => {
@@ -224,7 +225,7 @@ describe('a client', () => {
     const { client } = await connectTo(cluster, machines, [1, 2, 3])
     const { token, signal } = await client.machines.locks.acquire('a', { mode: 'shared' })
     const kept = await on(2).locks.acquire('a', { mode: 'shared' })
-    expect((await client.machines.locks.query()).held).toMatchObject([{ token }, { member: '2' }])
+    expect((await client.machines.locks.query()).held).toMatchObject([{ token }, { member: 'n2' }])
     await on(3).locks.forceRelease('a', { token })
     await cluster.sleep(100)
     expect([signal.aborted, kept.signal.aborted]).toEqual([true, false])

@@ -20,7 +20,7 @@ function serverOf(cluster: TestCluster, id: number, version = 1): Server {
 export async function connectTo<M extends Machines>(cluster: TestCluster, machines: M, ids = [2, 1, 3]) {
   const clock = cluster.time.createClock()
   const reach = { ids: ids.slice(0, 1) }
-  const servers = () => new Map(reach.ids.map((id) => [String(id), serverOf(cluster, id)]))
+  const servers = () => new Map(reach.ids.map((id) => [`host-${id}`, serverOf(cluster, id)]))
   const network = new ClientNetwork(cluster.time, clock, servers)
   const warnings: string[] = []
   const log = (level: string, message: string): boolean => level === 'info' || warnings.push(message) > 0
