@@ -102,8 +102,8 @@ describe('query', () => {
     await cluster.sleep(5000)
     const about = (ms: number): unknown => expect.toSatisfy((ageMs: number) => Math.abs(ageMs - ms) < 200)
     const expected = {
-      held: [{ name: 'a', mode: 'shared', member: '2', token: held[1]?.token, ageMs: about(5000) }],
-      pending: [{ name: 'a', mode: 'exclusive', member: '3', token: null, ageMs: about(25_000) }],
+      held: [{ name: 'a', mode: 'shared', member: 'n2', token: held[1]?.token, ageMs: about(5000) }],
+      pending: [{ name: 'a', mode: 'exclusive', member: 'n3', token: null, ageMs: about(25_000) }],
     }
     expect(await on(3).query('a')).toMatchObject(expected)
     expect((await on(3).query()).held).toMatchObject([{ name: 'a' }, { name: 'a"1', token: other.token }])
@@ -141,7 +141,7 @@ describe('a forced release', () => {
     const next = await on(2).acquire('a', { ifAvailable: true })
     cluster.network.heal()
     await expect(lost).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' })
-    expect((await on(1).query()).held).toMatchObject([{ member: '2', token: next?.token }])
+    expect((await on(1).query()).held).toMatchObject([{ member: 'n2', token: next?.token }])
   })
 })
 

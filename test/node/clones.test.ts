@@ -14,7 +14,7 @@ const timeoutMs = 150
 async function startClone(cluster: TestCluster, id: number, takesOver: boolean): Promise<void> {
   cluster.host(clone).owner = id
   cluster.host(clone).options = cluster.host(id).options
-  await cluster.start(clone, { address: `host-${id}` })
+  await cluster.start(clone, { address: `host-${takesOver ? id : clone}` })
   if (!takesOver) cluster.network.register(cluster.node(id).id, cluster.host(id).transport)
 }
 

@@ -30,7 +30,6 @@ const operation = fc.oneof(
     formatLevel: id,
     confIndex: fc.option(positive),
   }),
-  fc.record({ type: fc.constant('initialState'), state: fc.uint8Array() }),
   fc.record({ type: fc.constant('openSession') }),
   fc.record({ type: fc.constant('closeSession'), session: id }),
   fc.record({ type: fc.constant('admit'), node: id, storageId: id }),

@@ -86,7 +86,7 @@ describe('bootstrapping', () => {
       await new TestCluster(cuts).run(async (cluster) => {
         cluster.initialMembers = [1, 2, 3]
         for (const [i, [from, to]] of links.entries())
-          if ((cuts >> i) % 2 === 1) cluster.network.cut(from, to)
+          if ((cuts >> i) % 2 === 1) cluster.network.cut(`host-${from}`, `host-${to}`)
         await startAll(cluster, cluster.initialMembers)
         await cluster.sleep(700)
         cluster.network.heal()
@@ -278,7 +278,8 @@ describe('wiped storage', () => {
     },
   )
 
-  clusterTest('two wiped initial members wait for a third that is slow to connect', async (cluster) => {
+  /** Wipes two of three members, and starts them a second before they can reach the third. */
+  async function wipeTwo(cluster: TestCluster): Promise<void> {
     await (await cluster.bootstrap(3)).propose('old')
     await cluster.converged()
     for (const id of [1, 2]) cluster.wipe(id)
@@ -286,6 +287,19 @@ describe('wiped storage', () => {
     await startAll(cluster, [1, 2])
     await cluster.sleep(1000)
     cluster.network.heal()
+  }
+
+  clusterTest('two wiped initial members wait for a third that is slow to connect', async (cluster) => {
+    await wipeTwo(cluster)
+    await cluster.sleep(3000)
+    for (const id of [1, 2]) {
+      expect(cluster.node(id).status()).toMatchObject({ state: 'starting', clusterId: null })
+      expect(cluster.host(id).warnings).toContainEqual(expect.stringContaining('under a new id'))
+    }
+  })
+
+  numericIdTest('two wiped initial members stop once a third that is slow has connected', async (cluster) => {
+    await wipeTwo(cluster)
     for (const id of [1, 2]) expect(await cluster.failure(id)).toMatchObject({ code: 'ERR_LOG_LOST' })
   })
 

@@ -2,7 +2,7 @@ import { MemStorage, type NodeId } from 'quorate'
 import { inspectLog, recoverCluster } from '../../src/node/operations/recover.ts'
 import { expect, test } from 'vitest'
 import { fill, outcomeOf, range, track } from './helpers.ts'
-import { clusterTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { clusterTest, numericIdTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 
 /** Crashes all nodes, and restarts `id` as the only voter. */
 async function recover(cluster: TestCluster, id: NodeId): Promise<TestNode> {
@@ -55,13 +55,23 @@ clusterTest('old members that return stay separate, and both sides report it', a
     expect(cluster.host(id).warnings).toContainEqual(expect.stringContaining('separate histories'))
 })
 
-clusterTest('two survivors that are both recovered form separate clusters', async (cluster) => {
+/** Recovers nodes 1 and 2, and returns node 1, which is running. */
+async function recoverTwo(cluster: TestCluster): Promise<TestNode> {
   await cluster.bootstrap(3)
   await cluster.stop(2)
   const storage = await cluster.openStorage(2)
   await recoverCluster(storage, { acceptDataLoss: true, clock: cluster.time.createClock() })
   await storage.close()
-  const first = await recover(cluster, 1)
+  return recover(cluster, 1)
+}
+
+clusterTest('the second of two survivors that are both recovered does not start', async (cluster) => {
+  await recoverTwo(cluster)
+  await expect(cluster.start(2)).rejects.toMatchObject({ code: 'ERR_JOIN', reason: 'other-cluster' })
+})
+
+numericIdTest('two survivors that are both recovered form separate clusters', async (cluster) => {
+  const first = await recoverTwo(cluster)
   expect((await cluster.start(2)).status().clusterId).not.toBe(first.status().clusterId)
   expect(await outcomeOf(first.changeMembership({ add: 2 }))).toBe('invalid-conf-change')
 })

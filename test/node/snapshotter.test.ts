@@ -119,7 +119,7 @@ describe('log retention', () => {
   clusterTest('if writes outpace the transfer, the leader compacts and warns', async (cluster) => {
     await catchUpUnderWrites(cluster, 5000)
     expect(cluster.host(1).warnings).toEqual([
-      expect.stringContaining('node 3 is more than snapshots.maxRetainedBytes'),
+      expect.stringContaining('node n3 is more than snapshots.maxRetainedBytes'),
     ])
     await cluster.node(3).barrier()
   })

@@ -91,10 +91,11 @@ describe('the timestamp', () => {
     expect(loggedSteps(cluster.host(next.id).warnings).at(-1)).toBe('back')
   })
 
-  for (const [title, offsets, expected] of [
-    ['is current', [0, 0, 0], 0],
-    ['ignores a wrong clock', [year, 0, 0], 0],
-    ['continues from the last command without an agreement', [year, 0], -60_000],
+  for (const [title, offsets, expected, toleranceMs] of [
+    ['is current', [0, 0, 0], 0, 50],
+    // A leader with a wrong clock knows the time only within the duration of a report, which includes its retries.
+    ['ignores a wrong clock', [year, 0, 0], 0, 300],
+    ['continues from the last command without an agreement', [year, 0], -60_000, 500],
   ] as const)
     clusterTest(`${title} after an outage, during which elapsed time stands still`, async (cluster) => {
       const { elapsed } = await errors(cluster, await cluster.bootstrap(3, { machine }))
@@ -108,7 +109,7 @@ describe('the timestamp', () => {
           : send()
       await Promise.all(offsets.map((offset, i) => start(cluster, i + 1, offset)))
       expect(await errors(cluster, await cluster.leader())).toEqual({
-        timestamp: near(expected, expected === 0 ? 50 : 500),
+        timestamp: near(expected, toleranceMs),
         elapsed: near(elapsed - 60_000, 500),
       })
     })

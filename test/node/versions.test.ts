@@ -107,7 +107,9 @@ describe('an upgrade', () => {
     await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
     await cluster.sleep(1000)
     cluster.intercept = async ({ type }, send) => {
-      if (type === 'propose') await cluster.node(1).changeMembership({ add: 4, as: 'learner' })
+      if (type !== 'propose') return send()
+      cluster.intercept = (_, next) => next()
+      await cluster.start(4, at(1))
       return send()
     }
     await expect(cluster.node(2).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })

@@ -3,7 +3,7 @@
  *
  * The nodes are named members, as with `openNode`. The node on host 1 has the name `n1` and the address `host-1`. The
  * methods of {@link TestCluster} take the numbers of hosts. Only an initial member has that number as its id, so use
- * `cluster.node(host).id` for any other in messages, partitions and membership changes.
+ * `cluster.node(host).id` for any other in messages, calls of `network` and membership changes.
  */
 
 import {
@@ -297,10 +297,12 @@ export class TestCluster {
     return this.start(id, overrides)
   }
 
-  /** Cuts all links between two groups, until `network.heal()`. */
+  /** Cuts all links between two groups of hosts or node ids, until `network.heal()`. */
   partition(left: readonly NodeId[], right: readonly NodeId[]): void {
-    for (const a of left) {
-      for (const b of right) {
+    // A named node that is starting has only an address.
+    const ends = (ids: readonly NodeId[]) => ids.flatMap((id) => [id, `host-${id}`])
+    for (const a of ends(left)) {
+      for (const b of ends(right)) {
         this.network.cut(a, b)
         this.network.cut(b, a)
       }
