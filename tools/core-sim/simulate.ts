@@ -1,10 +1,8 @@
 import { RaftError, type RaftErrorCode } from '../../src/core/errors.ts'
 import { checkLinearizability } from '../linearizability/check.ts'
-import type { Operation as HistoryOperation, OperationBase } from '../linearizability/history.ts'
 import type { SimConfig } from './config.ts'
-import type { Operation } from './env/clients.ts'
-import { isList } from './env/state-machine.ts'
 import { type FaultKind, faultKinds } from './faults/faults.ts'
+import { toHistory } from './history.ts'
 import { RecoveryPhase } from './recovery-phase.ts'
 import { Simulation, type SimulationOptions } from './simulation.ts'
 import { type Invariant, Violation } from './world.ts'
@@ -100,29 +98,7 @@ const budget = 100_000
 
 /** Fails the run if the client history is not linearizable. */
 export function checkHistory(sim: Simulation): void {
-  const { violations, unknownKeys } = checkLinearizability(sim.history.map(toHistoryOperation), { budget })
+  const { violations, unknownKeys } = checkLinearizability(toHistory(sim.history), { budget })
   if (violations[0] !== undefined) sim.violated('Linearizability', violations[0].text)
   for (let i = 0; i < unknownKeys.length; i++) sim.cover('linearizability check inconclusive')
-}
-
-function toHistoryOperation(operation: Operation): HistoryOperation {
-  const { client, kind, key, value, expected, outcome, result } = operation
-  const isDone = outcome === 'done'
-  const base: OperationBase = {
-    client,
-    key: isList(key) ? `list ${key}` : `register ${key}`,
-    invoked: operation.invoked,
-    returned: outcome === 'unknown' || outcome === 'open' ? null : operation.returned,
-    ...(outcome === 'failed' ? { failed: true } : {}),
-  }
-  if (kind === 'put') return { ...base, kind: 'write', input: value }
-  if (kind === 'append') return { ...base, kind: 'append', input: value }
-  if (kind === 'cas') {
-    const input = { from: expected === 0 ? null : expected, to: value }
-    return isDone ? { ...base, kind: 'cas', input, output: result === 1 } : { ...base, kind: 'cas', input }
-  }
-  if (typeof result !== 'number')
-    return isDone ? { ...base, kind: 'read-list', output: result } : { ...base, kind: 'read-list' }
-  if (isList(key)) return { ...base, kind: 'read-list' }
-  return isDone ? { ...base, kind: 'read', output: result === 0 ? null : result } : { ...base, kind: 'read' }
 }

@@ -1,8 +1,7 @@
 /** Checks one key: prunes irrelevant operations, tries the zone algorithm, and falls back to search. */
 
-import { compileList, type ListHistory, listOrderExists, toListHistory } from './list.ts'
-import { keyTypes, type Operation } from './history.ts'
-import { compileRegister, registerOrderExists, relevantRegisterOperations } from './register.ts'
+import type { Operation } from './history.ts'
+import { compileRegister, registerOrderExists, relevantOperations } from './register.ts'
 import { search, type SearchResult } from './search.ts'
 
 export interface KeyResult {
@@ -24,20 +23,7 @@ export function checkKey(
   budget: number,
   method: Method = 'quick',
 ): KeyResult {
-  const [first] = operations
-  if (first === undefined) return { outcome: 'found', placements: 0, order: [] }
-  if (keyTypes[first.kind] === 'list') return checkList(toListHistory(operations), budget, method)
-  return checkRegister(operations, budget, method)
-}
-
-function checkList(list: ListHistory, budget: number, method: Method): KeyResult {
-  if (method === 'quick' && list.unique) return withoutSearch(listOrderExists(list))
-  const compiled = compileList(list)
-  return compiled === null ? withoutSearch(false) : resultOf(search(compiled.steps, compiled.initial, budget))
-}
-
-function checkRegister(operations: readonly Operation[], budget: number, method: Method): KeyResult {
-  const pruned = relevantRegisterOperations(operations, false)
+  const pruned = relevantOperations(operations, false)
   const { steps, initial, impossible } = compileRegister(pruned)
   if (impossible) return withoutSearch(false)
   if (method === 'quick') {
@@ -50,7 +36,7 @@ function checkRegister(operations: readonly Operation[], budget: number, method:
   const result = resultOf(search(steps, initial, budget))
   if (result.outcome !== 'none') return result
   // Retry with the unobserved pending writes, which can explain a cas mismatch.
-  const all = relevantRegisterOperations(operations, true)
+  const all = relevantOperations(operations, true)
   if (all.length === pruned.length) return result
   const { placements } = result
   const unpruned = compileRegister(all)
@@ -66,12 +52,4 @@ function resultOf(result: SearchResult): KeyResult {
   const { outcome, placements } = result
   const order = outcome === 'found' ? result.order.map(({ operation }) => operation) : null
   return { outcome, placements, order }
-}
-
-/** Returns the operations that can affect the verdict. */
-export function relevantOperations(operations: readonly Operation[]): readonly Operation[] {
-  if (operations.some(({ kind }) => keyTypes[kind] === 'register'))
-    return relevantRegisterOperations(operations, true)
-  const { reads, appends } = toListHistory(operations)
-  return [...reads, ...appends]
 }

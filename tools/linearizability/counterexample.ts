@@ -1,7 +1,8 @@
 /** Shrinks a non-linearizable history to a small counterexample and formats it as a timeline. */
 
-import { checkKey, relevantOperations } from './check-key.ts'
-import { describeOperation, keyTypes, type Operation, show, showList, type Value } from './history.ts'
+import { checkKey } from './check-key.ts'
+import { describeOperation, type Operation, show, type Value } from './history.ts'
+import { relevantOperations } from './register.ts'
 
 /** A counterexample for a key that is not linearizable. */
 export interface Violation {
@@ -12,7 +13,7 @@ export interface Violation {
   readonly completedBefore: number
   /**
    * A small, not always minimal, set of operations with no linearization, sorted by invocation time. It
-   * includes the violating operation. Later or irrelevant responses and irrelevant list elements are omitted.
+   * includes the violating operation. Later or irrelevant responses are omitted.
    */
   readonly window: readonly Operation[]
   /**
@@ -48,9 +49,7 @@ export function explainViolation(operations: readonly Operation[], placements: n
   const window = remaining.map(({ shown }) => shown)
   const relaxed = remaining.map(({ shown, isViolating }) => (isViolating ? withoutResponse(shown) : shown))
   const order = checkKey(relaxed, limits.placements, 'search').order ?? []
-  const shownViolating = remaining.find(({ isViolating }) => isViolating)?.shown ?? violating
-  const hints = [...hintsOf(shownViolating, order, operations)]
-  if (hasErasedElements(shownViolating, violating)) hints.push('Irrelevant list elements are omitted.')
+  const hints = hintsOf(violating, order, operations)
   const originals = new Set(operations)
   if (window.some((op) => op.returned === null && !originals.has(op)))
     hints.push('A question mark stands for a response that came later or is irrelevant.')
@@ -62,11 +61,6 @@ export function explainViolation(operations: readonly Operation[], placements: n
     hints,
   })
   return { key: violating.key, violating, completedBefore, window, order, hints, text }
-}
-
-function hasErasedElements(shown: Operation, original: Operation): boolean {
-  if (shown.kind !== 'read-list' || original.kind !== 'read-list') return false
-  return shown.output?.length !== original.output?.length
 }
 
 /** Returns the length of the longest linearizable prefix of `completed`, by binary search. */
@@ -112,7 +106,7 @@ function boundedCheck(budget: number): IsViolation {
 }
 
 interface ShrinkItem {
-  /** The operation to display: the original, minus erased list elements. */
+  /** The operation to display. */
   readonly shown: Operation
   /** The operation to check: `shown`, possibly without its response. */
   readonly checked: Operation
@@ -127,21 +121,11 @@ type IsViolation = (operations: readonly Operation[]) => boolean
  * violation in the result implies one in the original:
  * - A read-only operation is removed.
  * - A write loses its response, so it may or may not take effect.
- * - A list element is erased from all reads, together with its appends.
  */
 function shrink(items: readonly ShrinkItem[], isViolation: IsViolation): readonly ShrinkItem[] {
   const accepts = (candidate: readonly ShrinkItem[]): boolean =>
     isViolation(candidate.map(({ checked }) => checked))
   let remaining = items
-  if (items.some(({ shown }) => keyTypes[shown.kind] === 'list')) {
-    const values = [...new Set(items.flatMap(({ shown }) => elementsOf(shown)))]
-    removeInChunks(values, (chunk) => {
-      const erased = erase(remaining, new Set(chunk))
-      if (!accepts(erased)) return false
-      remaining = erased
-      return true
-    })
-  }
   removeInChunks(remaining, (chunk) => {
     const weaker = weaken(remaining, new Set(chunk))
     if (!accepts(weaker)) return false
@@ -163,13 +147,16 @@ export function withoutResponse(operation: Operation): Operation {
 }
 
 /** Offers halves, then quarters, down to single items, to `accepts`. Accepted items are not offered again. */
-function removeInChunks<Part>(parts: readonly Part[], accepts: (chunk: readonly Part[]) => boolean): void {
-  let remaining = parts
-  for (let size = Math.ceil(parts.length / 2); remaining.length > 0; size = Math.ceil(size / 2)) {
-    const kept: Part[] = []
+function removeInChunks(
+  items: readonly ShrinkItem[],
+  accepts: (chunk: readonly ShrinkItem[]) => boolean,
+): void {
+  let remaining = items
+  for (let size = Math.ceil(items.length / 2); remaining.length > 0; size = Math.ceil(size / 2)) {
+    const kept: ShrinkItem[] = []
     for (let lo = 0; lo < remaining.length; lo += size) {
       const chunk = remaining.slice(lo, lo + size)
-      if (!accepts(chunk)) for (const part of chunk) kept.push(part)
+      if (!accepts(chunk)) for (const item of chunk) kept.push(item)
     }
     remaining = kept
     if (size === 1) return
@@ -182,40 +169,17 @@ function weaken(items: readonly ShrinkItem[], chunk: ReadonlySet<ShrinkItem>): r
     if (item.isViolating || !chunk.has(item)) remaining.push(item)
     else if (!isReadOnly(item.checked)) remaining.push({ ...item, checked: withoutResponse(item.checked) })
   }
-  const useful = new Set(relevantOperations(remaining.map(({ checked }) => checked)))
+  const useful = new Set(
+    relevantOperations(
+      remaining.map(({ checked }) => checked),
+      true,
+    ),
+  )
   return remaining.filter(({ checked, isViolating }) => isViolating || useful.has(checked))
 }
 
-function erase(items: readonly ShrinkItem[], values: ReadonlySet<Value>): readonly ShrinkItem[] {
-  return items.flatMap((item) => {
-    if (item.shown.kind === 'append' && values.has(item.shown.input)) return item.isViolating ? [item] : []
-    const shown = withoutElements(item.shown, values)
-    return [
-      {
-        ...item,
-        shown,
-        checked: item.checked === item.shown ? shown : withoutElements(item.checked, values),
-      },
-    ]
-  })
-}
-
-function withoutElements(operation: Operation, values: ReadonlySet<Value>): Operation {
-  if (operation.kind !== 'read-list' || operation.output === undefined) return operation
-  return { ...operation, output: operation.output.filter((value) => !values.has(value)) }
-}
-
-function elementsOf(operation: Operation): readonly Value[] {
-  if (operation.kind === 'append') return [operation.input]
-  return operation.kind === 'read-list' ? (operation.output ?? []) : []
-}
-
 function isReadOnly(operation: Operation): boolean {
-  return (
-    operation.kind === 'read' ||
-    operation.kind === 'read-list' ||
-    (operation.kind === 'cas' && operation.output === false)
-  )
+  return operation.kind === 'read' || (operation.kind === 'cas' && operation.output === false)
 }
 
 /**
@@ -227,15 +191,10 @@ function hintsOf(
   violating: Operation,
   order: readonly Operation[],
   operations: readonly Operation[],
-): readonly string[] {
-  const originHints = [...new Set(valuesSeen(violating))].flatMap(
-    (value) => originHint(value, violating, operations) ?? [],
-  )
-  return [
-    ...originHints,
-    ...duplicateHints(violating, operations),
-    ...(order.length > 0 ? [finalStateHint(violating, order)] : []),
-  ]
+): string[] {
+  const value = valueSeen(violating)
+  const origin = value === null ? null : originHint(value, violating, operations)
+  return [...(origin === null ? [] : [origin]), ...(order.length > 0 ? [finalStateHint(order)] : [])]
 }
 
 /** Returns a hint if no write could have produced `value` before the violating operation returned. */
@@ -251,21 +210,7 @@ function originHint(value: Value, violating: Operation, operations: readonly Ope
   return `The ${first.kind} of ${show(value)} by ${client} was not invoked until ${first.invoked}.`
 }
 
-function duplicateHints(violating: Operation, operations: readonly Operation[]): string[] {
-  const values = violating.kind === 'read-list' ? (violating.output ?? []) : []
-  return [...new Set(values)].flatMap((value) => {
-    const seen = values.filter((element) => element === value).length
-    const written = operations.filter((op) => op.failed !== true && writes(op, value)).length
-    if (seen <= written || written === 0) return []
-    return `${show(value)} is in the list ${seen} times, but was appended ${written === 1 ? 'once' : `${written} times`}.`
-  })
-}
-
-function finalStateHint(violating: Operation, order: readonly Operation[]): string {
-  if (violating.kind === 'read-list') {
-    const list = order.flatMap((op) => (op.kind === 'append' ? [op.input] : []))
-    return `The list is then ${showList(list)}.`
-  }
+function finalStateHint(order: readonly Operation[]): string {
   let current: Value = null
   for (const op of order) {
     if (op.kind === 'write') current = op.input
@@ -274,16 +219,14 @@ function finalStateHint(violating: Operation, order: readonly Operation[]): stri
   return `The register then holds ${show(current)}.`
 }
 
-/** Returns the values that the operation observed, except the initial `null`. */
-function valuesSeen(violating: Operation): readonly Value[] {
-  if (violating.kind === 'read-list') return violating.output ?? []
-  const value = violating.kind === 'read' ? violating.output : null
-  const current = violating.kind === 'cas' && violating.output === true ? violating.input.from : value
-  return current === null || current === undefined ? [] : [current]
+/** Returns the value that the operation observed, or `null` if it observed none or the initial one. */
+function valueSeen(violating: Operation): Value {
+  if (violating.kind === 'read') return violating.output ?? null
+  return violating.kind === 'cas' && violating.output === true ? violating.input.from : null
 }
 
 function writes(operation: Operation, value: Value): boolean {
-  if (operation.kind === 'write' || operation.kind === 'append') return operation.input === value
+  if (operation.kind === 'write') return operation.input === value
   return operation.kind === 'cas' && operation.output !== false && operation.input.to === value
 }
 

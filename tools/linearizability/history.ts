@@ -4,7 +4,7 @@
  * Every operation touches one key. Linearizability is compositional, so keys can be checked independently.
  */
 
-/** A register value or list element. Values are compared with `===`. */
+/** A register value. Values are compared with `===`. */
 export type Value = string | number | boolean | null
 
 /** The fields common to all operations. */
@@ -14,7 +14,7 @@ export interface OperationBase {
    * outcome.
    */
   readonly client: string | number
-  /** The key, which is either a register or a list throughout the history. */
+  /** The name of the register. */
   readonly key: string
   /**
    * The invocation time in any unit, from a clock or counter shared by all clients. An operation precedes
@@ -60,51 +60,22 @@ export interface CasOperation extends OperationBase {
   readonly output?: boolean
 }
 
-/** Appends an element to a list. A list is initially empty. */
-export interface AppendOperation extends OperationBase {
-  readonly kind: 'append'
-  readonly input: Value
-}
-
-/** Reads a whole list. */
-export interface ReadListOperation extends OperationBase {
-  readonly kind: 'read-list'
-  /** The elements in order. Omitted if the operation is pending or failed. */
-  readonly output?: readonly Value[]
-}
-
 /** A client operation, discriminated by `kind`. */
-export type Operation = ReadOperation | WriteOperation | CasOperation | AppendOperation | ReadListOperation
+export type Operation = ReadOperation | WriteOperation | CasOperation
 
-/** The `kind` of an {@link Operation}. */
-type OperationKind = Operation['kind']
-
-type KeyType = 'register' | 'list'
-
-export const keyTypes: Readonly<Record<OperationKind, KeyType>> = {
-  read: 'register',
-  write: 'register',
-  cas: 'register',
-  append: 'list',
-  'read-list': 'list',
-}
-
-/** Formats an operation, for example `write "a"`, `cas 1 to 2: no` or `read-list: [1, 2]`. */
+/** Formats an operation, for example `write "a"` or `cas 1 to 2: no`. */
 export function describeOperation(operation: Operation): string {
   const { kind } = operation
   switch (kind) {
     case 'read':
       return operation.output === undefined ? kind : `${kind}: ${show(operation.output)}`
     case 'write':
-    case 'append':
       return `${kind} ${show(operation.input)}`
     case 'cas': {
       const { from, to } = operation.input
       const result = operation.output === undefined ? '' : `: ${operation.output ? 'yes' : 'no'}`
       return `${kind} ${show(from)} to ${show(to)}${result}`
     }
-    case 'read-list':
-      return operation.output === undefined ? kind : `${kind}: ${showList(operation.output)}`
   }
 }
 
@@ -113,15 +84,8 @@ export function show(value: Value): string {
   return text.length > 24 ? `${text.slice(0, 23)}…` : text
 }
 
-/** Formats the last six elements of a list. */
-export function showList(values: readonly Value[]): string {
-  const shown = values.slice(-6).map(show).join(', ')
-  return values.length > 6 ? `[… ${values.length - 6} more, ${shown}]` : `[${shown}]`
-}
-
 /**
- * Rejects a key that is used as both a register and a list, and overlapping operations of one client. Both indicate a
- * recording error.
+ * Rejects overlapping operations of one client, which indicate a recording error.
  * @param locate - describes the position of an operation in an error message
  */
 export function checkHistory(
@@ -129,13 +93,6 @@ export function checkHistory(
   locate = (index: number) => `index ${index}`,
 ): void {
   const locationOf = (operation: Operation): string => locate(operations.indexOf(operation))
-  const types = new Map<string, KeyType>()
-  for (const operation of operations) {
-    const type = keyTypes[operation.kind]
-    if ((types.get(operation.key) ?? type) !== type)
-      throw new Error(`${locationOf(operation)}: key ${show(operation.key)} is both a register and a list`)
-    types.set(operation.key, type)
-  }
   const endOf = ({ returned }: Operation): number => returned ?? Infinity
   for (const ofClient of groupBy(operations, ({ client }) => client)) {
     ofClient.sort((a, b) => a.invoked - b.invoked || endOf(a) - endOf(b))
@@ -169,15 +126,15 @@ export function formatHistory(operations: readonly Operation[]): string {
 
 /** The part of an {@link Operation} that is known at invocation. */
 type Invocation = { readonly client: string | number; readonly key: string } & (
-  | { readonly kind: 'read' | 'read-list' }
-  | { readonly kind: 'write' | 'append'; readonly input: Value }
+  | { readonly kind: 'read' }
+  | { readonly kind: 'write'; readonly input: Value }
   | { readonly kind: 'cas'; readonly input: { readonly from: Value; readonly to: Value } }
 )
 
 /** An operation awaiting its response. Call one of the methods once, or neither if the outcome is unknown. */
 interface PendingOperation {
-  /** Records a response. `read`, `read-list` and `cas` require an `output`. */
-  complete(time: number, output?: Value | readonly Value[]): void
+  /** Records a response. `read` and `cas` require an `output`. */
+  complete(time: number, output?: Value): void
   /** Records that the operation has not taken effect and never will. */
   fail(time: number): void
 }

@@ -26,8 +26,6 @@ const schema = z
       input: z.strictObject({ from: value, to: value }),
       output: z.boolean().optional(),
     }),
-    base.extend({ kind: z.literal('append'), input: value }),
-    base.extend({ kind: z.literal('read-list'), output: z.array(value).optional() }),
   ])
   .refine(
     ({ invoked, returned }) => returned === null || returned >= invoked,
@@ -38,10 +36,7 @@ const schema = z
     '`failed` requires `returned`, because an operation without a response may still take effect',
   )
   .refine(
-    (op) =>
-      op.kind === 'write' ||
-      op.kind === 'append' ||
-      'output' in op === (op.returned !== null && op.failed !== true),
+    (op) => op.kind === 'write' || 'output' in op === (op.returned !== null && op.failed !== true),
     '`output` is required if the operation succeeded, and not allowed otherwise',
   )
 

@@ -18,10 +18,7 @@ type PendingWrite = WriteOperation | CasOperation
  * Drops failed operations, pending reads, and pending writes whose value was never observed.
  * @param keepUnseen - Keeps the unobserved writes that could explain a cas mismatch.
  */
-export function relevantRegisterOperations(
-  operations: readonly Operation[],
-  keepUnseen: boolean,
-): Operation[] {
+export function relevantOperations(operations: readonly Operation[], keepUnseen: boolean): Operation[] {
   const seen = new Map<Value, number>()
   const countObserver = (value: Value, delta: 1 | -1): void =>
     void seen.set(value, (seen.get(value) ?? 0) + delta)

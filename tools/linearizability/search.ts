@@ -164,7 +164,7 @@ function updateCounts({ kind, from, to, required }: Step, delta: 1 | -1): void {
 }
 
 function isConditional({ kind, required }: Step): boolean {
-  return required && kind !== 'write' && kind !== 'append'
+  return required && kind !== 'write'
 }
 
 /** Returns the steps taken, followed by the remaining required steps in invocation order. */
@@ -251,9 +251,8 @@ function sentinel(): Entry {
 
 const sentinelStep: Partial<Step> = { kind: 'observe', invoked: Infinity }
 
-function equivalenceKey({ kind, from, to, operation }: Step): string {
-  const element = operation.kind === 'append' ? JSON.stringify(operation.input) : ''
-  return `${kind} ${from?.id ?? ''} ${to?.id ?? ''} ${element}`
+function equivalenceKey({ kind, from, to }: Step): string {
+  return `${kind} ${from?.id ?? ''} ${to?.id ?? ''}`
 }
 
 /** Assigns the fewest tracks possible by greedy interval coloring. `sorted` is in invocation order. */

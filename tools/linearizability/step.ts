@@ -1,8 +1,8 @@
 /** The input of the search: the operations on one key, as transitions between states. */
 
-import type { AppendOperation, Operation, Value } from './history.ts'
+import type { Operation } from './history.ts'
 
-/** The value of a register or list. States are interned, so they are compared by reference. */
+/** The value of a register. States are interned, so they are compared by reference. */
 export interface State {
   /** Unique among the states of a key. */
   readonly id: number
@@ -10,8 +10,6 @@ export interface State {
   consumers: number
   /** Number of remaining steps that produce this state. */
   producers: number
-  /** For lists, the state after appending each value. Only prefixes of observed lists have a state. */
-  readonly next: Map<Value, State> | null
 }
 
 /**
@@ -19,9 +17,8 @@ export interface State {
  * - `mismatch` requires any state except `from`.
  * - `write` moves to `to`.
  * - `exchange` moves from `from` to `to`.
- * - `append` moves to the current state's `next` for the appended value.
  */
-export type StepKind = 'observe' | 'mismatch' | 'write' | 'exchange' | 'append'
+export type StepKind = 'observe' | 'mismatch' | 'write' | 'exchange'
 
 export interface Step {
   readonly kind: StepKind
@@ -37,9 +34,9 @@ export interface Step {
 }
 
 /** Returns a function that creates states with consecutive ids. */
-export function stateFactory(): (next?: Map<Value, State>) => State {
+export function stateFactory(): () => State {
   let count = 0
-  return (next) => ({ id: count++, consumers: 0, producers: 0, next: next ?? null })
+  return () => ({ id: count++, consumers: 0, producers: 0 })
 }
 
 export function isReadOnly(step: Step): boolean {
@@ -57,8 +54,6 @@ export function stateAfter(step: Step, state: State): State | null {
       return step.to
     case 'exchange':
       return state === step.from ? step.to : null
-    case 'append':
-      return state.next?.get((step.operation as AppendOperation).input) ?? null
   }
 }
 

@@ -11,7 +11,7 @@
  */
 
 /** The interval in which a step may take effect. */
-export interface Span {
+interface Span {
   readonly invoked: number
   readonly deadline: number
 }

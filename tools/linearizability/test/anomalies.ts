@@ -10,7 +10,6 @@ import { type MutableOperation, pick } from './generate.ts'
 
 export interface Anomaly {
   readonly name: string
-  readonly type: 'register' | 'list'
   /** Returns the outputs that would give `op` this anomaly. */
   readonly outputs: (op: MutableOperation, keyHistory: readonly MutableOperation[]) => readonly unknown[]
 }
@@ -45,7 +44,6 @@ const after = (ops: readonly MutableOperation[], other: MutableOperation): Mutab
 const failedOps = (keyHistory: readonly MutableOperation[], kind: string): MutableOperation[] =>
   keyHistory.filter((op) => op.kind === kind && op.failed === true)
 const inputs = (ops: readonly MutableOperation[]): unknown[] => ops.map(({ input }) => input)
-const list = (op: MutableOperation): readonly Value[] => op.output as readonly Value[]
 const expectedValue = (op: MutableOperation): Value => (op.input as { from: Value }).from
 const writtenValue = ({ input, kind }: MutableOperation): unknown =>
   kind === 'cas' ? (input as { to: Value }).to : input
@@ -55,7 +53,6 @@ const readAnomaly = (
   outputs: (read: MutableOperation, keyHistory: readonly MutableOperation[]) => readonly unknown[],
 ): Anomaly => ({
   name,
-  type: 'register',
   outputs: (op, keyHistory) => (op.kind === 'read' ? outputs(op, keyHistory) : []),
 })
 
@@ -65,17 +62,7 @@ const casAnomaly = (
   isImpossible: (cas: MutableOperation, keyHistory: readonly MutableOperation[]) => boolean,
 ): Anomaly => ({
   name,
-  type: 'register',
   outputs: (op, keyHistory) => (op.kind === 'cas' && isImpossible(op, keyHistory) ? [true] : []),
-})
-
-const listAnomaly = (
-  name: string,
-  outputs: (read: MutableOperation, keyHistory: readonly MutableOperation[]) => readonly unknown[],
-): Anomaly => ({
-  name,
-  type: 'list',
-  outputs: (op, keyHistory) => (op.kind === 'read-list' ? outputs(op, keyHistory) : []),
 })
 
 export const anomalies: readonly Anomaly[] = [
@@ -119,36 +106,5 @@ export const anomalies: readonly Anomaly[] = [
     (cas, keyHistory) =>
       expectedValue(cas) !== null &&
       !keyHistory.some((op) => op.kind !== 'read' && writtenValue(op) === expectedValue(cas)),
-  ),
-  listAnomaly('a stale list', (read, keyHistory) =>
-    inputs(before(successfulOps(keyHistory, 'append'), read)).map((input) =>
-      list(read).slice(0, list(read).indexOf(input as Value)),
-    ),
-  ),
-  listAnomaly('a lost append', (read, keyHistory) =>
-    inputs(before(successfulOps(keyHistory, 'append'), read)).map((input) =>
-      list(read).filter((value) => value !== input),
-    ),
-  ),
-  listAnomaly('a double append', (read) => list(read).map((value) => list(read).concat(value))),
-  listAnomaly('a phantom element', (read) => [[...list(read), 'never appended']]),
-  listAnomaly('an element from the future', (read, keyHistory) =>
-    inputs(after(successfulOps(keyHistory, 'append'), read)).map((input) =>
-      list(read).concat(input as Value),
-    ),
-  ),
-  listAnomaly('a failed append that took effect', (read, keyHistory) =>
-    inputs(before(failedOps(keyHistory, 'append'), read)).map((input) => list(read).concat(input as Value)),
-  ),
-  listAnomaly('reordered elements', (read, keyHistory) =>
-    list(read).length > 1 &&
-    successfulOps(keyHistory, 'read-list').filter((op) => list(op).length > 1).length > 1
-      ? [list(read).toReversed()]
-      : [],
-  ),
-  listAnomaly('reordered reads: the shorter list after the longer one', (read, keyHistory) =>
-    before(successfulOps(keyHistory, 'read-list'), read)
-      .filter((first) => list(first).length > 0)
-      .map((first) => list(first).slice(0, -1)),
   ),
 ]

@@ -36,17 +36,14 @@ interface UntypedOperation {
 }
 
 function isValidOrder(order: readonly Operation[]): boolean {
-  let current: Value | readonly Value[] = order.some(({ kind }) => kind === 'append' || kind === 'read-list')
-    ? []
-    : null
+  let current: Value = null
   for (const { kind, input, output } of order as readonly UntypedOperation[]) {
     if (kind === 'write') current = input as Value
-    else if (kind === 'append') current = [...(current as Value[]), input as Value]
     else if (kind === 'cas') {
       const { from, to } = input as { from: Value; to: Value }
       if (output !== undefined && output !== (current === from)) return false
       if (current === from) current = to
-    } else if (output !== undefined && JSON.stringify(output) !== JSON.stringify(current)) return false
+    } else if (output !== undefined && output !== current) return false
   }
   return true
 }

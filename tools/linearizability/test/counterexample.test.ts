@@ -20,12 +20,6 @@ const cas = (
 ): Operation => {
   return { client, key: 'x', kind: 'cas', input: { from, to }, output, invoked, returned }
 }
-const append = (client: number, input: Value, [invoked, returned]: Times): Operation => {
-  return { client, key: 'l', kind: 'append', input, invoked, returned }
-}
-const list = (client: number, output: readonly Value[], [invoked, returned]: Times): Operation => {
-  return { client, key: 'l', kind: 'read-list', output, invoked, returned }
-}
 
 /** Expects exactly one violation and returns its report. */
 function explain(...history: readonly Operation[]): string {
@@ -42,22 +36,6 @@ Key "x" is not linearizable: no order explains this operation.
 
   No operation wrote "q".
   The marked operation returned at 3. Until then the key was linearizable (1 completed).`)
-})
-
-test('reports a duplicated append and omits irrelevant elements', () => {
-  const many = Array.from({ length: 50 }, (_, i) => append(1, i, [2 * i, 2 * i + 1]))
-  const seen = Array.from({ length: 50 }, (_, i) => i)
-  expect(explain(...many, list(2, [...seen, 17], [100, 101]))).toBe(`\
-Key "l" is not linearizable: no order explains these 2 operations.
-
-  client 1  append 17            |---|
-  client 2  read-list: [17, 17]          |===|     <- cannot be placed
-
-  A valid order for the others: append 17 (client 1).
-  17 is in the list 2 times, but was appended once.
-  The list is then [17].
-  Irrelevant list elements are omitted.
-  The marked operation returned at 101. Until then the key was linearizable (50 completed).`)
 })
 
 test('reports a read of a failed write', () => {
@@ -111,10 +89,10 @@ test('shows a write as pending if it explains a cas mismatch only without its re
 test('returns a counterexample for every violating key', () => {
   const { violations } = checkLinearizability([
     read(1, 'q', [0, 1]),
-    list(2, [1], [0, 1]),
+    { ...read(2, 1, [0, 1]), key: 'y' },
     { ...read(3, null, [0, 1]), key: 'fine' },
   ])
-  expect(violations.map(({ key }) => key)).toEqual(['x', 'l'])
+  expect(violations.map(({ key }) => key)).toEqual(['x', 'y'])
 })
 
 test('limits the width and height of the timeline', () => {

@@ -1,4 +1,4 @@
-/** Generates linearizable histories by running random concurrent clients against real registers and lists. */
+/** Generates linearizable histories by running random concurrent clients against real registers. */
 
 import { seededRandom, type Random } from 'quorate'
 import type { Operation, Value } from '../index.ts'
@@ -8,12 +8,11 @@ export interface HistoryOptions {
   readonly operations: number
   readonly clients: number
   readonly keys: number
-  readonly type: 'register' | 'list'
   /** Fraction of operations that never get a response. Some of them take effect. */
   readonly pendingRate: number
   /** Fraction of operations that fail without effect. */
   readonly failureRate: number
-  /** Fraction of register operations that are cas. */
+  /** Fraction of operations that are cas. */
   readonly cas: number
   /** Fraction of cas operations that expect a random value instead of the current one. */
   readonly mismatchRate: number
@@ -26,7 +25,6 @@ const defaults: HistoryOptions = {
   operations: 200,
   clients: 8,
   keys: 4,
-  type: 'register',
   pendingRate: 0.05,
   failureRate: 0.05,
   cas: 0.2,
@@ -49,7 +47,7 @@ interface Client {
 interface GeneratorState {
   readonly options: HistoryOptions
   readonly random: Random
-  readonly objects: Map<string, Value | Value[]>
+  readonly objects: Map<string, Value>
   readonly history: MutableOperation[]
   /** Abandoned operations that will take effect later. */
   readonly late: MutableOperation[]
@@ -115,15 +113,11 @@ function advance(state: GeneratorState, client: Client): void {
 
 function randomOperation(state: GeneratorState, client: number, invoked: number): MutableOperation {
   const { random, options, objects } = state
-  const key = `${options.type}-${Math.floor(random() * options.keys)}`
+  const key = `register-${Math.floor(random() * options.keys)}`
   const base = { client, key, invoked, returned: null }
   const chance = random()
-  if (options.type === 'list')
-    return chance < 0.5
-      ? { ...base, kind: 'append', input: nextValue(state) }
-      : { ...base, kind: 'read-list' }
   if (chance < options.cas) {
-    const current = (objects.get(key) ?? null) as Value
+    const current = objects.get(key) ?? null
     const from = random() < options.mismatchRate ? nextValue(state) : current
     return { ...base, kind: 'cas', input: { from, to: nextValue(state) } }
   }
@@ -136,12 +130,10 @@ function nextValue(state: GeneratorState): Value {
 }
 
 function apply({ objects }: GeneratorState, op: MutableOperation, outcome: Client['outcome']): void {
-  const current = objects.get(op.key) ?? (op.kind === 'append' || op.kind === 'read-list' ? [] : null)
+  const current = objects.get(op.key) ?? null
   let output: unknown
   if (op.kind === 'read') output = current
-  else if (op.kind === 'read-list') output = [...(current as Value[])]
   else if (op.kind === 'write') objects.set(op.key, op.input as Value)
-  else if (op.kind === 'append') objects.set(op.key, [...(current as Value[]), op.input as Value])
   else {
     const { from, to } = op.input as { from: Value; to: Value }
     output = current === from

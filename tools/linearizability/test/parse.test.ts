@@ -7,8 +7,8 @@ const first = { client: 1, key: 'x', kind: 'write', input: 'a', invoked: 0, retu
 const write = { ...first, client: 2 }
 const read = { ...write, kind: 'read', input: undefined }
 
-test.each(['register', 'list'] as const)('reads a %s history with a byte order mark and CRLF', (type) => {
-  const history = generate({ type })
+test('reads a history with a byte order mark and CRLF', () => {
+  const history = generate()
   expect(parseHistory(`\uFEFF${formatHistory(history).replaceAll('\n', '\r\n')}`)).toEqual(history)
 })
 
@@ -21,7 +21,6 @@ test.each([
   [{ ...write, failed: true, returned: null }, /`failed` requires `returned`/],
   [read, /`output` is required/],
   [{ ...read, output: 1, returned: null }, /`output` is required/],
-  [{ ...write, kind: 'append' }, /key "x" is both a register and a list/],
   [{ ...first, invoked: 3 }, /client 1 invoked an operation at 3, but .*line 1.* returned at 5/],
   [{ ...first, invoked: -1, returned: null }, /client 1 invoked an operation at 0, but .* never returned/],
 ])('rejects %j, with the line number', (line, message) => {

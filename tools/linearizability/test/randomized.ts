@@ -16,7 +16,6 @@ const arbitraryOptions = fc.record({
   operations: fc.integer({ min: 1, max: 300 }),
   clients: fc.integer({ min: 1, max: 20 }),
   keys: fc.integer({ min: 1, max: 4 }),
-  type: fc.constantFrom('register' as const, 'list' as const),
   pendingRate: chance,
   failureRate: chance,
   cas: chance,
@@ -24,11 +23,10 @@ const arbitraryOptions = fc.record({
 })
 
 /** Returns a small history of one key with some outputs corrupted. */
-function smallHistory(seed: number, type: 'register' | 'list'): readonly Operation[] {
+function smallHistory(seed: number): readonly Operation[] {
   const random = seededRandom(seed)
   const history = generateMutable({
     seed,
-    type,
     keys: 1,
     operations: 3 + Math.floor(random() * 3),
     clients: 1 + Math.floor(random() * 4),
@@ -49,29 +47,23 @@ function corruptOutput(op: MutableOperation, history: readonly MutableOperation[
     return [kind === 'cas' ? (input as { to: Value }).to : (input as Value)]
   })
   if (op.kind === 'cas') op.output = op.output === false
-  else if (op.kind === 'read') op.output = pick(random, [null, ...inputs])
-  else {
-    const list = op.output as readonly Value[]
-    op.output = pick(random, [list.slice(0, -1), list.toReversed(), [...list, ...inputs.slice(0, 1)]])
-  }
+  else op.output = pick(random, [null, ...inputs])
 }
 
 /** Generates operations with arbitrary times and outputs, including equal timestamps. */
-const arbitraryHistory = (kinds: 'register' | 'list') =>
-  fc
-    .array(
-      fc.record({
-        invoked: fc.integer({ min: 0, max: 8 }),
-        duration: fc.option(fc.integer({ min: 0, max: 5 }), { freq: 4 }),
-        kind: fc.constantFrom(...(kinds === 'register' ? ['read', 'write', 'cas'] : ['append', 'read-list'])),
-        value: fc.integer({ min: 0, max: 2 }),
-        other: fc.integer({ min: 0, max: 2 }),
-        matched: fc.boolean(),
-        list: fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 3 }),
-      }),
-      { minLength: 1, maxLength: 6 },
-    )
-    .map((rows) => rows.map(toOperation))
+const arbitraryHistory = fc
+  .array(
+    fc.record({
+      invoked: fc.integer({ min: 0, max: 8 }),
+      duration: fc.option(fc.integer({ min: 0, max: 5 }), { freq: 4 }),
+      kind: fc.constantFrom('read', 'write', 'cas'),
+      value: fc.integer({ min: 0, max: 2 }),
+      other: fc.integer({ min: 0, max: 2 }),
+      matched: fc.boolean(),
+    }),
+    { minLength: 1, maxLength: 6 },
+  )
+  .map((rows) => rows.map(toOperation))
 
 interface Row {
   readonly invoked: number
@@ -80,21 +72,16 @@ interface Row {
   readonly value: number
   readonly other: number
   readonly matched: boolean
-  readonly list: number[]
 }
 
-function toOperation(
-  { invoked, duration, kind, value, other, matched, list }: Row,
-  client: number,
-): Operation {
+function toOperation({ invoked, duration, kind, value, other, matched }: Row, client: number): Operation {
   const base = { client, key: 'k', kind, invoked, returned: duration === null ? null : invoked + duration }
   // Map 0 to `null`, so that the initial value is written too.
   const toValue = (number: number): Value => (number === 0 ? null : number)
-  const written = kind === 'write' ? toValue(value) : value
-  const input = kind === 'cas' ? { from: toValue(value), to: toValue(other) } : written
-  const request = kind === 'read' || kind === 'read-list' ? {} : { input }
-  const outputs = { read: toValue(value), cas: matched, 'read-list': list }
-  const output = duration === null ? undefined : outputs[kind as 'read' | 'cas' | 'read-list']
+  const input = kind === 'cas' ? { from: toValue(value), to: toValue(other) } : toValue(value)
+  const request = kind === 'read' ? {} : { input }
+  const outputs = { read: toValue(value), cas: matched }
+  const output = duration === null ? undefined : outputs[kind as 'read' | 'cas']
   return { ...base, ...request, ...(output === undefined ? {} : { output }) } as Operation
 }
 
@@ -132,7 +119,7 @@ export function randomizedTests(scale: number): void {
 
   test('accepts operations in any order', () => {
     for (let seed = 1; seed <= 20; seed++) {
-      const history = generate({ seed, type: seed % 2 === 0 ? 'list' : 'register' })
+      const history = generate({ seed })
       expect(checkLinearizability(history.toReversed())).toMatchObject({
         verdict: 'linearizable',
         operations: 200,
@@ -142,7 +129,7 @@ export function randomizedTests(scale: number): void {
 
   test('the order that the search finds is a valid linearization', () => {
     for (let seed = 1; seed <= 100 * scale; seed++) {
-      const history = generate({ seed, keys: 1, type: 'register', operations: 60 })
+      const history = generate({ seed, keys: 1, operations: 60 })
       const { order } = checkKey(history, 1_000_000, 'search')
       let current: unknown = null
       for (const [i, op] of order!.entries()) {
@@ -171,11 +158,11 @@ export function randomizedTests(scale: number): void {
     expect(placements).toBeLessThan(1_000_000 * scale)
   })
 
-  test.each(['register', 'list'] as const)('agrees with brute force on small %s histories', (type) => {
+  test('agrees with brute force on small histories', () => {
     const counts = { found: 0, none: 0 }
     const wrong: unknown[] = []
     for (let seed = 1; seed <= 6000; seed++) {
-      const history = smallHistory(seed, type)
+      const history = smallHistory(seed)
       if (history.length > 6) continue
       const expected = bruteForce(history) ? 'found' : 'none'
       counts[expected]++
@@ -188,30 +175,27 @@ export function randomizedTests(scale: number): void {
     expect(counts.none).toBeGreaterThan(1000)
   })
 
-  test.each(['register', 'list'] as const)(
-    'a %s counterexample is a violation only with the response of its violating operation',
-    (type) => {
-      let violations = 0
-      for (let seed = 1; seed <= 3000 * scale; seed++) {
-        const history = smallHistory(seed, type)
-        if (checkKey(history, 100_000).outcome === 'found') continue
-        violations++
-        const { window, order, violating } = explainViolation(history, 0)
-        const i = window.findIndex((op) => op.client === violating.client && op.invoked === violating.invoked)
-        expect({ seed, explained: bruteForce(window) }).toEqual({ seed, explained: false })
-        const rest = window.with(i, withoutResponse(window[i]!))
-        expect({ seed, explained: bruteForce(rest) }).toEqual({ seed, explained: true })
-        const completed = rest.filter(({ returned }) => returned !== null)
-        expect(order).toEqual(expect.arrayContaining(completed))
-      }
-      expect(violations).toBeGreaterThan(500 * scale)
-    },
-  )
+  test('a counterexample is a violation only with the response of its violating operation', () => {
+    let violations = 0
+    for (let seed = 1; seed <= 3000 * scale; seed++) {
+      const history = smallHistory(seed)
+      if (checkKey(history, 100_000).outcome === 'found') continue
+      violations++
+      const { window, order, violating } = explainViolation(history, 0)
+      const i = window.findIndex((op) => op.client === violating.client && op.invoked === violating.invoked)
+      expect({ seed, explained: bruteForce(window) }).toEqual({ seed, explained: false })
+      const rest = window.with(i, withoutResponse(window[i]!))
+      expect({ seed, explained: bruteForce(rest) }).toEqual({ seed, explained: true })
+      const completed = rest.filter(({ returned }) => returned !== null)
+      expect(order).toEqual(expect.arrayContaining(completed))
+    }
+    expect(violations).toBeGreaterThan(500 * scale)
+  })
 
-  test.each(['register', 'list'] as const)('agrees with brute force on arbitrary %s operations', (type) => {
+  test('agrees with brute force on arbitrary operations', () => {
     const counts = { found: 0, none: 0 }
     fc.assert(
-      fc.property(arbitraryHistory(type), (history) => {
+      fc.property(arbitraryHistory, (history) => {
         const expected = bruteForce(history) ? 'found' : 'none'
         counts[expected]++
         expect(checkKey(history, 100_000).outcome).toBe(expected)
@@ -223,51 +207,47 @@ export function randomizedTests(scale: number): void {
     expect(counts.none).toBeGreaterThan(300 * scale)
   })
 
-  test.each(['register', 'list'] as const)(
-    'the zone algorithm and the search agree on larger %s histories',
-    (type) => {
-      const counts = { found: 0, none: 0, exhausted: 0 }
-      for (let seed = 1; seed <= 400 * scale; seed++) {
-        const random = seededRandom(seed)
-        const history = generateMutable({
-          seed,
-          type,
-          keys: 1,
-          operations: 80,
-          clients: 6,
-          pendingRate: 0.1,
-          mismatchRate: 0,
-        })
-        if (seed % 2 === 0)
-          corruptOutput(
-            pick(
-              random,
-              history.filter(({ output }) => output !== undefined),
-            ),
-            history,
+  test('the zone algorithm and the search agree on larger histories', () => {
+    const counts = { found: 0, none: 0, exhausted: 0 }
+    for (let seed = 1; seed <= 400 * scale; seed++) {
+      const random = seededRandom(seed)
+      const history = generateMutable({
+        seed,
+        keys: 1,
+        operations: 80,
+        clients: 6,
+        pendingRate: 0.1,
+        mismatchRate: 0,
+      })
+      if (seed % 2 === 0)
+        corruptOutput(
+          pick(
             random,
-          )
-        const quick = checkKey(history as unknown as Operation[], 1_000_000).outcome
-        expect({
-          seed,
-          outcome: checkKey(history as unknown as Operation[], 1_000_000, 'search').outcome,
-        }).toEqual({
-          seed,
-          outcome: quick,
-        })
-        counts[quick]++
-      }
-      expect(counts['exhausted']).toBe(0)
-      expect(counts.found).toBeGreaterThan(100 * scale)
-      expect(counts.none).toBeGreaterThan(100 * scale)
-    },
-  )
+            history.filter(({ output }) => output !== undefined),
+          ),
+          history,
+          random,
+        )
+      const quick = checkKey(history as unknown as Operation[], 1_000_000).outcome
+      expect({
+        seed,
+        outcome: checkKey(history as unknown as Operation[], 1_000_000, 'search').outcome,
+      }).toEqual({
+        seed,
+        outcome: quick,
+      })
+      counts[quick]++
+    }
+    expect(counts['exhausted']).toBe(0)
+    expect(counts.found).toBeGreaterThan(100 * scale)
+    expect(counts.none).toBeGreaterThan(100 * scale)
+  })
 
   test.each(anomalies)('detects $name', (anomaly) => {
     let injected = 0
     let foundBySearch = 0
     for (let seed = 1; seed <= 40 * scale; seed++) {
-      const history = generateMutable({ ...optionsFor(seed), type: anomaly.type })
+      const history = generateMutable(optionsFor(seed))
       expect(checkLinearizability(history as unknown as Operation[]).verdict).toBe('linearizable')
       const changed = inject(history, anomaly, seededRandom(seed))
       if (changed === null) continue
@@ -294,7 +274,7 @@ export function randomizedTests(scale: number): void {
 
   test.each(anomalies)('shrinks $name to a small counterexample', (anomaly) => {
     for (let seed = 1; seed <= 40 * scale; seed++) {
-      const history = generateMutable({ ...optionsFor(seed), type: anomaly.type })
+      const history = generateMutable(optionsFor(seed))
       if (inject(history, anomaly, seededRandom(seed)) === null) continue
       const [violation] = checkLinearizability(history as unknown as Operation[]).violations
       const { window, order, violating, text, completedBefore } = violation!
