@@ -5,7 +5,6 @@ import { createProgram } from '../examples/arguments.ts'
 import { UnavailableError } from '../test/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
 import { coreLibraryNames } from './core/libraries.ts'
-import { groupsBenchmark, type GroupsOptions, groupsPartNames } from './groups.bench.ts'
 import { machinesBenchmark } from './machines.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
 import { libraryNames } from './node/libraries.ts'
@@ -70,15 +69,6 @@ program
   .addOption(listOption('--parts <names...>', 'measurements to run', servicesPartNames))
   .option('--quick', 'use fewer and shorter turns')
   .action((options: ServicesOptions) => run(servicesBenchmark(options)))
-program
-  .command('groups')
-  .description('hosts with many groups compared with dragonboat: idle cost, throughput and failover')
-  .addOption(listOption('--parts <names...>', 'measurements to run', groupsPartNames))
-  .addOption(
-    listOption('--libraries <names...>', 'libraries in idle and throughput', ['quorate', 'dragonboat']),
-  )
-  .option('--quick', 'use fewer and shorter turns')
-  .action((options: GroupsOptions) => run(groupsBenchmark(options)))
 program
   .command('core')
   .description('CPU time of RawNode compared with etcd-io/raft and raft-rs')

@@ -74,10 +74,6 @@ export class Worker {
     }
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#child.kill(signal)
-  }
-
   /** Closes stdin and resolves once the process has exited. */
   async close(): Promise<void> {
     const timeout = setTimeout(() => void this.kill(), exitTimeoutMs)

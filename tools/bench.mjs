@@ -23,7 +23,6 @@ try {
     entryPoints: [
       'bench/main.ts',
       'bench/core/raw-node-process.ts',
-      'bench/groups/host-process.ts',
       'bench/machines/machines-process.ts',
       'bench/node/quorate-process.ts',
       'bench/node/sqlite-process.ts',

@@ -10,8 +10,6 @@ export interface Library {
   readonly settings?: Omit<NodeSettings, 'name' | 'directory'>
   /** Whether a follower makes the requests. */
   readonly isOnFollower?: boolean
-  /** Whether to suspend the processes during the turns of other libraries, because they use CPU time without load. */
-  readonly isSuspendedBetweenTurns?: boolean
 }
 
 const node = bundledScript('quorate-process')
@@ -22,7 +20,6 @@ export const variants = {
   keys: { command: node, settings: { commands: 'keyed' } },
   follower: { command: node, settings: { commands: 'objects' }, isOnFollower: true },
   heap: { command: node, settings: { liveObjects: 1_000_000 } },
-  host: { command: bundledScript('host-process'), settings: { groups: 1 } },
 } satisfies Record<string, Omit<Library, 'name'>>
 
 const goLibraries = ['dragonboat', 'hashicorp']
@@ -36,17 +33,9 @@ export async function buildLibraries(names: readonly string[]): Promise<Library[
   for (const name of libraryNames.filter((known) => names.includes(known))) {
     if (name === 'quorate') libraries.push({ name, command: node })
     else if (goLibraries.includes(name)) {
-      program ??= await buildGoWorker()
+      program ??= await buildGoProgram('raft-node', 'bench/node/go')
       libraries.push({ name, command: { program, args: [name] } })
     }
   }
   return libraries
-}
-
-/**
- * Returns the path of the Go program. Its first argument is the name of the library.
- * @throws UnavailableError if Go is missing or the download fails
- */
-export function buildGoWorker(): Promise<string> {
-  return buildGoProgram('raft-node', 'bench/node/go')
 }

@@ -7,7 +7,7 @@ import type { Offered, Turn } from './protocol.ts'
 import type { Command } from './state-machine.ts'
 
 /** The pause after a failed operation, so that immediate refusals do not occupy the event loop. */
-export const retryDelayMs = 50
+const retryDelayMs = 50
 
 const pool = randomBytes(4 * 1024 * 1024)
 const textPool = pool.toString('base64', 0, 65_536)
@@ -59,17 +59,8 @@ export async function offer(ms: number, rate: number, operation: () => Promise<u
 }
 
 /** Keeps `inFlight` operations running for `ms`, then waits for the remaining ones. */
-export function runFor(ms: number, inFlight: number, operation: () => Promise<unknown>): Promise<Turn> {
+export async function runFor(ms: number, inFlight: number, operation: () => Promise<unknown>): Promise<Turn> {
   const end = performance.now() + ms
-  return runWhile(() => performance.now() < end, inFlight, operation)
-}
-
-/** Starts `inFlight` operations, and replaces each one that ends while `condition` holds. */
-export async function runWhile(
-  condition: () => boolean,
-  inFlight: number,
-  operation: () => Promise<unknown>,
-): Promise<Turn> {
   const delay = monitorEventLoopDelay({ resolution: 1 })
   delay.enable()
   const start = performance.now()
@@ -83,7 +74,7 @@ export async function runWhile(
         if (counts.failures++ === 0) counts.firstError = String(error)
         await sleep(retryDelayMs)
       }
-    } while (condition())
+    } while (performance.now() < end)
   }
   await Promise.all(Array.from({ length: inFlight }, caller))
   const wallMicros = Math.round((performance.now() - start) * 1000)

@@ -1,17 +1,15 @@
 /**
- * The protocol between the runner and a process that runs one node, or one host of several groups. The last argument of
- * the process is its `NodeSettings` as JSON. The process exits when its stdin closes.
+ * The protocol between the runner and a process that runs one node. The last argument of the process is its `NodeSettings`
+ * as JSON. The process exits when its stdin closes.
  *
  *     Request                                  Response
  *     (once the process has started)           Hello (../worker.ts)
  *     status                                   Status
  *     propose MILLISECONDS IN_FLIGHT BYTES     Turn
- *     read MILLISECONDS IN_FLIGHT              Turn (nodes only)
- *     offer MILLISECONDS RATE BYTES TIMEOUT    Offered (quorate's nodes only)
- *     balance                                  {} (hosts only)
+ *     read MILLISECONDS IN_FLIGHT              Turn
+ *     offer MILLISECONDS RATE BYTES TIMEOUT    Offered (quorate only)
  *
- * `propose` writes in rotation to the groups that the process leads, and submits at least IN_FLIGHT proposals. `balance`
- * is sent to every host until the leaders are spread evenly.
+ * `propose` submits at least IN_FLIGHT proposals.
  */
 
 import { parseObject, positiveNumber, WorkerError } from '../worker.ts'
@@ -24,16 +22,11 @@ export interface NodeSettings {
   readonly listen?: string
   readonly join?: readonly string[]
   readonly snapshots?: false
-  /** Hosts only: the number of groups. Every member has a replica of each. */
-  readonly groups?: number
-  /** hashicorp/raft ignores these two. */
-  readonly heartbeatIntervalMs?: number
-  readonly electionTimeoutMs?: number
-  /** Only for quorate's nodes: bytes, or objects with the default codec, without or with idempotency keys. */
+  /** Only for quorate: bytes, or objects with the default codec, without or with idempotency keys. */
   readonly commands?: 'bytes' | 'objects' | 'keyed'
-  /** Only for quorate's nodes: the number of other objects in the heap. */
+  /** Only for quorate: the number of other objects in the heap. */
   readonly liveObjects?: number
-  /** Only for quorate's nodes: the duration of `apply`. */
+  /** Only for quorate: the duration of `apply`. */
   readonly applyMs?: number
 }
 
@@ -45,10 +38,8 @@ export interface State {
   readonly hash: number
 }
 
-/** For a host, the state combines those of all groups. */
 export interface Status extends State {
-  /** The number of groups that the process leads. */
-  readonly leaders: number
+  readonly isLeader: boolean
   /** CPU time since the process started. */
   readonly cpuMicros: number
 }
@@ -77,7 +68,7 @@ export interface Offered {
 
 export function parseStatus(line: string): Status {
   const response = parseObject(line)
-  for (const name of ['leaders', 'commands', 'bytes', 'hash', 'cpuMicros'])
+  for (const name of ['commands', 'bytes', 'hash', 'cpuMicros'])
     if (!Number.isSafeInteger(response[name])) throw new WorkerError(`${name} must be an integer: ${line}`)
   return response as unknown as Status
 }

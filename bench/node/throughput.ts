@@ -24,7 +24,7 @@ export const workloads: readonly Workload[] = [
     name: '1024x100B',
     inFlight: 1024,
     payloadBytes: 100,
-    variants: ['objects', 'keys', 'follower', 'heap', 'host'],
+    variants: ['objects', 'keys', 'follower', 'heap'],
     targets: [
       ['quorate', 'dragonboat', 1],
       ['objects', 'dragonboat', 0.5],
@@ -55,7 +55,7 @@ export interface Schedule {
   readonly leadInMs: number
 }
 
-export interface Samples extends Hello {
+interface Samples extends Hello {
   readonly library: string
   readonly turns: Turn[]
 }
@@ -74,27 +74,23 @@ export function runTurns(
   schedule: Schedule,
 ): Promise<Samples[]> {
   return withWorkspace(async (start) => {
-    const runs: { cluster: Cluster; library: Library; samples: Samples }[] = []
+    const runs: { cluster: Cluster; samples: Samples }[] = []
     for (const library of libraries) {
       const { cluster, hello } = await startCluster(start, library)
-      runs.push({ cluster, library, samples: { library: library.name, ...hello, turns: [] } })
-      await cluster.balance()
+      runs.push({ cluster, samples: { library: library.name, ...hello, turns: [] } })
       await warmUp(
         cluster,
         workload,
         hello.runtime.startsWith('Node') ? schedule : { warmUpMs: schedule.warmUpMs },
       )
-      await endTurn(cluster, library)
+      await cluster.waitUntilIdle()
     }
     for (let turn = 0; turn < schedule.turns; turn++)
-      for (const { cluster, library, samples } of turnOrder(runs, turn)) {
-        resume(cluster, library)
+      for (const { cluster, samples } of turnOrder(runs, turn)) {
         await cluster.run(workload, schedule.leadInMs)
-        await cluster.balance()
         samples.turns.push(await cluster.run(workload, schedule.turnMs))
-        await endTurn(cluster, library)
+        await cluster.waitUntilIdle()
       }
-    for (const { cluster, library } of runs) resume(cluster, library)
     return runs.map(({ samples }) => samples)
   })
 }
@@ -107,15 +103,6 @@ export async function warmUp(
   // This load has both many batches and many operations.
   await cluster.run({ inFlight: 32, payloadBytes: load.payloadBytes === null ? null : 100 }, compileMs)
   await cluster.run(load, warmUpMs)
-}
-
-async function endTurn(cluster: Cluster, { isSuspendedBetweenTurns }: Library): Promise<void> {
-  if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGSTOP')
-  else await cluster.waitUntilIdle()
-}
-
-function resume(cluster: Cluster, { isSuspendedBetweenTurns }: Library): void {
-  if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGCONT')
 }
 
 /** All values are medians over the turns, except for the longest stall. */
@@ -145,7 +132,7 @@ export function throughputTargets({ workload, samples }: ThroughputResult): Targ
 }
 
 /** Returns the median of the per-turn ratios of the rates, or `null` if one of the libraries did not run. */
-export function ratio(samples: readonly Samples[], ...names: [string, string]): number | null {
+function ratio(samples: readonly Samples[], ...names: [string, string]): number | null {
   const [subject, reference] = names.map((name) => samples.find(({ library }) => library === name))
   return subject && reference ? roundTo(medianRatio(rates(subject.turns), rates(reference.turns)), 2) : null
 }

@@ -80,7 +80,7 @@ export async function roles({ instances }: Deployment): Promise<{ leader: Instan
   let leaders: Instance[] = []
   await waitFor('one leader', applications, async () => {
     const statuses = await Promise.all(applications.map((one) => one.request('status', parseObject)))
-    leaders = instances.filter((_, i) => statuses[i]?.['leaders'] === 1)
+    leaders = instances.filter((_, i) => statuses[i]?.['isLeader'] === true)
     return leaders.length === 1
   })
   const leader = leaders[0] as Instance

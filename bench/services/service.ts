@@ -3,7 +3,7 @@
  *
  *     Request                             Response
  *     (once the process has started)      Hello (../worker.ts)
- *     status                              leaders: 1 if the member of this process is the leader, or else 0
+ *     status                              isLeader: whether the member of this process is the leader
  *     set|get|lock MILLISECONDS IN_FLIGHT Turn (../node/protocol.ts)
  *     watch                               {}, once the process watches its member
  *     publish COUNT                       {}, after that many writes to the watched key through its member
@@ -43,7 +43,7 @@ export function serveApplication(hello: Hello, service: Service): Promise<void> 
   let endWatch: (() => Promise<unknown>) | undefined
 
   return serve(hello, {
-    status: async () => ({ leaders: Number(await service.isLeader()) }),
+    status: async () => ({ isLeader: await service.isLeader() }),
     set: (ms, inFlight) => runFor(ms, inFlight, set),
     get: (ms, inFlight) => service.set('read', value).then(() => runFor(ms, inFlight, get)),
     lock: (ms, inFlight) => runFor(ms, inFlight, () => service.lock('lock')),

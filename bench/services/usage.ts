@@ -11,25 +11,17 @@ export interface Usage {
   readonly cpuPercent: number
   /** 1 MB is 10^6 bytes. */
   readonly rssMegabytes: number
-  readonly descriptors: number
-  /** Bytes passed to `write` and `writev`, for sockets and files together. Excludes TCP/IP headers. */
-  readonly writtenBytesPerSecond: number
 }
 
-/** Measures the rates over `ms`, and the other values at the end of that time. */
+/** Measures the CPU time over `ms`, and the memory at the end of that time. */
 export async function measureUsage(workers: readonly Worker[], ms: number): Promise<Usage> {
   const mean = (measure: (worker: Worker) => number): number => sum(workers.map(measure)) / workers.length
-  const before = { cpu: mean(cpuSeconds), written: mean(writtenBytes), at: performance.now() }
+  const before = { cpu: mean(cpuSeconds), at: performance.now() }
   await sleep(ms)
   const seconds = (performance.now() - before.at) / 1000
   return {
     cpuPercent: roundTo(((mean(cpuSeconds) - before.cpu) / seconds) * 100, 2),
-    rssMegabytes: roundTo(mean((worker) => readCounter(worker, 'status', 'VmRSS') * 1024) / 1e6, 1),
-    descriptors: roundTo(
-      mean(({ pid }) => readdirSync(`/proc/${pid}/fd`).length),
-      1,
-    ),
-    writtenBytesPerSecond: Math.round((mean(writtenBytes) - before.written) / seconds),
+    rssMegabytes: roundTo(mean(residentBytes) / 1e6, 1),
   }
 }
 
@@ -41,13 +33,9 @@ function cpuSeconds({ pid }: Worker): number {
   return sum(nanoseconds) / 1e9
 }
 
-function writtenBytes(worker: Worker): number {
-  return readCounter(worker, 'io', 'wchar')
-}
-
-function readCounter({ pid }: Worker, file: string, name: string): number {
-  const path = `/proc/${pid}/${file}`
-  const match = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(readFileSync(path, 'utf8'))
-  if (match === null) throw new Error(`${path} has no ${name}`)
-  return Number(match[1])
+function residentBytes({ pid }: Worker): number {
+  const path = `/proc/${pid}/status`
+  const match = /^VmRSS:\s*(\d+)/m.exec(readFileSync(path, 'utf8'))
+  if (match === null) throw new Error(`${path} has no VmRSS`)
+  return Number(match[1]) * 1024
 }

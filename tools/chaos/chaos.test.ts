@@ -46,15 +46,13 @@ test.each([
   { writes: 299 },
   { writes: 0, seconds: 0 },
   { verdict: 'unknown' as const },
-  { coverage: { 'replica moves': 0 } },
-  { recoveryError: 'shard-1 is unavailable' },
+  { recoveryError: 'some keys cannot be read' },
   { unexpectedExits: ['node n1 exited'] },
 ])('fails a run with %j', (change) => {
   const report = {
     seconds: 60,
     writes: 300,
     verdict: 'linearizable',
-    coverage: { 'replica moves': 1 },
     recoveryError: null,
     unexpectedExits: [],
   } as const

@@ -3,13 +3,12 @@ import type { NodeStatus } from '../../examples/kv/api.ts'
 import { httpAddress, spawnNode } from '../../examples/kv/cli/local-node.ts'
 import { fetchStatus } from '../../examples/kv/client.ts'
 import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
-import type { Service } from './service.ts'
 
 /** A node counts as caught up if it is fewer than this many entries behind. */
 const maxLag = 2000
 
 /** A cluster of examples/kv. */
-export class Kv extends ProcessCluster implements Service {
+export class Kv extends ProcessCluster {
   readonly #extraArgs: readonly string[]
 
   /** @param extraArgs - additional arguments of `kv start` */

@@ -28,17 +28,8 @@ test('passes a short chaos run and writes a history that the checker accepts', a
   expect(verdict['operations']).toBeGreaterThanOrEqual(report['acknowledged'] as number)
 })
 
-test('passes a short run on the sharded service', async () => {
-  const { code, output } = await runFromSource(
-    `chaos --sharded --minutes=0.25 --seed=1 --port=${randomBasePort()}`,
-  )
-  expectExit({ code, output }, 0, /^PASS: the history of all \d+ keys is linearizable$/m)
-})
-
-test('detects stale reads on the sharded service', async () => {
-  const result = await runFromSource(
-    `chaos --sharded --stale-reads --minutes=0.25 --seed=1 --port=${randomBasePort()}`,
-  )
+test('detects stale reads', async () => {
+  const result = await runFromSource(`chaos --stale-reads --minutes=0.25 --seed=1 --port=${randomBasePort()}`)
   expectExit(result, 1, 'FAIL: the history is not linearizable')
 })
 

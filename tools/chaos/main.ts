@@ -2,7 +2,6 @@
 
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { Option } from 'commander'
 import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
 import {
   basePortOption,
@@ -16,12 +15,11 @@ import { runProgram } from '../../examples/kv/cli/program.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
-import { ShardedKv } from './sharded-kv.ts'
 
 async function chaos(
-  options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true; sharded?: true },
+  options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true },
 ): Promise<void> {
-  const { nodes, port, seed, history, json, sharded } = options
+  const { nodes, port, seed, history, json } = options
   // Report an unwritable path before the run.
   if (history !== undefined) writeFileSync(history, '')
   const log = json ? (): void => {} : console.log
@@ -36,12 +34,10 @@ async function chaos(
       proxy.once('exit', (code) => reject(new Error(`The proxy exited with code ${code}`)))
     })
     const setLinks: SetLinks = (...args) => void proxy.send(args)
-    const service = sharded
-      ? new ShardedKv(options, members, seed)
-      : new Kv(options, [membersFlag(members), '--snapshot-entries=2000'])
-    await service.run(async () => {
-      log(`${nodes} nodes in ${service.options.directory}, seed ${seed}`)
-      const report = await runChaos(service, setLinks, options, log)
+    const cluster = new Kv(options, [membersFlag(members), '--snapshot-entries=2000'])
+    await cluster.run(async () => {
+      log(`${nodes} nodes in ${cluster.options.directory}, seed ${seed}`)
+      const report = await runChaos(cluster, setLinks, options, log)
       console.log(json ? JSON.stringify(report) : formatReport(report))
       return passed(report)
     })
@@ -53,12 +49,6 @@ async function chaos(
 await runProgram(
   createProgram('kv chaos')
     .description('Start a KV cluster, inject faults under load, and check linearizability and convergence.')
-    .addOption(
-      new Option(
-        '--sharded',
-        'test examples/sharded-kv, by default with 4 nodes, 64 clients, --heartbeat-ms 100 and --election-ms 400',
-      ).implies({ nodes: 4, clients: 64, heartbeatMs: 100, electionMs: 400 }),
-    )
     .option('--minutes <number>', 'duration', positiveNumberArg, 1)
     .option('--nodes <count>', 'number of nodes', integerArg(3, 9), 5)
     .option('--clients <count>', 'concurrent clients', integerArg(1, 256), 128)

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Kv } from './kv.ts'
 import { allLinks, type Link, type LinkState, type SetLinks } from './proxy.ts'
-import type { Service } from './service.ts'
 
 interface Fault {
   readonly name: string
@@ -16,13 +16,13 @@ const maxWipeTimeRatio = 0.2
 export class Nemesis {
   /** Number of injected faults by name. */
   readonly counts: Record<string, number> = {}
-  readonly #service: Service
+  readonly #cluster: Kv
   readonly #setLinks: SetLinks
   readonly #random: () => number
   readonly #active = new Set<Fault>()
 
-  constructor(service: Service, setLinks: SetLinks, random: () => number) {
-    this.#service = service
+  constructor(cluster: Kv, setLinks: SetLinks, random: () => number) {
+    this.#cluster = cluster
     this.#setLinks = setLinks
     this.#random = random
   }
@@ -45,7 +45,6 @@ export class Nemesis {
         this.#active.add(fault)
         setTimeout(() => this.#heal(fault), 300 + this.#random() * 2700).unref()
       }
-      this.#service.reconfigure?.()
       await sleep(400 + this.#random() * 1200)
     }
     for (const fault of this.#active) this.#heal(fault)
@@ -56,7 +55,7 @@ export class Nemesis {
    * cannot reach its cluster exits.
    */
   async #wipe(): Promise<void> {
-    const cluster = this.#service
+    const cluster = this.#cluster
     for (const fault of this.#active) this.#heal(fault)
     try {
       await cluster.waitUntilReady()
@@ -76,7 +75,7 @@ export class Nemesis {
   }
 
   #inject(target: number): Fault {
-    const cluster = this.#service
+    const cluster = this.#cluster
     const links = allLinks(cluster.ids)
     switch (this.#pick(['kill', 'pause', 'partition', 'one-way', 'delay'] as const)) {
       case 'kill':
@@ -116,8 +115,8 @@ export class Nemesis {
 
   /** Picks the leader half of the time, and a random node otherwise. */
   async #pickTarget(): Promise<number> {
-    const leader = await this.#service.findLeader()
-    return leader !== undefined && this.#random() < 0.5 ? leader : this.#pick(this.#service.ids)
+    const leader = await this.#cluster.findLeader()
+    return leader !== undefined && this.#random() < 0.5 ? leader : this.#pick(this.#cluster.ids)
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -2,9 +2,9 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { seededRandom } from 'quorate'
 import { checkLinearizability, formatHistory, type Verdict } from '../linearizability/index.ts'
+import type { Kv } from './kv.ts'
 import { Nemesis } from './nemesis.ts'
 import type { SetLinks } from './proxy.ts'
-import type { Service } from './service.ts'
 import { Workload } from './workload.ts'
 
 /** A history with few writes is linearizable without showing anything. */
@@ -35,8 +35,6 @@ interface ChaosReport {
   /** Number of keys for which the checker reached its search limit. */
   readonly undecidedKeys: number
   readonly violatedKeys: readonly string[]
-  /** How often the run reached each of the service's own test conditions. */
-  readonly coverage: Readonly<Record<string, number>>
   /** What was still wrong after the faults were healed, or `null` if the cluster recovered. */
   readonly recoveryError: string | null
   readonly unexpectedExits: readonly string[]
@@ -44,24 +42,19 @@ interface ChaosReport {
 
 /** Runs the workload under faults and checks the result. Without `history`, a failed run saves `history.ndjson` next to the logs. */
 export async function runChaos(
-  service: Service,
+  cluster: Kv,
   setLinks: SetLinks,
   { minutes, clients, seed, history, staleReads }: ChaosOptions,
   log: (line: string) => void,
 ): Promise<ChaosReport> {
-  const { isIdle, keys: keyCount = 2 * clients } = service
-  const nemesis = new Nemesis(service, setLinks, seededRandom(seed))
-  const workload = new Workload(
-    service.addresses,
-    { keys: keyCount, isIdle, staleReads },
-    seededRandom(seed + 1),
-  )
+  const nemesis = new Nemesis(cluster, setLinks, seededRandom(seed))
+  const workload = new Workload(cluster.addresses, { keys: 2 * clients, staleReads }, seededRandom(seed + 1))
   const start = performance.now()
   const elapsedSeconds = (): number => (performance.now() - start) / 1000
   // A cluster that does not recover from a wipe ends the run early.
   let wipeError = null as string | null
   const isDone = (): boolean =>
-    elapsedSeconds() >= minutes * 60 || service.signal.aborted || wipeError !== null
+    elapsedSeconds() >= minutes * 60 || cluster.signal.aborted || wipeError !== null
 
   const progress = setInterval(() => {
     log(`${Math.round(elapsedSeconds())} s: ${nemesis.total} faults, ${formatCounts(workload.counts)}`)
@@ -72,7 +65,7 @@ export async function runChaos(
   const seconds = Math.round(elapsedSeconds())
 
   log('All faults are healed. Waiting for the replicas to converge.')
-  const recoveryError = wipeError ?? (await checkRecovery(service, workload))
+  const recoveryError = wipeError ?? (await checkRecovery(cluster, workload))
   workload.close()
   const operations = workload.recorder.operations()
   if (history !== undefined) writeFileSync(history, formatHistory(operations))
@@ -88,35 +81,30 @@ export async function runChaos(
     keys,
     undecidedKeys: unknownKeys.length,
     violatedKeys: violations.map(({ key }) => key),
-    coverage: service.coverage ?? {},
     recoveryError,
-    unexpectedExits: service.unexpectedExits,
+    unexpectedExits: cluster.unexpectedExits,
   }
   if (history === undefined && !passed(report))
-    writeFileSync(join(service.options.directory, 'history.ndjson'), formatHistory(operations))
+    writeFileSync(join(cluster.options.directory, 'history.ndjson'), formatHistory(operations))
   return report
 }
 
-async function checkRecovery(service: Service, workload: Workload): Promise<string | null> {
+async function checkRecovery(cluster: Kv, workload: Workload): Promise<string | null> {
   try {
-    await service.waitForConvergence()
+    await cluster.waitForConvergence()
   } catch (error) {
     return (error as Error).message
   }
-  return (await workload.readAll(service.signal)) ? null : 'some keys cannot be read'
+  return (await workload.readAll(cluster.signal)) ? null : 'some keys cannot be read'
 }
 
-type Checked = Pick<
-  ChaosReport,
-  'seconds' | 'writes' | 'verdict' | 'coverage' | 'recoveryError' | 'unexpectedExits'
->
+type Checked = Pick<ChaosReport, 'seconds' | 'writes' | 'verdict' | 'recoveryError' | 'unexpectedExits'>
 
 /** Returns the reasons for failure, other than the verdict. */
-function problems({ seconds, writes, coverage, recoveryError, unexpectedExits }: Checked): string[] {
+function problems({ seconds, writes, recoveryError, unexpectedExits }: Checked): string[] {
   const required = Math.max(1, seconds * minWritesPerSecond)
   return [
     ...(writes < required ? [`${writes} writes were acknowledged, but ${required} are required`] : []),
-    ...Object.keys(coverage).flatMap((name) => (coverage[name] === 0 ? `the run had no ${name}` : [])),
     ...(recoveryError === null ? [] : [`the cluster did not recover: ${recoveryError}`]),
     ...unexpectedExits,
   ]
@@ -135,7 +123,6 @@ export function formatReport(report: ChaosReport): string {
   return [
     `${report.totalFaults} faults in ${report.seconds} s`,
     ...Object.entries(report.faults).map(([name, count]) => `  ${name}: ${count}`),
-    ...Object.entries(report.coverage).map(([name, count]) => `${count} ${name}`),
     `${formatCounts(report)}; ${report.writes} values written`,
     verdicts[report.verdict],
     ...(report.recoveryError === null

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Consistency } from 'quorate/cluster'
 import { HistoryRecorder } from '../linearizability/index.ts'
-import { type Address, formatAddress } from '../../examples/kv/address.ts'
+import type { Address } from '../../examples/kv/address.ts'
 import {
   keyPath,
   type KvRequest,
@@ -19,15 +19,12 @@ const unavailableBackoffMs = 50
 const failureBackoffMs = 500
 /** Fraction of requests that ignore backoff and load, so that partitioned nodes are tested too. */
 const probeRatio = 0.02
-const maxRedirects = 2
 /** How long the final reads may go without progress. */
 const finalReadTimeoutMs = 30_000
 
 export interface WorkloadOptions {
   /** Number of keys in use at a time. */
   readonly keys: number
-  /** Returns whether clients should leave a key alone for now. */
-  readonly isIdle?: ((key: string) => boolean) | undefined
   /** Reads local state without consulting the leader, which is not linearizable. */
   readonly staleReads?: boolean | undefined
 }
@@ -159,7 +156,6 @@ export class Workload {
     target: Target,
     request: KvRequest,
     expectedStatuses: readonly number[],
-    redirects = 0,
   ): Promise<KvResponse | 'rejected' | 'unknown'> {
     const backOff = (ms: number): void => {
       target.backoffUntil = Math.max(target.backoffUntil, performance.now() + ms)
@@ -168,15 +164,6 @@ export class Workload {
     try {
       const response = await target.client.request(request, clientTimeoutMs)
       if (expectedStatuses.includes(response.status)) return response
-      if (response.status === 307) {
-        const { host } = new URL(response.headers.location ?? '')
-        const next = this.#targets.find(({ client }) => formatAddress(client.address) === host)
-        if (next === undefined)
-          throw new Error(`Received a redirect to ${host}, which is not a node of the cluster`)
-        return redirects < maxRedirects
-          ? await this.#send(next, request, expectedStatuses, redirects + 1)
-          : 'rejected'
-      }
       backOff(response.status === 503 ? unavailableBackoffMs : failureBackoffMs)
       return response.status === 503 ? 'rejected' : 'unknown'
     } catch (error) {
@@ -205,10 +192,9 @@ export class Workload {
     return this.#random() < 0.3 ? 'lease' : 'linearizable'
   }
 
-  #pickKey(attempts = 100): Key {
+  #pickKey(): Key {
     const index = Math.floor(this.#random() * this.#keys.length)
     const key = this.#keys[index] as Key
-    if (attempts > 0 && this.#options.isIdle?.(key.name) === true) return this.#pickKey(attempts - 1)
     if (++key.operations === operationsPerKey) {
       this.#retiredKeys.push(key)
       this.#keys[index] = this.#newKey()

@@ -13,15 +13,15 @@ import (
 	"github.com/lni/dragonboat/v3/statemachine"
 )
 
+const clusterID = 1
+
 type dragonboatNode struct {
 	host    *dragonboat.NodeHost
 	id      uint64
-	members int
-	// sessions has one element per group.
-	sessions []*client.Session
+	session *client.Session
 }
 
-func startDragonboat(o options, machines []stateMachine) node {
+func startDragonboat(o options, machine *stateMachine) node {
 	// dragonboat logs every vote as a warning. By default, quorate does not log elections.
 	for _, name := range []string{"dragonboat", "raft", "rsm", "logdb", "transport", "config"} {
 		logger.GetLogger(name).SetLevel(logger.ERROR)
@@ -36,47 +36,31 @@ func startDragonboat(o options, machines []stateMachine) node {
 	hostConfig := config.NodeHostConfig{
 		NodeHostDir:    o.Directory,
 		RaftAddress:    o.Members[o.Name],
-		RTTMillisecond: o.HeartbeatIntervalMs,
+		RTTMillisecond: uint64(heartbeatInterval.Milliseconds()),
 	}
 	host, err := dragonboat.NewNodeHost(hostConfig)
 	must(err)
 
-	n := dragonboatNode{host: host, id: id, members: len(members)}
-	for group := range machines {
-		clusterID := uint64(group + 1)
-		create := func(_, _ uint64) statemachine.IStateMachine { return dragonboatMachine{&machines[group]} }
-		must(host.StartCluster(members, false, create, config.Config{
-			ClusterID:    clusterID,
-			NodeID:       id,
-			CheckQuorum:  true,
-			HeartbeatRTT: 1,
-			ElectionRTT:  o.ElectionTimeoutMs / o.HeartbeatIntervalMs,
-			Quiesce:      o.Groups > 0,
-		}))
-		// Like the other libraries, a no-op session does not deduplicate proposals.
-		n.sessions = append(n.sessions, host.GetNoOPSession(clusterID))
-	}
-	return n
+	create := func(_, _ uint64) statemachine.IStateMachine { return dragonboatMachine{machine} }
+	must(host.StartCluster(members, false, create, config.Config{
+		ClusterID:    clusterID,
+		NodeID:       id,
+		CheckQuorum:  true,
+		HeartbeatRTT: 1,
+		ElectionRTT:  uint64(electionTimeout / heartbeatInterval),
+	}))
+	// Like the other libraries, a no-op session does not deduplicate proposals.
+	return dragonboatNode{host: host, id: id, session: host.GetNoOPSession(clusterID)}
 }
 
-func (n dragonboatNode) isLeader(group int) bool {
-	leader, known, err := n.host.GetLeaderID(n.sessions[group].ClusterID)
+func (n dragonboatNode) isLeader() bool {
+	leader, known, err := n.host.GetLeaderID(clusterID)
 	return err == nil && known && leader == n.id
 }
 
-// balance starts the transfers that assign the leaders to the members in rotation.
-func (n dragonboatNode) balance() {
-	for _, group := range ledGroups(n, len(n.sessions)) {
-		if target := uint64(group%n.members + 1); target != n.id {
-			// The request fails while an earlier one is pending. The runner repeats it until the leaders are balanced.
-			_ = n.host.RequestLeaderTransfer(n.sessions[group].ClusterID, target)
-		}
-	}
-}
-
 // propose and read use the asynchronous API, which needs no context or timer per request.
-func (n dragonboatNode) propose(group int, command []byte) error {
-	request, err := n.host.Propose(n.sessions[group], command, requestTimeout)
+func (n dragonboatNode) propose(command []byte) error {
+	request, err := n.host.Propose(n.session, command, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -85,7 +69,7 @@ func (n dragonboatNode) propose(group int, command []byte) error {
 }
 
 func (n dragonboatNode) read() error {
-	request, err := n.host.ReadIndex(n.sessions[0].ClusterID, requestTimeout)
+	request, err := n.host.ReadIndex(clusterID, requestTimeout)
 	if err != nil {
 		return err
 	}

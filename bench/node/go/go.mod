@@ -1,4 +1,4 @@
-// The dragonboat and hashicorp/raft workers for `npm run bench -- node` and `groups`.
+// The dragonboat and hashicorp/raft workers for `npm run bench -- node`.
 module quorate/bench/node/go
 
 go 1.26

@@ -56,11 +56,11 @@ func startHashicorp(o options, machine *stateMachine) node {
 	return hashicorpNode{r, machine}
 }
 
-func (n hashicorpNode) isLeader(int) bool {
+func (n hashicorpNode) isLeader() bool {
 	return n.raft.State() == raft.Leader
 }
 
-func (n hashicorpNode) propose(_ int, command []byte) error {
+func (n hashicorpNode) propose(command []byte) error {
 	return n.raft.Apply(command, requestTimeout).Error()
 }
 

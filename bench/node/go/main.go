@@ -34,16 +34,12 @@ type options struct {
 	Name      string
 	Directory string
 	Members   map[string]string
-	// Groups is 0 for a plain node, which has one group and no quiescence. Only dragonboat supports other values.
-	Groups int
-	// Only dragonboat supports other values than the defaults.
-	HeartbeatIntervalMs, ElectionTimeoutMs uint64
 }
 
 type node interface {
-	isLeader(group int) bool
+	isLeader() bool
 	// propose returns once the command is applied on this node.
-	propose(group int, command []byte) error
+	propose(command []byte) error
 	// read performs a linearizable read.
 	read() error
 }
@@ -53,19 +49,16 @@ func main() {
 	responses := json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
 
-	o := options{
-		HeartbeatIntervalMs: uint64(heartbeatInterval.Milliseconds()),
-		ElectionTimeoutMs:   uint64(electionTimeout.Milliseconds()),
-	}
+	var o options
 	must(json.Unmarshal([]byte(os.Args[2]), &o))
-	machines := make([]stateMachine, max(o.Groups, 1))
+	machine := new(stateMachine)
 	var n node
 	var module string
 	switch os.Args[1] {
 	case "dragonboat":
-		n, module = startDragonboat(o, machines), "github.com/lni/dragonboat/v3"
+		n, module = startDragonboat(o, machine), "github.com/lni/dragonboat/v3"
 	case "hashicorp":
-		n, module = startHashicorp(o, &machines[0]), "github.com/hashicorp/raft"
+		n, module = startHashicorp(o, machine), "github.com/hashicorp/raft"
 	default:
 		log.Fatalf("unknown library %q", os.Args[1])
 	}
@@ -79,21 +72,14 @@ func main() {
 		var milliseconds, inFlight, size int
 		switch request {
 		case "status":
-			must(responses.Encode(status(n, machines)))
-		case "balance":
-			n.(dragonboatNode).balance()
-			must(responses.Encode(struct{}{}))
+			must(responses.Encode(status(n, machine)))
 		case "propose":
 			_, err := fmt.Sscan(rest, &milliseconds, &inFlight, &size)
 			must(err)
-			groups := ledGroups(n, len(machines))
-			if len(groups) == 0 {
-				log.Fatal("cannot propose: this process leads no group")
-			}
 			must(responses.Encode(runFor(milliseconds, inFlight, func() error {
 				i := int(sequence.Add(1))
 				offset := i % (len(pool) / size) * size
-				return n.propose(groups[i%len(groups)], pool[offset:offset+size])
+				return n.propose(pool[offset : offset+size])
 			})))
 		case "read":
 			_, err := fmt.Sscan(rest, &milliseconds, &inFlight)
@@ -136,32 +122,16 @@ func runFor(milliseconds, inFlight int, operation func() error) map[string]any {
 	}
 }
 
-func ledGroups(n node, count int) []int {
-	var groups []int
-	for group := range count {
-		if n.isLeader(group) {
-			groups = append(groups, group)
-		}
-	}
-	return groups
-}
-
-func status(n node, machines []stateMachine) map[string]any {
-	var total state
-	for group := range machines {
-		s := machines[group].state()
-		total.Commands += s.Commands
-		total.Bytes += s.Bytes
-		total.Hash = total.Hash*31 + s.Hash
-	}
+func status(n node, machine *stateMachine) map[string]any {
+	current := machine.state()
 	var usage syscall.Rusage
 	must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return map[string]any{
-		"leaders":   len(ledGroups(n, len(machines))),
+		"isLeader":  n.isLeader(),
 		"cpuMicros": (usage.Utime.Nano() + usage.Stime.Nano()) / 1000,
-		"commands":  total.Commands,
-		"bytes":     total.Bytes,
-		"hash":      total.Hash,
+		"commands":  current.Commands,
+		"bytes":     current.Bytes,
+		"hash":      current.Hash,
 	}
 }
 
