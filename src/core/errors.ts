@@ -36,7 +36,6 @@ export type RaftErrorCode =
   | 'ERR_COMMAND_REJECTED'
   | 'ERR_JOIN'
   | 'ERR_BACKUP'
-  | 'ERR_SIMULATION'
   | 'ERR_CONFORMANCE'
   | 'ERR_RESULT_CODEC'
   | 'ERR_WATCH_POSITION'

@@ -33,7 +33,7 @@ export interface FileSnapshotStoreOptions {
    */
   readonly chunkSize?: ByteCount | undefined
   /**
-   * Replaces the file system, for example with the `SimulatedFileSystem` of `quorate/sim`.
+   * Replaces the file system, for example with one that injects faults in a test.
    * @defaultValue {@link nodeFileSystem}
    */
   readonly fileSystem?: FileSystem | undefined

@@ -212,7 +212,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
         throw new RaftError(
           'ERR_CONFORMANCE',
           `The states of ${other.name} and ${name} differ at index ${appliedIndex}`,
-          'Look for a command that reads a clock, a random number or outside data, or a query that changes the state. `simulate` shows the first command that differs',
+          'Look for a command that reads a clock, a random number or outside data, or a query that changes the state',
         )
     }
   }

@@ -21,7 +21,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   Reference: {
     Reference: under(
       'docs/reference',
-      'errors events command requests cluster machines simulate core contracts transport storage-format wire-format compatibility',
+      'errors events command requests cluster machines core contracts transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),

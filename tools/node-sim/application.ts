@@ -37,21 +37,28 @@ export type SequentialModel<Command, Result, Query, QueryResult> = Pick<
 
 export type Machine = AnyStateMachine
 
-export interface Application {
+/** The parts of an application that differ between its releases. */
+export interface Release {
+  /** Called at each start of a node. A `DurableStateMachine` opens the database of `disk`, and any other starts empty. */
   readonly stateMachine: (disk: SimulatedDisk) => Machine
-  readonly workload: (client: SimulatedClient<unknown, unknown, unknown, unknown>) => unknown
-  readonly check: ((machine: Machine) => unknown) | null
-  readonly model: (() => SequentialModel<unknown, unknown, unknown, unknown>) | null
+  /** Returns the data that must be equal on all replicas. Without it, their public fields are compared. */
   readonly state: ((machine: Machine) => unknown) | null
+}
+
+export interface Application extends Release {
+  /** Makes one or a few calls. Each client calls it repeatedly. */
+  readonly workload: (client: SimulatedClient<unknown, unknown, unknown, unknown>) => unknown
+  /** Checks an invariant of the state after each command. */
+  readonly check: ((machine: Machine) => boolean) | null
+  /** Returns a new model, whose results must equal those of the cluster. Without it, a new state machine is the model. */
+  readonly model: (() => SequentialModel<unknown, unknown, unknown, unknown>) | null
   readonly codecs: Codecs<unknown, unknown>
   /** The release to upgrade from. An optional upgrade happens only with the fault kind `upgrade`. */
-  readonly previous:
-    | (Pick<Application, 'stateMachine' | 'state' | 'codecs'> & { readonly isOptional: boolean })
-    | null
+  readonly previous: (Release & { readonly isOptional: boolean }) | null
   /** In the previous release, throws RefusedError for a command that only the next one would propose. */
   readonly assertKnown?: (command: Uint8Array) => void
   /**
-   * Whether the serial model may run the commands and queries of machines again. Those of an application may use any source of
+   * Whether the serial model may run the commands and queries of machines again. Those of a test may use any source of
    * randomness, and then give other results.
    */
   readonly isRepeatable?: boolean

@@ -92,8 +92,6 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
   } catch (error) {
     const problem = `the backup of node ${process.number} cannot be restored: ${describeCause(error)}`
     world.violated('Backup', problem, error)
-  } finally {
-    machine.discard()
   }
   if (machine.committedPosition < floor)
     world.violated(

@@ -5,9 +5,7 @@
  * time, and a sequential model returns the same results for it.
  */
 
-import { describeCause } from '../../src/core/errors.ts'
 import type { EntryId, LogIndex } from '../../src/core/types.ts'
-import { isBytes } from '../../src/core/validate.ts'
 import type { MachineCall } from '../../src/machines/call.ts'
 import { decodeEffect } from '../../src/machines/effect.ts'
 import type { Machines } from '../../src/machines/definition.ts'
@@ -188,7 +186,7 @@ export class CommandLog {
 
   /** Records the state at `position`, or compares it with the recorded one. */
   compareState(source: Source, position: number, machine: Machine): void {
-    const observation = { ...source, text: this.#describeState(machine, position, source.release) }
+    const observation = { ...source, text: this.#describeState(machine, source.release) }
     const known = this.#statesOf(source).get(position)
     if (known === undefined) {
       this.#statesOf(source).set(position, observation)
@@ -196,7 +194,7 @@ export class CommandLog {
     } else if (known.text !== observation.text) {
       const problem = `two replicas have different states ${this.#describePosition(position)}`
       this.#diverged(problem, known, observation, () =>
-        this.#replay(position, (replayed) => this.#describeState(replayed, position)),
+        this.#replay(position, (replayed) => this.#describeState(replayed)),
       )
     }
   }
@@ -211,13 +209,13 @@ export class CommandLog {
       this.#world.cover('snapshot of another release restored')
       return this.compareState(source, position, machine)
     }
-    const text = this.#describeState(machine, position, release)
+    const text = this.#describeState(machine, release)
     if (text === known.text) return
     this.#world.violated(
       'CompleteSnapshot',
       `restoring the snapshot taken ${this.#describePosition(position)} did not reproduce the state` +
         showDifference(['at snapshot()', known.text], [`after restore() on node ${node}`, text]) +
-        `\n${snapshotAdvice}`,
+        `\n${incompleteSnapshot}`,
     )
   }
 
@@ -225,7 +223,7 @@ export class CommandLog {
   resumed(source: Source, position: number, machine: Machine): void {
     const { node, release } = source
     const known = this.#statesOf(source).get(position)
-    const text = this.#describeState(machine, position, release)
+    const text = this.#describeState(machine, release)
     if (known === undefined || text === known.text) return
     this.#world.violated(
       'DurableState',
@@ -388,21 +386,11 @@ export class CommandLog {
 
   #runCheck(position: number, machine: Machine): void {
     this.#checkedPosition = position
-    let cause: unknown = new Error('it returned false')
-    try {
-      const verdict = this.#app.check?.(machine)
-      if (verdict instanceof Promise) {
-        verdict.catch(() => {})
-        cause = new TypeError('it returned a promise, but must be synchronous')
-      } else if (verdict !== false) return
-    } catch (error) {
-      cause = error
-    }
-    this.#world.violated(
-      'ApplicationCheck',
-      `check() failed ${this.#describePosition(position)}: ${describeCause(cause)}\n  state: ${excerpt(this.#describeState(machine, position))}`,
-      cause,
-    )
+    if (this.#app.check?.(machine) === false)
+      this.#world.violated(
+        'ApplicationCheck',
+        `check() failed ${this.#describePosition(position)}\n  state: ${excerpt(this.#describeState(machine))}`,
+      )
   }
 
   /** Reports a difference. A snapshot is its cause only if replays without one always agree with one of the replicas. */
@@ -411,15 +399,15 @@ export class CommandLog {
       node === 0 ? 'new state machine' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
     const message = problem + showDifference([label(a), a.text], [label(b), b.text])
     if (a.machines !== undefined || b.machines !== undefined)
-      this.#world.violated('DeterministicApply', `${message}\n${machinesAdvice}`)
-    this.#world.violated('DeterministicApply', `${message}\n${determinismAdvice}`, undefined, async () => {
+      this.#world.violated('DeterministicApply', message)
+    this.#world.violated('DeterministicApply', message, undefined, async () => {
       if (!a.isRestored && !b.isRestored) return null
       const texts = new Set<string>()
       for (let i = 0; i < replays; i++) texts.add(await replay())
       const isExplained = (wrong: Observation, right: Observation): boolean =>
         wrong.isRestored && !texts.has(wrong.text) && (right.isRestored || texts.has(right.text))
       return texts.size === 1 && (isExplained(a, b) || isExplained(b, a))
-        ? { invariant: 'CompleteSnapshot', message: `${message}\n${snapshotAdvice}` }
+        ? { invariant: 'CompleteSnapshot', message: `${message}\n${incompleteSnapshot}` }
         : null
     })
   }
@@ -437,14 +425,9 @@ export class CommandLog {
   }
 
   async #withNewMachine<T>(use: (machine: Machine) => Promise<T>): Promise<T> {
-    const lifetime = new AbortController()
-    try {
-      const machine = this.#app.stateMachine(new Database().open(lifetime.signal))
-      if (isDurable(machine)) await machine.load()
-      return await use(machine)
-    } finally {
-      lifetime.abort()
-    }
+    const machine = this.#app.stateMachine(new Database().open())
+    if (isDurable(machine)) await machine.load()
+    return use(machine)
   }
 
   /** Returns the result of a command, or its rejection. */
@@ -478,23 +461,8 @@ export class CommandLog {
     return this.#commands[position - 1]?.version ?? 1
   }
 
-  #describeState(machine: Machine, position: number, release = this.#app): string {
-    if (release.state !== null) {
-      const state = release.state(machine)
-      if (!(state instanceof Promise)) return describe(state)
-      this.#world.violated('UnexpectedError', 'state() returned a promise, but must be synchronous')
-    }
-    const text = describe(machine)
-    if (text !== '{}' && !usesPrivateFields(machine)) return text
-    // The state is in private fields or closures, so only a snapshot reveals it.
-    const snapshot = machine.snapshot({ version: this.#versionAt(position) })
-    const chunks = isBytes(snapshot) ? [snapshot] : snapshot
-    if (Symbol.iterator in chunks) return [text, ...Array.from(chunks, (chunk) => describe(chunk))].join(' ')
-    const problem = 'the state machine has private state and its snapshot is not synchronous'
-    this.#world.violated(
-      'UnexpectedError',
-      `replicas cannot be compared: ${problem}; pass the \`state\` option`,
-    )
+  #describeState(machine: Machine, { state }: Application = this.#app): string {
+    return describe(state === null ? machine : state(machine))
   }
 
   #describeCommand(position: number): string {
@@ -513,19 +481,4 @@ export class CommandLog {
   }
 }
 
-/** Private fields are invisible to reflection, but they appear in the source text of the class. */
-function usesPrivateFields(machine: object): boolean {
-  const prototype = Object.getPrototypeOf(machine) as object | null
-  return (
-    prototype !== null && (String(prototype.constructor).includes('this.#') || usesPrivateFields(prototype))
-  )
-}
-
-const determinismAdvice =
-  'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers ' +
-  'and other external input into the command, take the time from context.elapsed or context.timestamp, and do not modify the state in query().'
-const machinesAdvice =
-  'Check that state() returns the same value each time: until a command has stored it, each member shows its own. Otherwise this is a bug in quorate.'
-const snapshotAdvice =
-  'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
-  'field, preserving the order of collections. If the difference is in data that is not replicated, exclude it with the `state` option.'
+const incompleteSnapshot = 'The snapshot is incomplete.'

@@ -206,8 +206,8 @@ export interface Config extends NetworkConfig {
 /**
  * Derives all settings from a seed.
  * @param kinds - the fault kinds to enable; by default the seed chooses them too
- * @param isBuiltIn - whether the application is the built-in one. Another may have large commands, may be expensive, and
- * may rely on its idempotency keys being retained
+ * @param isBuiltIn - whether the application is the built-in one. That of a test may have large commands, may be expensive,
+ * and may rely on its idempotency keys being retained
  */
 export function randomConfig(
   seed: number,

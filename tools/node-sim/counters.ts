@@ -38,11 +38,11 @@ export function builtInApplication({ seed, machine: kind, load }: Config): Appli
       const durable = { ...machine, ...onDisk(counters, disk, seed % 3 > 0) }
       return seed % 5 < 2 ? durable : asynchronous(durable)
     }
-  const common = { state: null, codecs: { command: jsonCodec(), result: jsonCodec() } }
   return {
-    ...common,
     stateMachine: release(2),
-    previous: { ...common, stateMachine: release(1), isOptional: true },
+    state: null,
+    codecs: { command: jsonCodec(), result: jsonCodec() },
+    previous: { stateMachine: release(1), state: null, isOptional: true },
     workload: (client) => workload(client as Parameters<typeof workload>[0], hasVersions),
     check: null,
     model: null,

@@ -3,15 +3,8 @@
 import type { LogIndex } from '../../src/core/types.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 
-/**
- * The argument of the `stateMachine` factory. A `DurableStateMachine` either keeps its database in the simulated disk,
- * with `read`, `write` and `sync`, or in a real file that is named after `id`. A real file never loses a commit.
- */
+/** The disk as a `DurableStateMachine` sees it. */
 export interface SimulatedDisk {
-  /** A name that is unique in this process. It stays the same when the node restarts, and changes when the disk is wiped. */
-  readonly id: string
-  /** Aborted when the state machine is discarded, for example in a crash. Close real files then, without committing. */
-  readonly signal: AbortSignal
   /** Returns the stored value, or `undefined` if the disk is empty. */
   read(): unknown
   /** Atomically replaces the stored value, which must not be modified afterward. A power loss may undo the latest writes. */
@@ -20,10 +13,7 @@ export interface SimulatedDisk {
   sync(): void
 }
 
-let databases = 0
-
 export class Database {
-  readonly #id = `disk-${++databases}`
   /** The durable value, followed by the values that were written after it. */
   #values: unknown[] = [undefined]
   /** The index of the last batch that was committed before a completed `sync` of the state machine. */
@@ -33,10 +23,8 @@ export class Database {
   /** The index to which a recovery has skipped. Until a commit reaches it, the node restores the copy that it made then. */
   recoveredAt: LogIndex = 0
 
-  open(signal: AbortSignal): SimulatedDisk {
+  open(): SimulatedDisk {
     const disk: SimulatedDisk = {
-      id: this.#id,
-      signal,
       read: () => this.#values.at(-1),
       write: (value) => void this.#values.push(value),
       sync: () => void (this.#values = this.#values.slice(-1)),

@@ -74,7 +74,6 @@ export class ObservedMachine {
   readonly #app: Application
   readonly #owner: Owner
   readonly #rng: Rng
-  readonly #lifetime = new AbortController()
   readonly #machine: Machine
   readonly #isSlow: boolean
   #source: Source
@@ -108,7 +107,7 @@ export class ObservedMachine {
     this.#app = app
     this.#owner = owner
     this.#rng = owner.rng.fork('replica')
-    const machine = app.stateMachine(owner.database.open(this.#lifetime.signal))
+    const machine = app.stateMachine(owner.database.open())
     this.#machine = machine
     const machines = machine instanceof SimulatedMachines ? machine.definitions : undefined
     this.#source = { node: owner.number, isRestored: false, release: app, machines }
@@ -165,11 +164,6 @@ export class ObservedMachine {
     this.#failing = this.#rng.pick(
       isDurable(this.#machine) ? ['apply', 'begin', 'commit', 'sync'] : ['apply'],
     )
-  }
-
-  /** Tells the state machine that its process has ended. */
-  discard(): void {
-    this.#lifetime.abort()
   }
 
   /** An effect in the log has the id of its command, and the number of its evaluation. It keeps its size. */
@@ -241,9 +235,7 @@ export class ObservedMachine {
         throw error
       }
       const problem = `apply() threw for the command at index ${entryContext.index}, ${excerpt(describe(decode()))}`
-      const advice =
-        'An exception in apply() stops every node. To reject a command, throw a CommandRejectedError.'
-      this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)
+      this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}`, error)
     }
     const apply = (): unknown => execute(this.#machine, this.#app, command, context)
     return this.#write(
@@ -272,11 +264,6 @@ export class ObservedMachine {
     this.#checkVersion('query', context)
     if (query !== probe && this.#machine instanceof SimulatedMachines)
       this.#machine.assertHas('queries', query as MachineCall)
-    if (query !== probe && this.#machine.query === undefined)
-      this.#world.violated(
-        'UnexpectedError',
-        'the workload called read(), but the state machine has no query()',
-      )
     return this.#read(
       'query',
       () => (query === probe ? this.#probe() : this.#machine.query?.(query, context)),

@@ -214,7 +214,6 @@ export class Process implements MessageObserver {
     if (this.id !== 0) this.computer.revoked = this.transport.revoked
     this.#world.observers.delete(this.#awaitCluster)
     if (this.task !== null) this.#world.observers.delete(this.task.check)
-    this.machine.discard()
     this.history?.logs.stopped(this.id)
   }
 

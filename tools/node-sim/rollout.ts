@@ -174,9 +174,7 @@ export class Rollout {
   #sample(release: Application): Machine {
     let machine = this.#samples.get(release)
     if (machine !== undefined) return machine
-    const lifetime = new AbortController()
-    machine = release.stateMachine(new Database().open(lifetime.signal))
-    lifetime.abort()
+    machine = release.stateMachine(new Database().open())
     this.#samples.set(release, machine)
     return machine
   }

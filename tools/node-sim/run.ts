@@ -43,7 +43,6 @@ export async function run(
     await (config.load === null ? runWithFaults(deployment) : runWithLoad(deployment, config.load))
     for (const { commands } of deployment.histories) await commands.checkModel()
   })
-  for (const { process } of deployment.all) process?.machine.discard()
   const { failure, hash, time, faults, coverage, timeline } = world
   return {
     config,

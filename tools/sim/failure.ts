@@ -6,7 +6,7 @@ import { pageAddress } from '../../examples/visualizer/url.ts'
 import { randomConfig } from '../core-sim/config.ts'
 import { shrink } from '../core-sim/shrink.ts'
 import { simulateRawNode } from '../core-sim/simulate.ts'
-import { type RunOptions, simulate, SimulationError } from '../node-sim/index.ts'
+import { type RunOptions, simulate, SimulationError } from '../node-sim/simulate.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */
@@ -54,7 +54,7 @@ async function fullStackLines(
   const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
   if (!(error instanceof SimulationError)) return [notReproduced]
   const log: string[] = []
-  await simulate({ ...error.replay, shrink: false, log: (line) => log.push(line) }).catch(() => {})
+  await simulate({ ...error.replay, log: (line) => log.push(line) }).catch(() => {})
   const file = join(folder, `${options.simulator}-${seed}.log`)
   writeFileSync(file, `${log.join('\n')}\n`)
   return [

@@ -43,7 +43,7 @@ export interface WalOptions {
    */
   readonly onWarning?: ((warning: WalError) => void) | undefined
   /**
-   * Replaces the file system, for example with the `SimulatedFileSystem` of `quorate/sim`.
+   * Replaces the file system, for example with one that injects faults in a test.
    * @defaultValue {@link nodeFileSystem}
    */
   readonly fileSystem?: FileSystem | undefined

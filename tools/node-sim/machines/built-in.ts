@@ -6,15 +6,14 @@ import { isTemporary } from '../../../src/machines/built-in/waiting.ts'
 import { defineMachine } from '../../../src/machines/definition.ts'
 import { PositionError } from '../../../src/machines/errors.ts'
 import { sequenceOf } from '../../../src/machines/history.ts'
-import { jsonCodec } from '../../../src/node/api/codecs.ts'
 import { mix } from '../../sim-common/env/rng.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
+import { applicationOf, releaseOf } from './application.ts'
 import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerMigrations } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
-import { toStateMachineOptions } from './options.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
@@ -63,7 +62,7 @@ export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
   // A fifth of the runs upgrade without a version.
   const migration = ledgerMigrations[(mix(seed, 0) >>> 0) % (ledgerMigrations.length + 1)]
-  const { upgradeFrom: _, ...application } = toStateMachineOptions({
+  const application = applicationOf({
     machines: { ...previous, ledger: ledger('next', migration), values },
     async workload({ machines, random }) {
       const key = `key-${random.between(0, 2)}`
@@ -77,16 +76,11 @@ export function machinesApplication(seed: number): Application {
     onNodeStarted: (member, process) =>
       Promise.all([run(member, process), serveClients({ ...previous, values }, run, member, process)]),
   })
-  const codecs = { command: jsonCodec(), result: jsonCodec() }
-  const { stateMachine, state } = toStateMachineOptions({ machines: previous, workload() {} })
   return {
     ...application,
-    check: null,
-    model: null,
     isRepeatable: true,
     checkRecovery: checkJobResumes,
-    codecs,
-    previous: { stateMachine, state, codecs, isOptional: true },
+    previous: { ...releaseOf(previous), isOptional: true },
   }
 }
 

@@ -76,7 +76,7 @@ export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'wh
 }
 
 /** The only exception of a command or a timer handler that does not fail a run. */
-export const expectedFailure: Error = /* @__PURE__ */ new Error('expected failure')
+export const expectedFailure: Error = new Error('expected failure')
 
 const failuresOfCalls = [
   CommandRejectedError,
@@ -85,7 +85,7 @@ const failuresOfCalls = [
   LockLostError,
   PositionError,
 ]
-const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
+const codec = jsonCodec<MachineCall>()
 
 export class SimulatedMachines extends MachineSet {
   readonly definitions: Machines

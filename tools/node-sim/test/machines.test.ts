@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { defineMachine, locks, map } from 'quorate/machines'
-import { simulate } from '../index.ts'
+import { simulateMachines } from '../simulate.ts'
 import { expect, test } from 'vitest'
 
 const counter = defineMachine({
@@ -12,14 +12,14 @@ const counter = defineMachine({
     },
   },
 })
-const options = { voters: 3, durationMs: 5000, faults: [], shrink: false } as const
+const options = { voters: 3, durationMs: 5000, faults: [] } as const
 
 test('simulates machines, the code of their members and an upgrade', async () => {
   let grants = 0
-  await simulate({
+  await simulateMachines({
     ...options,
     machines: { counter, locks: locks(), flags: map<boolean>() },
-    upgradeFrom: { machines: { counter, locks: locks() } },
+    upgradeFrom: { counter, locks: locks() },
     workload: ({ machines }) => machines.counter.add(2).then(() => machines.flags.get('a')),
     check: (states) => states.counter.value % 2 === 0,
     onNodeStarted: ({ machines, signal }) => machines.locks.request('a', { signal }, () => grants++),
@@ -32,10 +32,10 @@ test('an upgrade may edit a command, which may use any source of randomness', as
     state: () => ({ value: 0 }),
     commands: { add: ({ state }, amount: number) => [(state.value += amount + Math.random()), randomUUID()] },
   })
-  const { calls } = await simulate({
+  const { calls } = await simulateMachines({
     ...options,
     machines: { counter: edited },
-    upgradeFrom: { machines: { counter } },
+    upgradeFrom: { counter },
     workload: ({ machines }) => machines.counter.add(2),
   })
   expect(calls.succeeded).toBeGreaterThan(0)
@@ -43,11 +43,10 @@ test('an upgrade may edit a command, which may use any source of randomness', as
 
 test('a rollout that crashes a leaving node is not taken for a failure of its handover', async () => {
   const machines = { counter }
-  const run = simulate({
+  const run = simulateMachines({
     seed: 4,
-    shrink: false,
     machines,
-    upgradeFrom: { machines },
+    upgradeFrom: machines,
     workload: (client) => client.machines.counter.add(2),
   })
   await expect(run).resolves.toHaveProperty('calls')
@@ -57,7 +56,7 @@ test('a seed determines the values of Math.random() and Date.now() in a command'
   const run = async (): Promise<unknown[]> => {
     const dice = defineMachine({ state: () => ({}), commands: { roll: () => [Math.random(), Date.now()] } })
     const rolls: unknown[] = []
-    await simulate({
+    await simulateMachines({
       ...options,
       machines: { dice },
       workload: async ({ machines }) => rolls.push(await machines.dice.roll()),
@@ -73,13 +72,11 @@ test.each([
   [1, 'ApplicationCheck'],
   [-1, 'UnexpectedError'],
 ])('adding %i violates %s', async (amount, invariant) => {
-  const run = simulate({
+  const run = simulateMachines({
     ...options,
     machines: { counter },
     workload: ({ machines }) => machines.counter.add(amount),
     check: (states) => states.counter.value % 2 === 0,
   })
   await expect(run).rejects.toMatchObject({ invariant })
-  await expect(run).rejects.toThrow(/^Seed \d+ failed after/)
-  await expect(run).rejects.not.toHaveProperty('replay.machine')
 })

@@ -1,4 +1,4 @@
-import { simulate } from '../index.ts'
+import { simulate } from '../simulate.ts'
 import { describe, expect, test } from 'vitest'
 
 const machines = ['sync', 'async', 'disk'] as const

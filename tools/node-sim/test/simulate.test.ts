@@ -1,6 +1,11 @@
 import type { ApplyContext } from 'quorate/cluster'
-import { simulate, type SimulateOptions, SimulationError } from '../index.ts'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import {
+  type RunOptions,
+  simulateStateMachine,
+  SimulationError,
+  type StateMachineOptions,
+} from '../simulate.ts'
+import { describe, expect, test } from 'vitest'
 
 const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
 const decode = (bytes: Uint8Array): number => Number(Buffer.from(bytes).toString())
@@ -22,14 +27,14 @@ class Counter {
   }
 }
 
-type Options = SimulateOptions<Counter, number, number, null, number>
+type AllOptions = RunOptions & StateMachineOptions<Counter, number, number, null, number>
+type Options = Partial<AllOptions>
 
-const base: Options = {
+const base: AllOptions = {
   voters: 3,
   clients: 2,
   durationMs: 1_500,
   faults: [],
-  shrink: false,
   stateMachine: () => new Counter(),
   async workload({ propose, read }) {
     await propose(1)
@@ -43,17 +48,17 @@ function counterWith(members: () => ThisType<Counter> & Partial<Counter> & Recor
 }
 
 async function failureOf(options: Options): Promise<SimulationError> {
-  const error = await simulate({ ...base, ...options }).catch((thrown: unknown) => thrown)
+  const error = await simulateStateMachine({ ...base, ...options }).catch((thrown: unknown) => thrown)
   expect(error).toBeInstanceOf(SimulationError)
   return error as SimulationError
 }
 
 test('reports the calls and faults of a correct state machine, and a hash that depends on the seed', async () => {
-  const options: Options = { ...base, faults: ['skew'], model: () => new Counter() }
-  const summary = await simulate(options)
+  const options: AllOptions = { ...base, faults: ['skew'], model: () => new Counter() }
+  const summary = await simulateStateMachine(options)
   expect(summary.calls.succeeded).toBeGreaterThan(5)
   expect(Object.keys(summary.faults)).toEqual(['skew'])
-  expect((await simulate({ ...options, seed: 2 })).hash).not.toBe(summary.hash)
+  expect((await simulateStateMachine({ ...options, seed: 2 })).hash).not.toBe(summary.hash)
 })
 
 describe('an upgrade', () => {
@@ -70,21 +75,24 @@ describe('an upgrade', () => {
       },
       ...members,
     })),
-    upgradeFrom: {
-      stateMachine: counterWith(() => ({
-        apply(amount: number) {
-          if (amount < 0) throw new RangeError('unknown command')
-          return (this.total += amount)
-        },
-      })).stateMachine as () => Counter,
-    },
+    upgradeFrom: counterWith(() => ({
+      apply(amount: number) {
+        if (amount < 0) throw new RangeError('unknown command')
+        return (this.total += amount)
+      },
+    })).stateMachine as () => Counter,
     workload: ({ propose, random }) => propose(random.between(-3, 3)),
     durationMs: 4_000,
   })
 
   test('of a correct application passes with rollbacks', async () => {
     const lines: string[] = []
-    await simulate({ ...base, ...tenths(), faults: ['rollback'], log: (line) => lines.push(line) })
+    await simulateStateMachine({
+      ...base,
+      ...tenths(),
+      faults: ['rollback'],
+      log: (line) => lines.push(line),
+    })
     expect(lines.join()).toMatch(/is upgraded.*version 2 of the application is in effect/)
   })
 
@@ -141,7 +149,7 @@ describe('a faulty application', () => {
         durationMs: 3_000,
       },
       'CompleteSnapshot',
-      /as of the call/,
+      /snapshot is incomplete/,
     ],
     [
       'a command result that contradicts the model',
@@ -157,13 +165,11 @@ describe('a faulty application', () => {
     ],
     [
       'a result codec that changes results',
-      { codecs: { result: { encode, decode: () => 0 } } },
+      { resultCodec: { encode, decode: () => 0 } },
       'Linearizability',
       /apply\(\) returned: \d+\n {2}node \d returned: +0/,
     ],
     ['a check that returns false', { check: ({ total }) => total < 3 }, 'ApplicationCheck', /total: 3/],
-    ['an asynchronous check', { check: () => Promise.resolve() }, 'ApplicationCheck', /must be synchronous/],
-    ['an asynchronous `state`', { state: () => Promise.resolve() }, 'UnexpectedError', /must be synchronous/],
     [
       'a workload that throws',
       { workload: async ({ propose }) => expect(await propose(1)).toBe(1) },
@@ -185,33 +191,7 @@ describe('a faulty application', () => {
   ])('fails with %s', async (_, options, invariant, message) => {
     const error = await failureOf(options)
     expect(error.message).toMatch(message)
-    expect(error).toMatchObject({ code: 'ERR_SIMULATION', invariant })
-  })
-
-  class WithPrivateField {
-    name = 'counter'
-    #total = 0
-    apply = () => void (this.#total += calls++)
-    snapshot = () => encode(this.#total)
-    restore() {}
-  }
-  const withClosure = () => {
-    let total = 0
-    return { apply: () => void (total += calls++), snapshot: () => encode(total), restore() {} }
-  }
-
-  test.each([
-    ['a closure', withClosure],
-    ['a private field', () => new WithPrivateField()],
-  ])('is compared by its snapshot if its state is in %s', async (_, stateMachine) => {
-    const run = simulate({
-      voters: 3,
-      faults: [],
-      shrink: false,
-      stateMachine,
-      workload: (c) => c.propose(1),
-    })
-    await expect(run).rejects.toMatchObject({ invariant: 'DeterministicApply' })
+    expect(error).toMatchObject({ invariant })
   })
 })
 
@@ -234,7 +214,7 @@ test('`state` excludes data that is not replicated', async () => {
   let instances = 0
   const options = counterWith(() => ({ instance: instances++ }))
   expect((await failureOf(options)).invariant).toBe('DeterministicApply')
-  await simulate({ ...base, ...options, state: ({ total }) => total })
+  await simulateStateMachine({ ...base, ...options, state: ({ total }) => total })
 })
 
 test('shrinks a failure, and reports options that replay it', async () => {
@@ -243,43 +223,10 @@ test('shrinks a failure, and reports options that replay it', async () => {
   expect(error.replay.faults).toEqual([])
   expect(error.replay.voters).toBeLessThan(3)
   expect(error.replay.durationMs).toBeLessThan(5_000)
-  expect(error.stack).toContain(JSON.stringify(error.replay))
+  expect(error.message).toContain(JSON.stringify(error.replay))
 
   const log: string[] = []
   const replayed = await failureOf({ ...broken, ...error.replay, log: (line) => log.push(line) })
   expect(replayed.message).toBe(error.message)
   expect(log.join('\n')).toContain('node 1 leads term')
-})
-
-test.each<[string, object]>([
-  ['statemachine', { statemachine: () => new Counter() }],
-  ['seed', { seed: 1.5 }],
-  ['seed', { seed: 2 ** 32 }],
-  ['runs', { runs: 0 }],
-  ['voters', { voters: 8 }],
-  ['faults', { faults: ['earthquake'] }],
-  ['faults', { faults: 'drop' }],
-  ['machine', { machine: 'tape' }],
-  ['stateMachine', { stateMachine: new Counter() }],
-  ['stateMachine', { stateMachine: undefined }],
-  ['workload', { workload: undefined }],
-  ['workload', { workload() {} }],
-  ['codecs.results', { codecs: { results: {} } }],
-])('rejects an invalid `%s` option: %o', async (option, options) => {
-  await expect(simulate({ ...base, ...options })).rejects.toMatchObject({
-    code: 'ERR_INVALID_OPTION',
-    option,
-  })
-})
-
-test('names the mistake of a state machine that all nodes share', async () => {
-  const shared = new Counter()
-  const run = simulate({ stateMachine: () => shared, workload: ({ propose }) => propose(1), shrink: false })
-  await expect(run).rejects.toThrow('returns a new object at each call')
-})
-
-test("runs under a test runner's fake timers", async () => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'nextTick', 'queueMicrotask', 'Date'] })
-  onTestFinished(() => void vi.useRealTimers())
-  expect((await simulate({ durationMs: 500 })).calls.succeeded).toBeGreaterThan(0)
 })

@@ -1,5 +1,6 @@
 import { CommandRejectedError } from 'quorate/cluster'
-import { simulate, type SimulatedDisk, type SimulateOptions } from '../index.ts'
+import type { SimulatedDisk } from '../database.ts'
+import { type RunOptions, simulateStateMachine, type StateMachineOptions } from '../simulate.ts'
 import { describe, expect, test } from 'vitest'
 
 class AsyncCounter {
@@ -48,12 +49,11 @@ class DiskCounter extends AsyncCounter {
   }
 }
 
-const base: SimulateOptions<AsyncCounter, number, number, null, number> = {
+const base: RunOptions & Pick<StateMachineOptions<AsyncCounter, number, number, null, number>, 'workload'> = {
   voters: 3,
   clients: 2,
   durationMs: 2_000,
   faults: ['powerLoss'],
-  shrink: false,
   async workload({ propose, read, random }) {
     await propose(random.between(0, 3))
     await read(null)
@@ -62,7 +62,7 @@ const base: SimulateOptions<AsyncCounter, number, number, null, number> = {
 
 describe('an asynchronous state machine', () => {
   test('passes, and its rejections are counted', async () => {
-    const { calls } = await simulate({ ...base, stateMachine: () => new AsyncCounter() })
+    const { calls } = await simulateStateMachine({ ...base, stateMachine: () => new AsyncCounter() })
     expect(calls.succeeded).toBeGreaterThan(0)
     expect(calls.rejected).toBeGreaterThan(0)
   })
@@ -70,22 +70,24 @@ describe('an asynchronous state machine', () => {
   test('fails if its rejections differ between replicas', async () => {
     let calls = 0
     const apply = (): Promise<number> => Promise.reject(new CommandRejectedError('no', { details: calls++ }))
-    const run = simulate({ ...base, stateMachine: () => Object.assign(new AsyncCounter(), { apply }) })
+    const run = simulateStateMachine({
+      ...base,
+      stateMachine: () => Object.assign(new AsyncCounter(), { apply }),
+    })
     await expect(run).rejects.toMatchObject({ invariant: 'DeterministicApply' })
   })
 })
 
 describe('an on-disk state machine', () => {
   test('passes, and finds its disk again after a restart', async () => {
-    const disks: SimulatedDisk[] = []
+    const resumedTotals: number[] = []
     const stateMachine = (disk: SimulatedDisk): DiskCounter => {
-      expect(disks.filter(({ id, signal }) => id === disk.id && !signal.aborted)).toEqual([])
-      disks.push(disk)
-      return new DiskCounter(disk)
+      const counter = new DiskCounter(disk)
+      resumedTotals.push(counter.total)
+      return counter
     }
-    await simulate({ ...base, stateMachine })
-    expect(new Set(disks.map(({ id }) => id)).size).toBeLessThan(disks.length)
-    expect(disks.every(({ signal }) => signal.aborted)).toBe(true)
+    await simulateStateMachine({ ...base, stateMachine })
+    expect(Math.max(...resumedTotals)).toBeGreaterThan(0)
   })
 
   class WithoutSync extends DiskCounter {
@@ -101,7 +103,7 @@ describe('an on-disk state machine', () => {
         super.commit(new Map([...changes].filter(([, value]) => value !== null)))
       }
     }
-    const run = simulate({ ...base, runs: 5, stateMachine: (disk) => new WithoutDeletion(disk) })
+    const run = simulateStateMachine({ ...base, runs: 5, stateMachine: (disk) => new WithoutDeletion(disk) })
     await expect(run).rejects.toThrow(/violated SystemState.*delete those whose value is null/s)
   })
 
@@ -109,7 +111,7 @@ describe('an on-disk state machine', () => {
     ['`sync` does nothing', WithoutSync, /check that sync\(\) makes all commits durable/],
     ['it resumes without its data', WithoutData, /after the restart: +\{ disk: \{\}, total: 0 \}/],
   ])('fails if %s', async (_, Counter, message) => {
-    const run = simulate({ ...base, runs: 5, stateMachine: (disk) => new Counter(disk) })
+    const run = simulateStateMachine({ ...base, runs: 5, stateMachine: (disk) => new Counter(disk) })
     await expect(run).rejects.toMatchObject({ invariant: 'DurableState' })
     await expect(run).rejects.toThrow(message)
   })

@@ -109,40 +109,6 @@ type Survives = (change: number, sector: number) => boolean
  * in a power loss, in any order, and a write may be torn between 512-byte sectors.
  *
  * The same options and calls always produce the same results.
- *
- * @example
- * ```ts
- * import { seededRandom } from 'quorate'
- * import { SimulatedFileSystem } from 'quorate/sim'
- * import { WalStorage } from 'quorate/wal'
- *
- * const random = seededRandom(1)
- * const fileSystem = new SimulatedFileSystem({ random })
- * const onWarning = () => {} // Injected faults cause warnings, which go to stderr by default.
- * const options = {
- *   directory: '/wal',
- *   cluster: 'test',
- *   node: 1,
- *   segmentSize: 16_384,
- *   fileSystem,
- *   random,
- *   onWarning,
- * }
- * const batch = (term: number) => ({
- *   hardState: { term, vote: 1, commit: 0 },
- *   entries: [],
- *   snapshot: null,
- *   mustSync: true,
- * })
- *
- * let storage = await WalStorage.open(options)
- * await storage.write(batch(1))
- * void storage.write(batch(2)) // Never settles.
- * fileSystem.powerLoss()
- * // Has the first batch, and either all of the second or none of it.
- * storage = await WalStorage.open(options)
- * ```
- * @experimental
  */
 export class SimulatedFileSystem implements FileSystem {
   /** The value of {@link usedBytes} beyond which writes fail with ENOSPC. Overwriting always succeeds. */

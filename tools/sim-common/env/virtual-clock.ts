@@ -2,12 +2,8 @@
 
 import { type Micros, Scheduler } from './scheduler.ts'
 
-/** The number of events after which the run loop lets the host's timers and I/O run. */
+/** The number of events after which the run loop lets real timers and I/O run. */
 const eventsPerTurn = 20_000
-
-// Captured at load, so that a test runner's fake timers do not stop virtual time.
-const nextTick = /* @__PURE__ */ process.nextTick.bind(process)
-const nextTurn = setImmediate
 
 /** The wall time at which virtual time starts: January 1, 2030. */
 export const wallEpoch = 1_893_456_000_000
@@ -42,13 +38,13 @@ export class VirtualTime {
     return new Promise((resolve, reject) => {
       // A tick that is queued from a microtask runs once the microtask queue is empty.
       const drained = Promise.resolve()
-      const queueStep = (): void => nextTick(step)
+      const queueStep = (): void => process.nextTick(step)
       const drain = (): void => void drained.then(queueStep)
       const step = (): void => {
         try {
           if (condition()) resolve(true)
           else if (!scheduler.runNext(deadline)) resolve(false)
-          else if (scheduler.steps % eventsPerTurn === 0) nextTurn(drain)
+          else if (scheduler.steps % eventsPerTurn === 0) setImmediate(drain)
           else drain()
         } catch (error) {
           // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- passes on what the event threw
