@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { sum } from '../statistics.ts'
-import { type Hello, parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
+import { type Hello, parseHello, type Worker, WorkerError } from '../worker.ts'
 import type { Library } from './libraries.ts'
 import { parseStatus, parseTurn, type Status, type Turn } from './protocol.ts'
 import { freeAddresses, type StartNode } from './workspace.ts'

@@ -1,6 +1,7 @@
 import { RaftError, type RaftErrorCode } from '../../src/core/errors.ts'
 import { checkLinearizability } from '../linearizability/check.ts'
 import type { SimConfig } from './config.ts'
+import type { Operation } from './env/clients.ts'
 import { type FaultKind, faultKinds } from './faults/faults.ts'
 import { toHistory } from './history.ts'
 import { RecoveryPhase } from './recovery-phase.ts'
