@@ -33,7 +33,7 @@ const extended = [
   'test/server/{membership,offline,open-host,repair,security}.test.ts',
   'tools/node-sim/test/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',
-  'test/storage/wal/{damage,inspect,reads,real-files,reclamation,shared-wal}.test.ts',
+  'test/storage/wal/{inspect,reads,real-files}.test.ts',
   'test/transport/tcp/{contract,hostile-peer}.test.ts',
 ]
 

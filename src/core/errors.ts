@@ -217,8 +217,7 @@ export class InvariantError extends RaftError {
 /** The advice for `ERR_UNSUPPORTED_FORMAT`, by the version of quorate that wrote the data. */
 export const unsupportedFormatFixes = {
   later: 'Upgrade quorate to the version that wrote it, or to a later one',
-  earlier:
-    'Data from before quorate 1.0.0-rc.3 cannot be converted, and was not changed. Read it with the version that wrote it',
+  earlier: 'The data cannot be converted, and was not changed. Read it with the version that wrote it',
 } as const
 
 /** Returns the error for data in a format that this version of quorate cannot read. */

@@ -50,18 +50,17 @@ export type ResolvedOptions = {
 
 export const defaultChunkSize: ByteCount = 256 * 1024
 
-const filePattern = /^(\d+-)?([0-9a-f]{32}\.snapshot)(\.tmp)?$/
+const filePattern = /^[0-9a-f]{32}\.snapshot(\.tmp)?$/
 
-/** Deletes the unfinished files in a directory, and returns the names of the snapshots, without their prefix, by prefix. */
-export function* listSnapshots(directory: string): FileSteps<Map<string, string[]>> {
-  const snapshots = new Map<string, string[]>()
-  for (const file of yield* listDirectory(directory)) {
-    const [, prefix = '', name, suffix] = filePattern.exec(file) ?? []
-    if (name === undefined) continue
-    if (suffix !== undefined) yield* ignoreFailure({ op: 'remove', path: `${directory}/${file}` })
-    else if (snapshots.get(prefix)?.push(name) === undefined) snapshots.set(prefix, [name])
+/** Deletes the unfinished files in a directory, and returns the names of the snapshots. */
+export function* listSnapshots(directory: string): FileSteps<string[]> {
+  const names: string[] = []
+  for (const name of yield* listDirectory(directory)) {
+    if (!filePattern.test(name)) continue
+    if (name.endsWith('.tmp')) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
+    else names.push(name)
   }
-  return snapshots
+  return names
 }
 
 /**
@@ -85,8 +84,6 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #options: ResolvedOptions
   /** `null` if the store shares the lock of a WAL. */
   readonly #lock: DirectoryLock | null
-  /** Starts each file name, so that the logs of a WAL can share a directory. */
-  readonly #prefix: string
   /** The names of the stored snapshots. */
   readonly #stored: Set<string>
   /** The names of the snapshots being saved. */
@@ -101,13 +98,7 @@ export class FileSnapshotStore implements SnapshotStore {
   #nextSequence = 0
   #closing: Promise<void> | null = null
 
-  private constructor(
-    options: ResolvedOptions,
-    lock: DirectoryLock | null,
-    prefix: string,
-    names: readonly string[],
-  ) {
-    this.#prefix = prefix
+  private constructor(options: ResolvedOptions, lock: DirectoryLock | null, names: readonly string[]) {
     this.#options = options
     this.#lock = lock
     this.#stored = new Set(names)
@@ -126,8 +117,8 @@ export class FileSnapshotStore implements SnapshotStore {
       await runAsync(fileSystem, makeDirectory(directory))
       lock = fileSystem.lock(directory)
       const locked = withLockCheck(fileSystem, directory, lock)
-      const names = (await runAsync(locked, listSnapshots(directory))).get('') ?? []
-      return new FileSnapshotStore({ ...resolved, fileSystem: locked }, lock, '', names)
+      const names = await runAsync(locked, listSnapshots(directory))
+      return new FileSnapshotStore({ ...resolved, fileSystem: locked }, lock, names)
     } catch (error) {
       lock?.release()
       throw toWalError('Cannot open the snapshot store', error, directory)
@@ -135,11 +126,12 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Returns the store of one log of a WAL, which holds the directory lock. See `listSnapshots` for the arguments.
+   * Returns the store of a WAL, which holds the directory lock.
+   * @param names - the result of `listSnapshots`
    * @internal
    */
-  static forLog(options: ResolvedOptions, prefix: string, names: readonly string[]): FileSnapshotStore {
-    return new FileSnapshotStore(options, null, prefix, names)
+  static forWal(options: ResolvedOptions, names: readonly string[]): FileSnapshotStore {
+    return new FileSnapshotStore(options, null, names)
   }
 
   /**
@@ -147,25 +139,8 @@ export class FileSnapshotStore implements SnapshotStore {
    * Unfinished saves and reads, and all later calls, fail with `ERR_WAL_CLOSED`.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close(false)
+    this.#closing ??= this.#close()
     return this.#closing
-  }
-
-  /**
-   * Like `close`, but also deletes all snapshots. The next open of the WAL deletes those that cannot be deleted now.
-   * @internal
-   */
-  destroy(): Promise<void> {
-    this.#closing ??= this.#close(true)
-    return this.#closing
-  }
-
-  /**
-   * Returns the names from which `forLog` can create an equivalent store, or `null` if it is closed or a deletion has failed.
-   * @internal
-   */
-  settledNames(): readonly string[] | null {
-    return this.#closing === null && this.#obsolete.size === 0 ? [...this.#stored] : null
   }
 
   async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef> {
@@ -240,7 +215,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   #path(name: string): string {
-    return `${this.#options.directory}/${this.#prefix}${name}`
+    return `${this.#options.directory}/${name}`
   }
 
   *#open(name: string, mode: OpenMode): FileSteps<FileHandle> {
@@ -270,7 +245,7 @@ export class FileSnapshotStore implements SnapshotStore {
     for (const name of new Set(this.#obsolete)) {
       if (this.#readers.has(name) || !this.#obsolete.delete(name)) continue
       try {
-        yield* removeIncrementally(this.#options.directory, this.#prefix + name)
+        yield* removeIncrementally(this.#options.directory, name)
       } catch (error) {
         this.#obsolete.add(name)
         errors.push(error)
@@ -302,11 +277,10 @@ export class FileSnapshotStore implements SnapshotStore {
     if (this.#closing === null) await this.#run('delete', '', this.#release([file], reading))
   }
 
-  async #close(shouldDelete: boolean): Promise<void> {
+  async #close(): Promise<void> {
     // An unfinished save or read may be waiting for its caller, so wait only for the calls in flight.
     await Promise.allSettled(this.#inFlight)
     for (const name of this.#saving) this.#obsolete.add(`${name}.tmp`).add(name)
-    if (shouldDelete) for (const name of this.#stored) this.#obsolete.add(name)
     this.#readers.clear()
     await runAsync(this.#options.fileSystem, this.#release([...this.#openFiles]))
     this.#lock?.release()

@@ -79,23 +79,3 @@ export interface AsyncStorage extends LogReader {
   /** See {@link Storage.compact}. Disk space may be freed later. */
   compact(index: LogIndex): void
 }
-
-/**
- * Stores the logs of all replicas on a `RaftHost`. Each log has the guarantees of {@link AsyncStorage}. Writes to different
- * logs are independent, and may share one fsync.
- */
-export interface SharedStorage {
-  /** Returns the names of the logs that have been written to and not deleted. */
-  logs(): readonly string[]
-  /**
-   * Returns a log, the same object for each call until the log is deleted. A new log is empty, and is stored by its first
-   * write.
-   * @param name - 1 to 200 ASCII characters. It is not a file name
-   */
-  log(name: string): AsyncStorage
-  /**
-   * Deletes a log and its snapshots, and resolves when that is durable. The old object must no longer be used.
-   * Does nothing if there is no such log.
-   */
-  deleteLog(name: string): Promise<void>
-}

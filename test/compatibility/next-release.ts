@@ -7,13 +7,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import type { RaftNode } from 'quorate/cluster'
-import type { RaftHost } from 'quorate/host'
 import type { openNode } from 'quorate/node'
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 
 export interface Release {
   readonly RaftNode: typeof RaftNode
-  readonly RaftHost: typeof RaftHost
   readonly openNode: typeof openNode
 }
 
@@ -23,8 +21,7 @@ const source = fileURLToPath(new URL('../../src', import.meta.url))
 
 /**
  * Returns a release with the next format level. From the level `usedFrom` on, it writes commands with a new entry kind,
- * adds a new record to snapshots, and deletes groups with a new catalog command. A lower value than the default models a
- * release that fails to wait for its level.
+ * and adds a new record to snapshots. A lower value than the default models a release that fails to wait for its level.
  */
 export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   const edits = new Set<readonly [file: string, find: string, replace: string]>([
@@ -42,13 +39,6 @@ export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
       'yield* this.keys.records()',
       `$&; if (this.index > 1 && this.formatLevel >= ${usedFrom}) yield ['next', encodeText('1')]`,
     ],
-    ['host/catalog.ts', 'delete: true,', '$& next: true,'],
-    ['host/catalog.ts', "case 'delete':", "$& case 'next':"],
-    [
-      'host/group-admin.ts',
-      "type: 'delete'",
-      `type: this.#client.member.view.applied.formatLevel >= ${usedFrom} ? 'next' : 'delete'`,
-    ],
   ])
   function load({ path }: { path: string }) {
     let contents = readFileSync(path, 'utf8')
@@ -64,8 +54,7 @@ export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   const outfile = join(directory, 'index.cjs')
   try {
     const contents = `
-      export { RaftNode } from './index.ts'
-      export { RaftHost } from './host/index.ts'
+      export { RaftNode } from './node/index.ts'
       export { openNode } from './server/index.ts'`
     await build({
       stdin: { contents, resolveDir: source },

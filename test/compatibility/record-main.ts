@@ -12,7 +12,7 @@ import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
-import { openHost, openNode } from 'quorate/node'
+import { openNode } from 'quorate/node'
 import { freePorts } from '../support/tcp-network.ts'
 import { commonOptions, type Connection, list, machines } from './application.ts'
 import { sessionCommand } from '../node/sessions.ts'
@@ -83,22 +83,6 @@ const wire = connections
     listener: encode(listener),
   }))
 writeFileSync(join(folder, 'connections.json'), `${JSON.stringify(wire, null, 2)}\n`)
-
-const host = await openHost({
-  ...commonOptions,
-  name: 'a',
-  directory: join(folder, 'host'),
-  stateMachine: list,
-})
-for (const name of ['deleted', 'orders', 'users']) {
-  await host.createGroup(name)
-  const group = await host.group(name)
-  await group.propose(`${name} 1`)
-  if (name === 'orders') await group.snapshot()
-  await group.propose(`${name} 2`)
-}
-await host.deleteGroup('deleted')
-await host.stop()
 
 // The snapshot has a field, rows, events and a timer. The log after it has another command.
 const typed = await openNode({ ...commonOptions, name: 'a', directory: join(folder, 'machines'), machines })

@@ -7,7 +7,6 @@ import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { DiskMachine } from '../support/disk-machine.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
-import { type HostOptions, hostTest } from '../support/host-cluster.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
 import { commonOptions, list } from './application.ts'
@@ -34,7 +33,7 @@ async function deploy(cluster: TestCluster, ids: readonly number[], options: Nod
   }
 }
 
-describe('an upgrade of quorate on nodes', () => {
+describe('an upgrade of quorate', () => {
   clusterTest('can be rolled back until the last member has it, and then takes effect', async (cluster) => {
     await cluster.bootstrap(3)
     await deploy(cluster, [1, 2], next)
@@ -141,59 +140,4 @@ describe('a member stops, and continues once it is upgraded, if it receives', ()
       await cluster.restart(3, ungated)
       expect(await cluster.converged()).toEqual([1])
     })
-})
-
-describe('an upgrade of quorate on hosts', () => {
-  hostTest('can be rolled back until the last host has it, and then reaches all groups', async (cluster) => {
-    async function deployHosts(names: readonly string[], options: HostOptions): Promise<void> {
-      for (const name of names) {
-        cluster.crash(name)
-        const host = await cluster.start(name, options)
-        await cluster.until(() => host.health() === 'ready')
-        await cluster.sleep(5000)
-        await (await host.group('used')).propose(name)
-      }
-    }
-    const [first] = await cluster.bootstrap(['idle', 'used'])
-    // This group has no replica on the last host, but one could move there.
-    await first.createGroup('pair', { hosts: ['a', 'b'] })
-    const levels = () =>
-      ['idle', 'used', 'pair', 'new'].flatMap((group) =>
-        cluster.replicas(group).map((node) => node.status().formatLevel),
-      )
-    await deployHosts(['a', 'b'], next)
-    expect(new Set(levels())).toEqual(new Set([supportedFormatLevel]))
-    await deployHosts(['b', 'a'], {})
-    await deployHosts(['a', 'b', 'c'], next)
-    await cluster.hosts[0]?.createGroup('new')
-    await cluster.until(() => levels().filter((level) => level === nextLevel).length === 11)
-    await cluster.quiesced()
-    for (const node of cluster.replicas('used')) expect(await node.read(null)).toEqual(Array.from('abbaabc'))
-    await expect(deployHosts(['c'], {})).rejects.toMatchObject(tooOld)
-  })
-
-  hostTest("must take effect before a group is restored from the next release's backup", async (cluster) => {
-    cluster.options = { ...next, members: undefined }
-    const other = await cluster.start('other')
-    await other.createGroup('g')
-    const group = await other.group('g')
-    await cluster.until(() => group.status().formatLevel === nextLevel)
-    const host = await cluster.start('a', { holdVersion: 1 })
-    await expect(host.createGroup('g', { backup: group.backup() })).rejects.toMatchObject(tooOld)
-    await host.activateVersion()
-    await host.createGroup('g', { backup: group.backup() })
-  })
-
-  hostTest('stops a host that receives an unknown catalog command', async (cluster) => {
-    cluster.options = { ...ungated, holdVersion: 1 }
-    const [a, , c] = await Promise.all([
-      cluster.start('a'),
-      cluster.start('b'),
-      cluster.start('c', { release: undefined }),
-    ])
-    const failure = c.stopped.catch((error: unknown) => error)
-    await a.createGroup('g')
-    await a.deleteGroup('g')
-    expect(await failure).toMatchObject(refusal('unknown catalog command'))
-  })
 })

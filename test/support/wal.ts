@@ -1,7 +1,7 @@
 /** Helpers for the WAL tests. */
 
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
-import { type FileCall, SharedWal, WalError, type WalOptions, WalStorage } from 'quorate/wal'
+import { type FileCall, WalError, type WalOptions, WalStorage } from 'quorate/wal'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
 
 const directory = '/wal'
@@ -16,14 +16,6 @@ export function openOn(disk: SimulatedFileSystem, options: Partial<WalOptions> =
     onWarning: () => {},
     ...options,
   })
-}
-
-export function openSharedOn(
-  disk: SimulatedFileSystem,
-  options: Partial<WalOptions> = {},
-): Promise<SharedWal> {
-  const defaults = { directory, cluster: 'test', node: 1, segmentSize: 4096, onWarning: () => {} }
-  return SharedWal.open({ ...defaults, fileSystem: disk, ...options })
 }
 
 /** Returns a disk on which `files`, keyed by name in the log's directory, are durable. */

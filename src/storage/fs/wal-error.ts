@@ -16,7 +16,7 @@ export interface WalErrorLocation {
 
 const fixes: Readonly<Record<WalErrorCode, string>> = {
   ERR_WAL_CORRUPT:
-    'No files were changed. Examine the log with `npx quorate inspect DIR`, then replace this member with one that has a new id. `openNode` and `openHost` do that at the next start',
+    'No files were changed. Examine the log with `npx quorate inspect DIR`, then replace this member with one that has a new id. `openNode` does that at the next start',
   ERR_WAL_ID_MISMATCH: 'Check the `directory`, `cluster` and `node` options',
   ERR_UNSUPPORTED_FORMAT: unsupportedFormatFixes.later,
   ERR_WAL_LOCKED: 'Stop the process that holds the lock, or use another directory',
@@ -27,16 +27,16 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
 }
 
 /**
- * An error from `WalStorage`, `SharedWal` or `FileSnapshotStore`:
+ * An error from `WalStorage` or `FileSnapshotStore`:
  *
  * - `ERR_WAL_CORRUPT`: durable data is damaged or missing. No files were changed.
- * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node, or to a host instead of a node or vice versa.
+ * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node.
  * - `ERR_UNSUPPORTED_FORMAT`: the format version is not supported.
  * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
  * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
  * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the same error.
  *   A failed open or snapshot store call may be retried.
- * - `ERR_WAL_CLOSED`: the storage is closed, or the log is deleted.
+ * - `ERR_WAL_CLOSED`: the storage is closed.
  */
 export class WalError extends RaftError {
   static override readonly name = 'WalError'

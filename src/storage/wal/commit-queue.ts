@@ -21,48 +21,33 @@ const maxGroupBytes = 4 * 2 ** 20
 const bufferMargin = 512
 const maxReusedCapacity = maxGroupBytes
 
-/** The effect of one write call on a log, or of one step of relocation. */
+/** The effect of one write call. */
 export class Change implements QueuedChange {
-  readonly log: StoredLog
   readonly operations: readonly WalOperation[]
   /** Estimated size of the encoded operations. */
   readonly size: ByteCount
   mustSync: boolean
-  /** Whether the segment of this change must hold the state of the log. */
-  needsState: boolean
-  /** A relocation only repeats live data, so the log does not see it. */
-  isRelocation = false
   /** Whether the change is visible to reads, and so is kept if its record cannot be written. */
   isApplied = false
-  /** The state of the log after this change. Set when it is queued. */
-  state: LogState
   resolve: (() => void) | null = null
   reject: ((error: unknown) => void) | null = null
 
-  constructor(log: StoredLog, operations: readonly WalOperation[], size: ByteCount, mustSync: boolean) {
-    this.log = log
+  constructor(operations: readonly WalOperation[], size: ByteCount, mustSync: boolean) {
     this.operations = operations
     this.size = size
     this.mustSync = mustSync
-    // The first write stores the name of a log.
-    this.needsState = !log.exists || operations.some(changesState)
-    this.state = log.pending.state
-  }
-
-  get isDeletion(): boolean {
-    return this.operations[0]?.type === 'delete'
   }
 
   /** Whether the change may use the space that is reserved for a full disk. */
   get mayUseReserve(): boolean {
-    return !this.isRelocation && this.operations.every(mayUseReserve)
+    return this.operations.every(mayUseReserve)
   }
 }
 
-/** A node with a full disk must be able to vote, and to free space by recording a snapshot reference or deleting a log. */
+/** A node with a full disk must be able to vote, and to free space by recording a snapshot reference. */
 function mayUseReserve(operation: WalOperation): boolean {
   if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
-  return operation.type === 'hardState' || operation.type === 'delete'
+  return operation.type === 'hardState'
 }
 
 /** Changes that are written as one record and become durable together. */
@@ -72,73 +57,68 @@ export class WriteGroup implements PendingRecord {
   readonly changes: Change[] = []
   readonly placed: PlacedOperation[] = []
   mayUseReserve = true
-  /** The logs whose compaction the record holds. */
-  compacted: ReadonlySet<StoredLog> | null = null
+  /** Whether the record holds a compaction. */
+  hasCompaction = false
   /** The segments that the record drops. */
   dropped: readonly Segment[] = []
-  /** The logs whose state the record holds. */
-  #withState: Set<StoredLog> | null = null
+  readonly #log: StoredLog
+  /** The state after the last change that affects it, or `null` if none does. */
+  #changedState: LogState | null = null
+  /** Whether the record holds a `state` operation. */
+  #hasState = false
 
-  constructor(bytes: ByteWriter = newRecordBuffer()) {
+  constructor(log: StoredLog, bytes: ByteWriter = newRecordBuffer()) {
+    this.#log = log
     this.bytes = bytes
   }
 
-  add(change: Change): void {
+  /** @param state - the state of the log after the change */
+  add(change: Change, state: LogState): void {
     this.changes.push(change)
-    for (const operation of change.operations) this.#write(change.log.indexed.number, operation)
+    for (const operation of change.operations) this.#write(operation)
+    if (change.operations.some(changesState)) this.#changedState = state
     this.mayUseReserve &&= change.mayUseReserve
   }
 
-  /** Adds the operations that depend on the moment of writing. `active` is the segment that the record is meant for. */
-  seal(active: Segment, compacted: ReadonlySet<StoredLog> | null, dropped: readonly Segment[]): void {
-    this.compacted = compacted
+  /** Adds the operations that depend on the moment of writing. */
+  seal(hasCompaction: boolean, dropped: readonly Segment[]): void {
+    const { index, compacted } = this.#log
+    this.hasCompaction = hasCompaction
     this.dropped = dropped
-    for (const { indexed, compacted: upTo } of compacted ?? [])
-      this.#write(indexed.number, { type: 'compact', upTo })
-    for (const { sequence } of dropped) this.#write(0, { type: 'drop', sequence })
-    this.#addStates(active)
+    if (hasCompaction) this.#write({ type: 'compact', upTo: compacted })
+    for (const { sequence } of dropped) this.#write({ type: 'drop', sequence })
+    if (index.statePlacement?.segment !== index.active) this.prepareForNewSegment()
   }
 
+  /** Adds the state of the log if the record changes it, so that the segment does not depend on earlier ones. */
   prepareForNewSegment(): void {
-    this.#addStates(null)
-  }
-
-  /** Adds the state of each log that the record changes, unless `segment` already holds it. */
-  #addStates(segment: Segment | null): void {
-    // The last change of each log has its final state.
-    for (let i = this.changes.length - 1; i >= 0; i--) {
-      const { log, state, needsState } = this.changes[i] as Change
-      if (needsState) this.#addState(log, state, segment)
-    }
-    for (const log of this.compacted ?? []) this.#addState(log, log.indexed.state, segment)
-  }
-
-  #addState(log: StoredLog, state: LogState, segment: Segment | null): void {
-    const { number, name, statePlacement } = log.indexed
-    if (statePlacement?.segment === segment || this.#withState?.has(log) === true) return
-    this.#withState ??= new Set()
-    this.#withState.add(log)
+    const { index, compacted } = this.#log
+    const state = this.#changedState ?? (this.hasCompaction ? index.state : null)
+    if (state === null || this.#hasState) return
+    this.#hasState = true
     // Include the compactions made since the change was queued. This record may drop the segments that they freed, and
     // a state without them would make recovery look for the entries in those segments.
-    this.#write(number, {
-      type: 'state',
-      name,
-      state: stateAfter(state, { type: 'compact', upTo: log.compacted }),
-    })
+    this.#write({ type: 'state', state: stateAfter(state, { type: 'compact', upTo: compacted }) })
   }
 
-  #write(log: number, operation: WalOperation): void {
-    this.placed.push(writeOperation(this.bytes, recordHeaderSize, log, operation))
+  #write(operation: WalOperation): void {
+    this.placed.push(writeOperation(this.bytes, recordHeaderSize, operation))
   }
 }
 
 /** The groups that wait to be written. New changes go into the last one. */
 export class CommitQueue {
+  readonly #log: StoredLog
   /** Groups that reached the size limit, oldest first. */
   #full: WriteGroup[] = []
-  #current = new WriteGroup()
+  #current: WriteGroup
   /** The buffer of a written group, kept for reuse. */
   #spare: ByteWriter | null = null
+
+  constructor(log: StoredLog) {
+    this.#log = log
+    this.#current = new WriteGroup(log)
+  }
 
   /** The group that accepts new changes. */
   get current(): WriteGroup {
@@ -153,15 +133,14 @@ export class CommitQueue {
     const { length } = this.#current.bytes
     if (length > recordHeaderSize && length + change.size > maxGroupBytes) {
       this.#full.push(this.#current)
-      this.#current = new WriteGroup()
+      this.#current = new WriteGroup(this.#log)
     }
     // Grow once instead of doubling repeatedly.
     this.#current.bytes.grow(change.size)
-    const { pending } = change.log
-    if (!change.isRelocation) pending.add(change)
+    const { pending } = this.#log
+    pending.add(change)
     if (change.isApplied) pending.visibleCount++
-    change.state = pending.state
-    this.#current.add(change)
+    this.#current.add(change, pending.state)
   }
 
   /** Removes and returns the oldest group. */
@@ -169,7 +148,10 @@ export class CommitQueue {
     const first = this.#full.shift()
     if (first !== undefined) return first
     const group = this.#current
-    this.#current = new WriteGroup(this.#spare ?? newRecordBuffer(group.bytes.length + bufferMargin))
+    this.#current = new WriteGroup(
+      this.#log,
+      this.#spare ?? newRecordBuffer(group.bytes.length + bufferMargin),
+    )
     this.#spare = null
     return group
   }
@@ -185,7 +167,7 @@ export class CommitQueue {
   drain(): Change[] {
     const changes = [...this.#full, this.#current].flatMap((group) => group.changes)
     this.#full = []
-    this.#current = new WriteGroup()
+    this.#current = new WriteGroup(this.#log)
     return changes
   }
 }

@@ -1,7 +1,4 @@
-/**
- * The two caches of entries, which all logs of a WAL share. They have separate limits, so reading old entries never evicts
- * the newest ones.
- */
+/** The two caches of entries. They have separate limits, so reading old entries never evicts the newest ones. */
 
 import { invariant } from '../../core/errors.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
@@ -15,22 +12,16 @@ import type { Segment, WalIndex } from './wal-index.ts'
 /** The approximate memory used by an entry object, its Uint8Array and its ArrayBuffer, without the data. */
 const entryOverhead = 256
 
-/** Holds the newest entries of one log. */
-export interface Tail {
-  /** Drops the entries before `index`, except those that are not written yet. */
-  evictBefore(index: LogIndex): void
-}
-
 /** Entries that were added at about the same time, and are evicted together. */
 interface Chunk {
-  /** The index after the last of them in each log. */
-  readonly ends: Map<Tail, LogIndex>
+  /** The index after the last of them. */
+  next: LogIndex
   size: ByteCount
 }
 
 const slabSize = 8192
 
-/** Limits the memory of all tails. Their entries usually share their data with the writer, so caching them needs no copy. */
+/** Limits the memory of the tail, which is the newest entries. They usually share their data with the writer, so caching them needs no copy. */
 export class TailCache {
   readonly #maxSize: ByteCount
   /** Oldest first. */
@@ -47,7 +38,7 @@ export class TailCache {
   }
 
   /** Counts one or more entries against the limit, and returns them or copies for the tail to hold. Call `evict` afterwards. */
-  admit(tail: Tail, entries: readonly Entry[]): readonly Entry[] {
+  admit(entries: readonly Entry[]): readonly Entry[] {
     let dataSize = 0
     let bufferSize = 0
     for (const entry of entries) {
@@ -62,18 +53,18 @@ export class TailCache {
     const shouldCopy = bufferSize > 4 * (dataSize + entries.length * entryOverhead)
     if (shouldCopy) this.#lastBuffer = null
     const size = (shouldCopy ? dataSize : bufferSize) + entries.length * entryOverhead
-    this.track(tail, (entries.at(-1) as Entry).index + 1, size)
+    this.track((entries.at(-1) as Entry).index + 1, size)
     return shouldCopy ? entries.map((entry) => this.#copy(entry)) : entries
   }
 
-  /** Schedules the eviction of a tail's entries before `next`. */
-  track(tail: Tail, next: LogIndex, size: ByteCount = entryOverhead): void {
+  /** Schedules the eviction of the entries before `next`. */
+  track(next: LogIndex, size: ByteCount = entryOverhead): void {
     let chunk = this.#chunks.at(-1)
     if (chunk === undefined || chunk.size >= this.#maxSize / 16) {
-      chunk = { ends: new Map(), size: 0 }
+      chunk = { next, size: 0 }
       this.#chunks.push(chunk)
     }
-    chunk.ends.set(tail, next)
+    chunk.next = next
     chunk.size += size
     this.#size += size
     // The next chunk outlives this one, so it must count the buffer again.
@@ -81,11 +72,11 @@ export class TailCache {
   }
 
   /** Evicts the oldest entries until the cache is within its limit. */
-  evict(): void {
+  evict(evictBefore: (index: LogIndex) => void): void {
     while (this.#size > this.#maxSize) {
-      const { ends, size } = this.#chunks.shift() as Chunk
+      const { next, size } = this.#chunks.shift() as Chunk
       this.#size -= size
-      for (const [tail, next] of ends) tail.evictBefore(next)
+      evictBefore(next)
     }
   }
 
@@ -115,9 +106,8 @@ function bytesOf(entry: Entry): Uint8Array | null {
   return entry.type === 'EntryNormal' ? entry.data : (entry.change?.context ?? null)
 }
 
-/** Consecutive entries of one log that were read together. */
+/** Consecutive entries that were read together. */
 export interface Page {
-  readonly log: ExtentList
   readonly first: LogIndex
   readonly entries: readonly Entry[]
   readonly size: ByteCount
@@ -128,7 +118,7 @@ const maxPageSize = 256 * 1024
 /** Reading this many bytes of other data costs about as much as another call. */
 const maxGap = 4096
 /** Enough for the state machine and several followers that read at different indexes. */
-const maxPagesPerLog = 8
+const maxPages = 8
 
 /** The entries to load for a cache miss. */
 export interface PageRequest {
@@ -146,10 +136,7 @@ export class ReadCache {
   readonly #reader: SegmentReader
   readonly #index: WalIndex
   /** Least recently used first. */
-  readonly #pages = new Set<Page>()
-  /** In the same order. */
-  readonly #pagesByLog = new Map<ExtentList, Page[]>()
-  #size: ByteCount = 0
+  #pages: Page[] = []
 
   constructor(maxSize: ByteCount, fileSystem: FileSystem, reader: SegmentReader, index: WalIndex) {
     this.#maxSize = maxSize
@@ -162,41 +149,23 @@ export class ReadCache {
    * Returns a page that contains `request.lo`. Blocks to read it if it is not cached.
    * @throws WalError if it is damaged or unreadable, or the WAL is closed
    */
-  get(log: ExtentList, request: PageRequest): Page {
+  get(request: PageRequest): Page {
     const { lo } = request
-    const cached = this.#pagesByLog
-      .get(log)
-      ?.find(({ first, entries }) => lo >= first && lo < first + entries.length)
-    if (cached !== undefined) this.#remove(cached)
-    const page = cached ?? this.#load(log, request)
-    const pages = this.#pagesByLog.get(log) ?? []
-    this.#pagesByLog.set(log, pages)
-    pages.push(page)
-    this.#pages.add(page)
-    this.#size += page.size
-    if (pages.length > maxPagesPerLog) this.#remove(pages[0] as Page)
-    for (const oldest of this.#pages) {
-      if (this.#size <= this.#maxSize || oldest === page) break
-      this.#remove(oldest)
-    }
+    const cached = this.#pages.find(({ first, entries }) => lo >= first && lo < first + entries.length)
+    const page = cached ?? this.#load(request)
+    this.#pages = [...this.#pages.filter((other) => other !== page), page].slice(-maxPages)
+    let size = this.#pages.reduce((total, other) => total + other.size, 0)
+    while (size > this.#maxSize && this.#pages.length > 1) size -= (this.#pages.shift() as Page).size
     return page
   }
 
-  /** Removes the pages of a log whose entries are replaced. */
-  invalidate(log: ExtentList): void {
-    for (const page of this.#pagesByLog.get(log)?.slice() ?? []) this.#remove(page)
+  /** Removes all pages. Call it when entries are replaced. */
+  invalidate(): void {
+    this.#pages = []
   }
 
-  #remove(page: Page): void {
-    const pages = this.#pagesByLog.get(page.log) as Page[]
-    pages.splice(pages.indexOf(page), 1)
-    if (pages.length === 0) this.#pagesByLog.delete(page.log)
-    this.#pages.delete(page)
-    this.#size -= page.size
-  }
-
-  #load(log: ExtentList, request: PageRequest): Page {
-    const reads = planReads(log, request)
+  #load(request: PageRequest): Page {
+    const reads = planReads(this.#index.extents, request)
     const buffer = new Uint8Array(reads.reduce((size, extents) => size + totalLength(extents), 0))
     const entries: Entry[] = []
     let filled = 0
@@ -208,8 +177,8 @@ export class ReadCache {
     }
     const { index: first } = entries[0] as Entry
     entries.length = Math.min(entries.length, request.limit - first)
-    invariant(request.lo < first + entries.length, 'the index locates every entry of a log')
-    return { log, first, entries, size: buffer.length + (entries.length + 1) * entryOverhead }
+    invariant(request.lo < first + entries.length, 'the index locates every entry of the log')
+    return { first, entries, size: buffer.length + (entries.length + 1) * entryOverhead }
   }
 
   #run(path: string, read: FileSteps): void {

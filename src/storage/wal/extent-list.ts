@@ -1,4 +1,4 @@
-/** The terms and disk locations of a log's entries. In a shared WAL most writes are separate extents, so they are packed. */
+/** The terms and disk locations of a log's entries. Each write adds an extent, so they are packed. */
 
 import type { ByteCount, LogIndex, Term } from '../../core/types.ts'
 

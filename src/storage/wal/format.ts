@@ -3,15 +3,15 @@
  *
  * Records are aligned to 8 bytes. Integers are little-endian.
  *
- *      0  u32  length of the payload and the trailer
+ *      0  u32  length of the payload
  *      4  u32  XOR mask applied to the payload, low byte first; 0 for none
  *      8  u32  record number modulo 2^32, starting at 1 and continuing across segments
- *     12  u32  length of the trailer (operation-table.ts, table-copies.ts); 0 unless the logs are named
+ *     12  u32  reserved; 0
  *     16  u32  offset of this record in its file
  *     20  u32  checksum of the previous record; 0 for record 1
  *     24  u32  CRC-32 of the masked payload
  *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
- *     32       payload, trailer, then 1 to 8 padding bytes (0xA5)
+ *     32       payload, then 1 to 8 padding bytes (0xA5)
  *
  * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment are zeros, so a
  * zero sector within a record indicates a torn write rather than corruption.
@@ -27,16 +27,12 @@ import { WalError } from '../fs/wal-error.ts'
 export const recordHeaderSize = 32
 /** The unit that the disk is assumed to write atomically. */
 export const sectorSize = 512
-/** The largest aligned unit whose loss a shared WAL can attribute to particular logs: a physical sector, or a page. */
-export const blockSize = 4096
 export const maxPayloadSize: number = 2 ** 30
 
 const padding = 0xa5
 
 export interface RecordHeader {
-  /** Includes the trailer. */
   readonly length: number
-  readonly trailerLength: number
   readonly mask: number
   readonly number: number
   readonly prevChecksum: number
@@ -63,12 +59,12 @@ export function recordSize(payloadLength: number): number {
 }
 
 /**
- * Fills in the header and padding around a payload and its trailer, and masks the payload if necessary.
+ * Fills in the header and padding around a payload, and masks the payload if necessary.
  * @param known - ranges of the payload whose checksums are known
  */
 export function finishRecord(
   bytes: Uint8Array,
-  { length, trailerLength }: Pick<RecordHeader, 'length' | 'trailerLength'>,
+  length: number,
   position: RecordPosition,
   known: readonly ChecksummedRange[],
 ): Pick<RecordHeader, 'checksum' | 'mask'> {
@@ -77,11 +73,11 @@ export function finishRecord(
   view.setUint32(0, length, true)
   view.setUint32(4, 0, true)
   view.setUint32(8, position.number >>> 0, true)
-  view.setUint32(12, trailerLength, true)
+  view.setUint32(12, 0, true)
   view.setUint32(16, position.offset, true)
   view.setUint32(20, position.prevChecksum, true)
-  maskZeros(bytes, view, length - trailerLength, position.offset)
-  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length - trailerLength)
+  maskZeros(bytes, view, length, position.offset)
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
   const mask = view.getUint32(4, true)
   view.setUint32(24, combinedChecksum(payload, mask === 0 ? known : []), true)
   const checksum = crc32(bytes.subarray(0, 28), position.seed)
@@ -89,7 +85,7 @@ export function finishRecord(
   return { checksum, mask }
 }
 
-/** Masks the payload if the record would otherwise contain a zero sector. A trailer never has that many zeros in a row. */
+/** Masks the payload if the record would otherwise contain a zero sector. */
 function maskZeros(bytes: Uint8Array, view: DataView, length: number, offset: number): void {
   if (!hasZeroSector(bytes, 0, bytes.length, offset)) return
   const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
@@ -182,24 +178,10 @@ export function readRecordHeader(
     length: view.getUint32(start, true),
     mask: view.getUint32(start + 4, true),
     number: view.getUint32(start + 8, true),
-    trailerLength: view.getUint32(start + 12, true),
     prevChecksum: view.getUint32(start + 20, true),
     payloadChecksum: view.getUint32(start + 24, true),
     checksum,
   }
-}
-
-/** Returns the header that differs from `damaged` in at most one byte, or `null` if there is none. */
-export function correctRecordHeader(damaged: Uint8Array, offset: number, seed: number): RecordHeader | null {
-  const view = new DataView(damaged.slice(0, recordHeaderSize).buffer)
-  for (let i = 0; i < view.byteLength; i++)
-    // The last increment restores the byte.
-    for (let step = 0; step < 256; step++) {
-      const header = readRecordHeader(view, 0, offset, seed)
-      if (header !== null) return header
-      view.setUint8(i, view.getUint8(i) + 1)
-    }
-  return null
 }
 
 /** Unmasks the payload of the record at `offset` in place and returns it, or returns `null` if it is damaged. */
@@ -208,7 +190,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   if (offset + recordSize(header.length) > bytes.length) return null
   for (let i = start + header.length; i < offset + recordSize(header.length); i++)
     if (bytes[i] !== padding) return null
-  const payload = bytes.subarray(start, start + header.length - header.trailerLength)
+  const payload = bytes.subarray(start, start + header.length)
   if (crc32(payload) !== header.payloadChecksum) return null
   applyMask(payload, header.mask)
   return payload
@@ -342,36 +324,27 @@ export function isSameWal(a: WalIdentity, b: WalIdentity): boolean {
 export const manifestFile = 'MANIFEST'
 
 const manifestMagic = 'QRTE-MAN'
+/** The value of the two unused bytes of the manifest. */
+const reserved = 0
 
 export interface ListedSegment {
   readonly sequence: number
   /** The checksum of the segment header. */
   readonly seed: number
-  /** The position of the first record. With `seed`, it stands in for a damaged segment header. */
+  /** The position of the first record. */
   readonly start: ChainPosition
   /** The position after the last record that counts, or `null` for the newest segment. */
   readonly end: ChainPosition | null
-  /** The copies of tables that the segment does not hold itself (table-copies.ts). `null` unless the logs are named. */
-  readonly copies: Uint8Array | null
 }
 
 /**
- * Whether a WAL holds the `single` log of a node or the `named` logs of a host. Both are written and recovered alike. Without
- * this field, a node that is given the directory of a host would take the log of some group for its own.
- */
-export type WalKind = 'single' | 'named'
-
-/**
  * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a crash.
- * It is rewritten only when a segment is added. Segments and logs that were deleted since are named in the newest segment.
+ * It is rewritten only when a segment is added. Segments that were deleted since are named in the newest segment.
  */
 export interface Manifest {
   readonly identity: WalIdentity
-  readonly kind: WalKind
   /** Oldest first. */
   readonly segments: readonly ListedSegment[]
-  /** The numbers of the deleted logs that still have operations in a listed segment. */
-  readonly tombstones: readonly number[]
 }
 
 /** Replaces the manifest atomically. */
@@ -379,42 +352,42 @@ export function* writeManifest(directory: string, manifest: Manifest): FileSteps
   yield* writeFileAtomic(directory, manifestFile, encodeManifest(manifest))
 }
 
-function encodeManifest({ identity, kind, segments, tombstones }: Manifest): Uint8Array {
+function encodeManifest({ identity, segments }: Manifest): Uint8Array {
   const writer = new ByteWriter()
   beginHeader(writer, manifestMagic)
   writeIdentity(writer, identity)
-  writer.byte(kind === 'named' ? 1 : 0)
+  writer.byte(reserved)
   writer.uvarint(segments.length)
-  for (const { sequence, seed, start, end, copies } of segments) {
+  for (const { sequence, seed, start, end } of segments) {
     writer.uvarint(sequence).uvarint(seed).uvarint(start.number).uvarint(start.prevChecksum)
     if (end !== null) writer.uvarint(end.number).uvarint(end.prevChecksum)
-    if (copies !== null) writer.bytes(copies)
   }
-  writer.uvarint(tombstones.length)
-  for (const log of tombstones) writer.uvarint(log)
+  writer.byte(reserved)
   writer.reserve(4)
-  if (kind === 'single') return finishHeader(writer.view())
-  // No log can be opened without the manifest, so a host keeps two copies that share no block.
-  writer.reserve(-writer.length & (blockSize - 1))
-  const copy = finishHeader(writer.view())
-  return Buffer.concat([copy, copy])
+  return finishHeader(writer.view())
 }
 
 /** @throws WalError if the manifest is damaged or its version is unsupported */
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
-  const half = bytes.length >> 1
-  const copy = [bytes.subarray(0, half), bytes.subarray(half)].find((part) => isIntact(part, manifestMagic))
-  return readHeader(copy ?? bytes, manifestMagic, file, (reader) => {
+  // The hosts of 1.0.0-rc.3 stored the manifest twice. If that counted as damage, a repair would replace their directory.
+  if (isIntact(bytes.subarray(0, bytes.length >> 1), manifestMagic))
+    throw new WalError(
+      'ERR_UNSUPPORTED_FORMAT',
+      'Expected the log of a node, found the logs of a host, which this version does not support',
+      { file },
+      undefined,
+      unsupportedFormatFixes.earlier,
+    )
+  return readHeader(bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)
-    const kind = reader.bool() ? 'named' : 'single'
+    reader.byte()
     const segments: ListedSegment[] = []
     for (let count = reader.uvarint(); count > 0; count--) {
       const [sequence, seed] = [reader.uvarint(), reader.uvarint()]
       const start = { number: reader.uvarint(), prevChecksum: reader.uvarint() }
       const end = count === 1 ? null : { number: reader.uvarint(), prevChecksum: reader.uvarint() }
-      segments.push({ sequence, seed, start, end, copies: kind === 'named' ? reader.bytes() : null })
+      segments.push({ sequence, seed, start, end })
     }
-    const tombstones = Array.from({ length: reader.uvarint() }, () => reader.uvarint())
-    return { identity, kind, segments, tombstones }
+    return { identity, segments }
   })
 }

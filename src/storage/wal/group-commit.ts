@@ -1,16 +1,15 @@
-/** Group commit. Writes that arrive during a flush share the next record and fsync, whatever their log. */
+/** Group commit. Writes that arrive during a flush share the next record and fsync. */
 
 import { describeCause } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { runAsync, type FileSteps } from '../fs/steps.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
-import type { TailCache } from './entry-cache.ts'
 import { segmentFileName } from './format.ts'
 import { stateAfter } from './operations.ts'
 import type { SegmentWriter } from './segment-writer.ts'
 import type { StoredLog } from './stored-log.ts'
-import type { RecordLocation, Segment, WalIndex } from './wal-index.ts'
+import type { RecordLocation } from './wal-index.ts'
 import { type Change, WriteGroup, CommitQueue } from './commit-queue.ts'
 
 /** Changes that need no fsync stay buffered until the next record, up to these limits. */
@@ -20,20 +19,19 @@ const maxUnsyncedChanges = 4096
 export interface CommitContext {
   readonly fileSystem: FileSystem
   readonly segments: SegmentWriter
-  readonly index: WalIndex
-  readonly tailCache: TailCache
+  readonly log: StoredLog
   readonly directory: string
 }
 
-/** Orders the writes of all logs, and deletes segments in the background. */
+/** Orders the writes, and deletes segments in the background. */
 export class GroupCommitter {
   readonly #context: CommitContext
-  readonly #queue = new CommitQueue()
+  readonly #queue: CommitQueue
   /** The number of changes that have neither completed nor been rejected. */
   #waiting = 0
   #flushing: Promise<void> | null = null
-  /** The logs with a compaction that is not durable. It depends only on a durable snapshot, so the next record holds it. */
-  #compacted: Set<StoredLog> | null = null
+  /** Set if a compaction is not durable. It depends only on a durable snapshot, so the next record holds it. */
+  #hasCompaction = false
   /** Set if not even the reserve has room for a record that drops segments. */
   #isDropBlocked = false
   /** Unreferenced files awaiting deletion. */
@@ -41,15 +39,10 @@ export class GroupCommitter {
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** Called after each record, and after a compaction. */
-  onWritten: (() => void) | null = null
 
   constructor(context: CommitContext) {
     this.#context = context
-  }
-
-  get isOpen(): boolean {
-    return this.#failure === null && this.#closing === null
+    this.#queue = new CommitQueue(context.log)
   }
 
   /** @throws WalError if the WAL has failed or is closed */
@@ -70,23 +63,16 @@ export class GroupCommitter {
     })
   }
 
-  /** Queues one or more relocations, and resolves when all are durable. */
-  relocate(changes: readonly Change[]): Promise<void> {
-    for (const change of changes.slice(0, -1)) this.#add(change)
-    return this.enqueue(changes.at(-1) as Change)
-  }
-
   /** Applies a compaction at once, and adds it to the next record. */
-  compact(log: StoredLog, upTo: EntryId): void {
+  compact(upTo: EntryId): void {
+    const { log } = this.#context
     const operation = { type: 'compact', upTo } as const
     log.apply([operation])
     log.pending.state = stateAfter(log.pending.state, operation)
-    this.#context.index.compact(log.indexed, upTo)
-    this.#compacted ??= new Set()
-    this.#compacted.add(log)
+    log.index.compact(upTo)
+    this.#hasCompaction = true
     // An idle node may not write another record for a long time.
     this.flush()
-    this.onWritten?.()
   }
 
   /** Starts writing if a change is waiting or a segment can be dropped. */
@@ -105,7 +91,7 @@ export class GroupCommitter {
     await this.#removing
     if (this.#failure !== null) return
     try {
-      while (!this.#queue.isEmpty || this.#compacted !== null) {
+      while (!this.#queue.isEmpty || this.#hasCompaction) {
         const group = this.#queue.take()
         this.#finish(group, await this.#write(group))
         await this.#removing
@@ -122,34 +108,33 @@ export class GroupCommitter {
     if (this.#failure !== null) throw this.#failure
   }
 
-  /** Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting change of its log. */
+  /** Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting change. */
   #add(change: Change): boolean {
-    const { pending } = change.log
+    const { pending } = this.#context.log
     const isNext = pending.visibleCount === pending.changes.length
     // A follower submits an empty batch with every heartbeat response.
-    if (isNext && !change.mustSync && !change.needsState && change.operations.length === 0) return false
+    if (isNext && !change.mustSync && change.operations.length === 0) return false
     this.#queue.add(change)
     this.#waiting++
     const { bytes, changes } = this.#queue.current
     if (bytes.length > maxUnsyncedBytes || changes.length > maxUnsyncedChanges) change.mustSync = true
     if (change.mustSync || !isNext) return true
     this.#complete(change)
-    this.#context.tailCache.evict()
+    this.#context.log.evict()
     return false
   }
 
   #complete(change: Change): void {
-    if (!change.isRelocation) {
-      change.log.apply(change.operations)
-      change.log.pending.visibleCount++
-    }
+    const { log } = this.#context
+    log.apply(change.operations)
+    log.pending.visibleCount++
     change.isApplied = true
     this.#waiting--
     change.resolve?.()
   }
 
   #canDrop(): boolean {
-    return !this.#isDropBlocked && this.#context.index.obsoleteSegments().length > 0
+    return !this.#isDropBlocked && this.#context.log.index.obsoleteSegments().length > 0
   }
 
   #hasWork(): boolean {
@@ -167,7 +152,6 @@ export class GroupCommitter {
         if (isDiskFull(error)) await this.#handleFullDisk(group, error, wasRemoving)
         else this.#reject(group.changes, this.#fail(error))
       }
-      this.onWritten?.()
     } while (this.#hasWork())
     this.#flushing = null
   }
@@ -178,24 +162,25 @@ export class GroupCommitter {
   }
 
   *#commit(group: WriteGroup): FileSteps<RecordLocation | null> {
-    const { index, segments } = this.#context
-    group.seal(index.active as Segment, this.#compacted, index.obsoleteSegments())
-    this.#compacted = null
+    const { log, segments } = this.#context
+    group.seal(this.#hasCompaction, log.index.obsoleteSegments())
+    this.#hasCompaction = false
     if (group.placed.length === 0) return null
     try {
       return yield* segments.write(group)
     } catch (error) {
-      for (const log of group.compacted ?? []) (this.#compacted ??= new Set()).add(log)
+      this.#hasCompaction ||= group.hasCompaction
       throw error
     }
   }
 
   #finish(group: WriteGroup, record: RecordLocation | null): void {
-    const { index, tailCache } = this.#context
+    const { log } = this.#context
+    const { index } = log
     if (record !== null) for (const placed of group.placed) index.apply(record, placed)
     // Apply again the compactions that were made while the record was in flight. A `state` operation in the record was
     // encoded before them, so applying it has just moved the compaction point of the index back.
-    for (const log of this.#compacted ?? []) index.compact(log.indexed, log.compacted)
+    if (this.#hasCompaction) index.compact(log.compacted)
     for (const segment of group.dropped) {
       index.removeSegment(segment)
       this.#pendingDelete.push(segmentFileName(segment.sequence))
@@ -203,17 +188,18 @@ export class GroupCommitter {
     this.#isDropBlocked = false
     for (const change of group.changes) {
       if (!change.isApplied) this.#complete(change)
-      else if (change.operations.some(({ type }) => type === 'entries')) change.log.unpin()
-      if (!change.isRelocation) change.log.pending.shift()
+      else if (change.operations.some(({ type }) => type === 'entries')) log.unpin()
+      log.pending.shift()
     }
-    if (this.#failure === null) for (const { log } of group.changes) this.#completeUnsynced(log)
-    tailCache.evict()
+    if (this.#failure === null) this.#completeUnsynced()
+    log.evict()
     this.#queue.reuse(group)
     if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
   }
 
-  /** Completes the changes that need no fsync and only waited for earlier changes of their log. */
-  #completeUnsynced({ pending }: StoredLog): void {
+  /** Completes the changes that need no fsync and only waited for earlier ones. */
+  #completeUnsynced(): void {
+    const { pending } = this.#context.log
     while (pending.visibleCount < pending.changes.length) {
       const change = pending.changes[pending.visibleCount] as Change
       if (change.mustSync) return
@@ -238,7 +224,6 @@ export class GroupCommitter {
     const waiting = group.changes.filter(({ isApplied }) => !isApplied)
     if (this.#failure !== null) this.#reject(waiting, this.#failure)
     else if (wasRemoving || hasDropped) this.#requeue(group, error, () => false)
-    else if (waiting.some(({ isRelocation }) => isRelocation)) this.#requeue(group, error, () => false)
     else if (waiting.some(({ mayUseReserve }) => !mayUseReserve))
       this.#requeue(group, error, ({ mayUseReserve }) => !mayUseReserve)
     else this.#requeue(group, error, () => true)
@@ -247,7 +232,7 @@ export class GroupCommitter {
   /** Drops the obsolete segments with a record that fits in the reserve. Returns whether there were any. */
   async #dropAlone(): Promise<boolean> {
     if (this.#failure !== null || !this.#canDrop()) return false
-    const group = new WriteGroup()
+    const group = new WriteGroup(this.#context.log)
     try {
       this.#finish(group, await this.#write(group))
       return true
@@ -259,27 +244,17 @@ export class GroupCommitter {
   }
 
   /**
-   * Rebuilds the queue after `group` ran out of space. Rejects the relocations, the waiting changes that `shouldReject`
-   * selects, and the later changes of their logs, which depend on them.
+   * Rebuilds the queue after `group` ran out of space. Rejects the first waiting change that `shouldReject` selects, and
+   * the later ones, which depend on it.
    */
   #requeue(group: WriteGroup, error: unknown, shouldReject: (change: Change) => boolean): void {
     const changes = [...group.changes, ...this.#queue.drain()]
-    for (const { log } of changes) log.pending.reset()
-    const blocked = new Set<StoredLog>()
+    this.#context.log.pending.reset()
+    let isBlocked = false
     for (const change of changes) {
-      const { log, isApplied, isRelocation, isDeletion } = change
-      if (isApplied || !(isRelocation || shouldReject(change) || (blocked.has(log) && !isDeletion))) {
-        this.#queue.add(change)
-        continue
-      }
-      this.#reject([change], error)
-      if (!isRelocation) blocked.add(log)
-      if (!isDeletion) continue
-      // A rejected deletion stays queued, because the caller may already have created a new log with the same name. If
-      // that log became durable without the tombstone, recovery would find two logs with one name.
-      log.apply(change.operations)
-      change.isApplied = true
-      this.#queue.add(change)
+      isBlocked ||= !change.isApplied && shouldReject(change)
+      if (isBlocked && !change.isApplied) this.#reject([change], error)
+      else this.#queue.add(change)
     }
   }
 

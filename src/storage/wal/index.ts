@@ -1,5 +1,5 @@
 /**
- * Durable storage for Node.js: a write-ahead log for one or many Raft logs, and a file store for large snapshots.
+ * Durable storage for Node.js: a write-ahead log, and a file store for large snapshots.
  *
  * @example
  * ```ts
@@ -20,7 +20,6 @@
  */
 
 export { WalStorage } from './wal-storage.ts'
-export { SharedWal, type WalStats } from './shared-wal.ts'
 export type { WalOptions } from './wal-options.ts'
 export { WalError, type WalErrorCode, type WalErrorLocation } from '../fs/wal-error.ts'
 export type { TornTail } from './recovery.ts'

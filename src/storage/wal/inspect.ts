@@ -7,31 +7,22 @@ import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequ
 import { type LogState, type WalOperation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
 import { readOutline, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
-import type { IndexedLog, WalIndex } from './wal-index.ts'
 import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
   readonly lines: readonly string[]
-  /** Whether all logs can be opened. */
+  /** Whether the log can be opened. */
   readonly isIntact: boolean
   /** `null` if the manifest is damaged. */
   readonly identity: Manifest['identity'] | null
-  /** Whether the WAL holds the logs of a host. */
-  readonly isShared: boolean
-  /** The last entry of an intact log that is not shared. */
+  /** The last entry of an intact log. */
   readonly lastEntry: EntryId | null
 }
 
 export interface InspectOptions {
   /** Adds one line per record. */
   readonly records?: boolean | undefined
-  /** Limits the logs and records to the log with this name, or to the logs named `<log>@...`. */
-  readonly log?: string | undefined
-  /** Lists every log instead of the largest. */
-  readonly all?: boolean | undefined
 }
-
-const maxListedLogs = 50
 
 /** Inspects the WAL in `directory`, which must not be in use. */
 export function* inspect(directory: string, options: InspectOptions = {}): FileSteps<Inspection> {
@@ -44,14 +35,12 @@ export function* inspect(directory: string, options: InspectOptions = {}): FileS
   const files =
     manifest?.segments.map(({ sequence }) => segmentFileName(sequence)) ??
     names.filter((name) => parseSequence(name) !== null).toSorted()
-  const printer = options.records === true ? new RecordPrinter(options.log) : null
-  for (const file of files) yield* inspectSegment(directory, file, printer, lines)
-  const recovered = manifest && (yield* tryRecovery(directory, manifest, options, lines))
+  for (const file of files) yield* inspectSegment(directory, file, options, lines)
+  const lastEntry = manifest && (yield* tryRecovery(directory, manifest, options, lines))
   return {
-    isIntact: recovered !== null,
+    isIntact: lastEntry !== null,
     identity: manifest?.identity ?? null,
-    isShared: manifest?.kind === 'named',
-    lastEntry: recovered?.lastEntry ?? null,
+    lastEntry,
     lines,
   }
 }
@@ -65,9 +54,7 @@ function* inspectManifest(
     const file = `${directory}/${manifestFile}`
     const manifest = decodeManifest(yield* readFile(file), file)
     const { cluster, node, walId } = manifest.identity
-    lines.push(
-      `${manifest.kind === 'named' ? 'shared log' : 'log'} ${walId}, node ${node}, cluster ${JSON.stringify(cluster)}`,
-    )
+    lines.push(`log ${walId}, node ${node}, cluster ${JSON.stringify(cluster)}`)
     const known = new Set(manifest.segments.map(({ sequence }) => segmentFileName(sequence)))
     for (const name of names)
       if (name.endsWith('.wal') && !known.has(name)) lines.push(`${name}: not in the manifest`)
@@ -90,7 +77,7 @@ const tailDescriptions = {
 function* inspectSegment(
   directory: string,
   file: string,
-  printer: RecordPrinter | null,
+  options: InspectOptions,
   lines: string[],
 ): FileSteps {
   try {
@@ -99,7 +86,7 @@ function* inspectSegment(
     yield* withFile(span.segment.path, function* (handle) {
       const scanner = new SegmentScanner(handle, span)
       for (let record = yield* scanner.read(); record !== null; record = yield* scanner.read())
-        printer?.print(record, records)
+        if (options.records === true) records.push(describeRecord(record))
       const { offset, next } = scanner
       const tail = tailDescriptions[yield* scanner.classifyTail()]
       const count = next.number - span.number
@@ -114,35 +101,11 @@ function* inspectSegment(
   }
 }
 
-function matches(name: string, filter: string | undefined): boolean {
-  return filter === undefined || name === filter || name.startsWith(`${filter}@`)
-}
-
-/** Describes records, and learns the names of the logs from them. */
-class RecordPrinter {
-  readonly #filter: string | undefined
-  readonly #names = new Map<number, string>()
-
-  constructor(filter: string | undefined) {
-    this.#filter = filter
-  }
-
-  print({ span, payload }: ValidRecord, lines: string[]): void {
-    const placed = readOperations(payload)
-    for (const { log, operation } of placed)
-      if (operation.type === 'state') this.#names.set(log, operation.name)
-    const operations = placed.flatMap(({ log, operation }) => {
-      // A log whose state has been relocated is known only by its number until then.
-      const name = log === 0 ? '' : (this.#names.get(log) ?? `#${log}`)
-      return matches(name, this.#filter)
-        ? [`${name === '' ? '' : `[${name}] `}${describeOperation(operation)}`]
-        : []
-    })
-    if (operations.length === 0 && this.#filter !== undefined) return
-    // A record of a host may have operations of thousands of logs.
-    const text = operations.length > 4 ? `\n    ${operations.join('\n    ')}` : ` ${operations.join(', ')}`
-    lines.push(`  ${span.number} at ${span.offset}, ${payload.length} bytes:${text}`)
-  }
+function describeRecord({ span, payload }: ValidRecord): string {
+  const operations = readOperations(payload).map(({ operation }) => describeOperation(operation))
+  // A record may have the operations of thousands of writes.
+  const text = operations.length > 4 ? `\n    ${operations.join('\n    ')}` : ` ${operations.join(', ')}`
+  return `  ${span.number} at ${span.offset}, ${payload.length} bytes:${text}`
 }
 
 function describeOperation(operation: WalOperation): string {
@@ -158,8 +121,6 @@ function describeOperation(operation: WalOperation): string {
       const { type, first, count, term } = operation
       return `${type === 'copy' ? 'copy of ' : ''}entries ${first} to ${first + count - 1} of term ${term}`
     }
-    case 'delete':
-      return 'deleted'
     case 'drop':
       return `dropped ${segmentFileName(operation.sequence)}`
     case 'install':
@@ -192,67 +153,31 @@ function describeState({ compacted, lastIndex, hardState, snapshot }: LogState):
   ].join('; ')
 }
 
-function liveBytesOf({ extents, statePlacement, snapshotPlacement }: IndexedLog): number {
-  let bytes = (statePlacement?.length ?? 0) + (snapshotPlacement?.length ?? 0)
-  for (let position = 0; position < extents.length; position++) bytes += extents.at(position).length
-  return bytes
-}
-
-/** Describes the named logs, largest first. */
-function describeLogs(index: WalIndex, { log: filter, all }: InspectOptions, lines: string[]): void {
-  const logs = [...index.logs.values()]
-    .filter(({ name }) => matches(name, filter))
-    .map((log) => ({ name: log.name, state: log.state, bytes: liveBytesOf(log) }))
-    .sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1))
-  lines.push(`${index.logs.size} logs; ${index.liveBytes} of ${index.size} bytes are live`)
-  if (filter !== undefined && logs.length === 0) lines.push(`no log is named ${JSON.stringify(filter)}`)
-  const listed = all === true ? logs : logs.slice(0, maxListedLogs)
-  const width = listed.reduce((max, { name }) => Math.max(max, name.length), 0)
-  for (const { name, state, bytes } of listed) {
-    lines.push(`  ${name.padEnd(width)}  ${describeState(state)}; ${bytes} live bytes`)
-    if (filter !== undefined) lines.push(`    ${describeMetadata(state.metadata)}`)
-  }
-  if (listed.length < logs.length)
-    lines.push(`  and ${logs.length - listed.length} more, which are no larger; use --all or --log NAME`)
-}
-
-/** Runs recovery as `open` would, and returns `null` if it fails or finds a damaged log. */
+/** Runs recovery as `open` would, and returns the last entry, or `null` if it fails. */
 function* tryRecovery(
   directory: string,
-  { identity, kind }: Manifest,
+  { identity }: Manifest,
   options: InspectOptions,
   lines: string[],
-): FileSteps<Pick<Inspection, 'lastEntry'> | null> {
+): FileSteps<EntryId | null> {
   try {
     const { index, torn } = yield* recover({
       directory,
       identity,
-      kind,
       tornTail: 'strict',
       maxMergeBytes: 0,
     })
-    let lastEntry: EntryId | null = null
-    if (kind === 'named') describeLogs(index, options, lines)
-    else {
-      const [{ state, extents } = index.createLog('')] = index.logs.values()
-      const { lastIndex, compacted } = state
-      lastEntry = {
-        index: lastIndex,
-        term: lastIndex > compacted.index ? extents.term(lastIndex) : compacted.term,
-      }
-      lines.push(describeState(state))
-      if (options.records === true) lines.push(describeMetadata(state.metadata))
-      lines.push(`last entry: term ${lastEntry.term}, index ${lastEntry.index}`)
-    }
+    const { lastIndex, compacted, metadata } = index.state
+    const term = lastIndex > compacted.index ? index.extents.term(lastIndex) : compacted.term
+    lines.push(describeState(index.state))
+    if (options.records === true) lines.push(describeMetadata(metadata))
+    lines.push(`last entry: term ${term}, index ${lastIndex}`)
     if (torn !== null)
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
-    const damaged = [...index.logs.values()].flatMap(({ damage }) => damage ?? [])
-    for (const { message } of damaged) lines.push(`DAMAGED: ${message}`)
-    if (damaged.length > 0) return null
     lines.push('INTACT: the log can be opened')
-    return { lastEntry }
+    return { index: lastIndex, term }
   } catch (error) {
     lines.push(`DAMAGED: ${describeCause(error)}`)
     return null

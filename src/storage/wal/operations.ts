@@ -28,7 +28,10 @@ export class MalformedError extends Error {
 
 /** Consecutive entries of one term. */
 export interface EntryRun {
-  /** `entries` replaces the log from `first` on. `copy` repeats entries of an older segment, and leaves the log unchanged. */
+  /**
+   * `entries` replaces the log from `first` on. `copy` repeats entries of an older segment, and leaves the log unchanged. Only
+   * 1.0.0-rc.3 wrote copies.
+   */
   readonly type: 'entries' | 'copy'
   readonly first: LogIndex
   readonly count: number
@@ -38,26 +41,22 @@ export interface EntryRun {
 }
 
 export type WalOperation =
-  /** Replaces the state of a log, except its snapshot, so that the state does not depend on earlier segments. */
-  | { readonly type: 'state'; readonly name: string; readonly state: LogState }
+  /** Replaces the state of the log, except its snapshot, so that the state does not depend on earlier segments. */
+  | { readonly type: 'state'; readonly state: LogState }
   | { readonly type: 'hardState'; readonly hardState: HardState }
   | EntryRun
   /** A snapshot from the leader, which replaces the entire log. */
   | { readonly type: 'install'; readonly snapshot: Snapshot }
-  /** A local or relocated snapshot. */
+  /** A local snapshot. */
   | { readonly type: 'snapshot'; readonly snapshot: Snapshot }
   | ({ readonly type: 'confState' } & StoredConfState)
   | { readonly type: 'compact'; readonly upTo: EntryId }
   | { readonly type: 'metadata'; readonly data: Uint8Array }
-  /** A tombstone. */
-  | { readonly type: 'delete' }
-  /** Records that a segment file may be deleted. Unlike the other operations, it applies to no particular log. */
+  /** Records that a segment file may be deleted. */
   | { readonly type: 'drop'; readonly sequence: number }
 
 /** An operation and its position in a payload. */
 export interface PlacedOperation {
-  /** The number of the log, or 0 for `drop`. */
-  readonly log: number
   readonly operation: WalOperation
   readonly offset: number
   readonly length: ByteCount
@@ -65,7 +64,7 @@ export interface PlacedOperation {
   readonly checksum: number
 }
 
-export const opcodes = {
+const opcodes = {
   state: 1,
   hardState: 2,
   entries: 3,
@@ -75,11 +74,10 @@ export const opcodes = {
   compact: 7,
   metadata: 8,
   copy: 9,
-  delete: 10,
   drop: 11,
 } as const
 
-export function isEntryRun(operation: WalOperation): operation is EntryRun {
+function isEntryRun(operation: WalOperation): operation is EntryRun {
   return operation.type === 'entries' || operation.type === 'copy'
 }
 
@@ -92,7 +90,7 @@ export function encodedSize(entry: Entry): ByteCount {
 }
 
 /** Splits consecutive entries into runs, and adds them to `operations`. */
-export function addRuns(operations: WalOperation[], type: EntryRun['type'], entries: readonly Entry[]): void {
+export function addRuns(operations: WalOperation[], entries: readonly Entry[]): void {
   for (let start = 0; start < entries.length;) {
     const { index: first, term } = entries[start] as Entry
     let end = start
@@ -103,7 +101,7 @@ export function addRuns(operations: WalOperation[], type: EntryRun['type'], entr
     }
     const count = end - start
     const run = count === entries.length ? entries : entries.slice(start, end)
-    operations.push({ type, first, count, term, entries: run })
+    operations.push({ type: 'entries', first, count, term, entries: run })
     start = end
   }
 }
@@ -112,20 +110,19 @@ export function addRuns(operations: WalOperation[], type: EntryRun['type'], entr
 export function writeOperation(
   writer: ByteWriter,
   payloadStart: number,
-  log: number,
   operation: WalOperation,
 ): PlacedOperation {
   const start = writer.length
-  writer.byte(opcodes[operation.type]).uvarint(log)
+  // The second byte is part of the format, but has no meaning.
+  writer.byte(opcodes[operation.type]).byte(operation.type === 'drop' ? 0 : 1)
   writeFields(writer, operation)
   const checksum = isEntryRun(operation) ? crc32(writer.view(start)) : 0
-  return { log, operation, offset: start - payloadStart, length: writer.length - start, checksum }
+  return { operation, offset: start - payloadStart, length: writer.length - start, checksum }
 }
 
 function writeFields(writer: ByteWriter, operation: WalOperation): void {
   switch (operation.type) {
     case 'state':
-      writer.text(operation.name)
       writeState(writer, operation.state)
       return
     case 'hardState':
@@ -151,8 +148,6 @@ function writeFields(writer: ByteWriter, operation: WalOperation): void {
       return
     case 'drop':
       writer.uvarint(operation.sequence)
-      break
-    case 'delete':
   }
 }
 
@@ -163,10 +158,10 @@ export function readOperations(payload: Uint8Array): PlacedOperation[] {
   while (!reader.isAtEnd) {
     const { offset } = reader
     const code = reader.byte()
-    const log = reader.uvarint()
+    reader.byte()
     const operation = readFields(reader, code)
     const checksum = isEntryRun(operation) ? crc32(payload.subarray(offset, reader.offset)) : 0
-    operations.push({ log, operation, offset, length: reader.offset - offset, checksum })
+    operations.push({ operation, offset, length: reader.offset - offset, checksum })
   }
   return operations
 }
@@ -174,8 +169,7 @@ export function readOperations(payload: Uint8Array): PlacedOperation[] {
 /** Decodes the entries in `[lo, hi)` of an encoded {@link EntryRun}, and adds them to `entries`. Their data are views of `bytes`. */
 export function decodeEntries(entries: Entry[], bytes: Uint8Array, lo: LogIndex, hi: LogIndex): void {
   const reader = new ByteReader(bytes, MalformedError)
-  reader.byte()
-  reader.uvarint()
+  reader.raw(2)
   const first = reader.uvarint()
   reader.uvarint()
   const term = reader.uvarint()
@@ -188,7 +182,7 @@ const noEntries: readonly Entry[] = []
 function readFields(reader: ByteReader, code: number): WalOperation {
   switch (code) {
     case opcodes.state:
-      return { type: 'state', name: reader.text(), state: readState(reader) }
+      return { type: 'state', state: readState(reader) }
     case opcodes.hardState:
       return { type: 'hardState', hardState: readHardState(reader) }
     case opcodes.entries:
@@ -208,8 +202,6 @@ function readFields(reader: ByteReader, code: number): WalOperation {
       return { type: 'compact', upTo: readEntryId(reader) }
     case opcodes.metadata:
       return { type: 'metadata', data: reader.bytes().slice() }
-    case opcodes.delete:
-      return { type: 'delete' }
     case opcodes.drop:
       return { type: 'drop', sequence: reader.uvarint() }
     default:
@@ -218,6 +210,8 @@ function readFields(reader: ByteReader, code: number): WalOperation {
 }
 
 function writeState(writer: ByteWriter, state: LogState): void {
+  // Reserved.
+  writer.byte(0)
   writeEntryId(writer, state.compacted)
   writer.uvarint(state.lastIndex)
   writer.byte(state.hardState === null ? 0 : 1)
@@ -228,6 +222,7 @@ function writeState(writer: ByteWriter, state: LogState): void {
 }
 
 function readState(reader: ByteReader): LogState {
+  reader.byte()
   const compacted = readEntryId(reader)
   const lastIndex = reader.uvarint()
   const hardState = reader.bool() ? readHardState(reader) : null
@@ -454,15 +449,14 @@ export function stateAfter(state: LogState, operation: WalOperation): LogState {
       metadata = operation.data
       break
     case 'copy':
-    case 'delete':
     case 'drop':
       return state
   }
   return { hardState, confState, compacted, lastIndex, snapshot, metadata }
 }
 
-/** Returns whether a segment with this operation must also have a `state` operation for the log. */
+/** Returns whether a segment with this operation must also have a `state` operation. */
 export function changesState({ type }: WalOperation): boolean {
   // A snapshot is not part of that state, because it may be larger than a segment.
-  return type !== 'snapshot' && type !== 'copy' && type !== 'delete' && type !== 'drop'
+  return type !== 'snapshot' && type !== 'copy' && type !== 'drop'
 }

@@ -27,20 +27,17 @@ import {
   encodeSegmentHeader,
   endOfContent,
   finishRecord,
-  type ListedSegment,
-  type Manifest,
   parseSequence,
   recordHeaderSize,
   recordSize,
   segmentFileName,
   segmentHeaderSize,
+  type WalIdentity,
   writeManifest,
 } from './format.ts'
-import { writeTable } from './operation-table.ts'
 import { type PlacedOperation, readOperations } from './operations.ts'
 import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
-import { PendingCopies } from './table-copies.ts'
 import { type RecordLocation, Segment, type WalIndex } from './wal-index.ts'
 import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
@@ -69,9 +66,6 @@ export interface PendingRecord {
 interface FinishedRecord extends RecordLocation {
   readonly end: number
   readonly checksum: number
-  /** The file offset of the trailer. */
-  readonly trailerOffset: number
-  readonly headerBytes: Uint8Array
 }
 
 interface ActiveSegment {
@@ -85,7 +79,7 @@ interface ActiveSegment {
 
 export class SegmentWriter {
   readonly #layout: SegmentLayout
-  readonly #manifest: Pick<Manifest, 'identity' | 'kind'>
+  readonly #identity: WalIdentity
   readonly #index: WalIndex
   #active: ActiveSegment | null = null
   readonly #reader: SegmentReader
@@ -99,12 +93,6 @@ export class SegmentWriter {
   /** Files that could not be deleted. They are tried again with the next deletion or rotation. */
   readonly #undeleted: string[] = []
   readonly #onWarning: (warning: WalError) => void
-  /** The table of the record that is being written. It stays empty unless the logs are named. */
-  readonly #table = new ByteWriter()
-  /** The copies that the newest segment lacks. `null` unless the logs are named. */
-  #copies: PendingCopies | null
-  /** The number of records written since opening. */
-  recordCount = 0
 
   constructor(
     layout: SegmentLayout,
@@ -118,9 +106,8 @@ export class SegmentWriter {
     this.#zerosAhead = this.#maxZerosAhead
     this.#onWarning = onWarning
     this.#layout = layout
-    this.#manifest = recovered.manifest
+    this.#identity = recovered.manifest.identity
     this.#index = recovered.index
-    this.#copies = recovered.copies
     // The rewritten record takes the chain position of the original.
     this.#next = recovered.rewritten.position
   }
@@ -132,18 +119,13 @@ export class SegmentWriter {
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
     for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
     const segments = [...index.segments.values()]
-    if (segments.length === 0) yield* this.#writeManifest([])
+    if (segments.length === 0) yield* writeManifest(directory, { identity: this.#identity, segments: [] })
     // Segments whose records are all rewritten are replaced by the new one.
     const isObsolete = (segment: Segment): boolean =>
       segment.start.number >= this.#next.number || droppedSegments.has(segment.sequence)
     const obsolete = segments.filter(isObsolete)
     const kept = segments.filter((segment) => !isObsolete(segment))
-    // Relocation must not read the original of the rewritten record. If its sync failed, it is lost as soon as the page
-    // cache evicts it, and relocation would report the segment as corrupt.
-    if (index.active !== null && !isObsolete(index.active)) index.resize(index.active, rewritten.offset)
     yield* this.#reader.open(kept.map(({ path }) => path))
-    const placed = readOperations(rewritten.payload)
-    this.#prepareTable(rewritten.payload, placed)
     const begin = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite. The record that dropped them may be readable only from the page cache,
@@ -159,7 +141,7 @@ export class SegmentWriter {
       yield* this.remove(dropped.splice(0))
       record = yield* begin()
     }
-    for (const operation of placed) index.apply(record, operation)
+    for (const operation of readOperations(rewritten.payload)) index.apply(record, operation)
     for (const segment of obsolete) index.removeSegment(segment)
     yield* this.remove([
       ...new Set([...dropped, ...obsolete.map(({ sequence }) => segmentFileName(sequence))]),
@@ -177,32 +159,21 @@ export class SegmentWriter {
     // Room for one more header always remains. A segment that has grown is larger than its header says, so the size
     // does not reveal a truncation. Without the margin, a file that was cut at the end of a record would look like a
     // full segment, and the later records would be lost silently.
-    const margin = (): number => (pending.mayUseReserve ? recordHeaderSize : this.#reserveAfterTable())
+    const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
     const { segment, size } = this.#activeSegment()
-    const end = (): number => {
-      let total = pending.bytes.length - recordHeaderSize + this.#table.length
-      for (const copy of this.#copies?.due(segment.size + pending.bytes.length) ?? []) total += copy.length
-      return segment.size + recordSize(total) + margin()
-    }
-    this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
+    const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
     if (end() > size) {
       pending.prepareForNewSegment()
-      this.#prepareTable(pending.bytes.view(recordHeaderSize), pending.placed)
       const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), end())
       if (record !== null) return record
     }
     return yield* this.#append(pending, end())
   }
 
-  /** Adds room for the copies of the table. A vote on a full disk may have to carry them, and they may exceed the reserve. */
-  #reserveAfterTable(): number {
-    return this.#reserve + 2 * this.#table.length
-  }
-
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
   *#append({ bytes, placed }: PendingRecord, minAllocated: number): FileSteps<RecordLocation> {
     const active = this.#activeSegment()
-    const record = this.#finishRecord(bytes, active.segment, this.#copies, placed)
+    const record = this.#finishRecord(bytes, active.segment, placed)
     if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), record.offset)
     else {
       try {
@@ -227,11 +198,8 @@ export class SegmentWriter {
   }
 
   #advance(record: FinishedRecord): RecordLocation {
-    this.#index.resize(record.segment, record.end)
-    this.#copies?.markWritten(record.trailerOffset)
-    this.#copies?.add(record.end, { headerBytes: record.headerBytes, trailer: this.#table.view() })
+    record.segment.size = record.end
     this.#next = { number: this.#next.number + 1, prevChecksum: record.checksum }
-    this.recordCount++
     return record
   }
 
@@ -295,34 +263,22 @@ export class SegmentWriter {
     return this.#active as ActiveSegment
   }
 
-  #prepareTable(payload: Uint8Array, placed: readonly PlacedOperation[]): void {
-    if (this.#manifest.kind !== 'named') return
-    this.#table.clear()
-    writeTable(this.#table, payload, placed, this.#next.prevChecksum)
-  }
-
   #finishRecord(
     bytes: ByteWriter,
     segment: Segment,
-    copies: PendingCopies | null,
     placed: readonly PlacedOperation[] = [],
   ): FinishedRecord {
     const { size: offset, seed } = segment
-    const trailerOffset = offset + bytes.length
-    bytes.raw(this.#table.view())
-    for (const copy of copies?.due(trailerOffset) ?? []) bytes.raw(copy)
     const length = bytes.length - recordHeaderSize
-    const trailerLength = offset + bytes.length - trailerOffset
     bytes.reserve(recordSize(length) - bytes.length)
     const { number, prevChecksum } = this.#next
     const { checksum, mask } = finishRecord(
       bytes.view(),
-      { length, trailerLength },
+      length,
       { number, offset, prevChecksum, seed },
       placed,
     )
-    const headerBytes = bytes.view().subarray(0, recordHeaderSize)
-    return { segment, offset, end: offset + bytes.length, mask, checksum, trailerOffset, headerBytes }
+    return { segment, offset, end: offset + bytes.length, mask, checksum }
   }
 
   /** Atomically creates a segment with its first record and adds it to the manifest. */
@@ -332,15 +288,14 @@ export class SegmentWriter {
     targetSize: number,
   ): FileSteps<RecordLocation> {
     const { directory } = this.#layout
-    const copies = this.#copies && new PendingCopies()
-    const firstSize = recordSize(payload.length + this.#table.length)
+    const firstSize = recordSize(payload.length)
     const bytes = newRecordBuffer(firstSize).raw(payload)
-    const minAllocated = segmentHeaderSize + firstSize + this.#reserveAfterTable()
+    const minAllocated = segmentHeaderSize + firstSize + this.#reserve
     const size = Math.max(targetSize, alignToPage(minAllocated))
     const sequence = (this.#index.active?.sequence ?? 0) + 1
     const start = this.#next
     const header = encodeSegmentHeader({
-      identity: this.#manifest.identity,
+      identity: this.#identity,
       sequence,
       firstNumber: start.number,
       prevChecksum: start.prevChecksum,
@@ -348,14 +303,9 @@ export class SegmentWriter {
     })
     const path = `${directory}/${segmentFileName(sequence)}`
     const tempPath = `${directory}/segment.tmp`
-    const segment = new Segment(
-      sequence,
-      { path, seed: checksumSeed(header), copies: copies?.all() ?? null },
-      start,
-    )
+    const segment = new Segment(sequence, { path, seed: checksumSeed(header) }, start)
     const draft = { file: yield* openFile(tempPath, 'create'), segment, size, allocated: 0 }
-    const record = this.#finishRecord(bytes, segment, copies)
-    const seal = { end: start, copies: this.#copies?.all() ?? null }
+    const record = this.#finishRecord(bytes, segment)
     let file: FileHandle
     try {
       yield { op: 'truncate', file: draft.file, size }
@@ -372,10 +322,13 @@ export class SegmentWriter {
     try {
       yield { op: 'rename', from: tempPath, to: path }
       yield* syncDirectory(directory)
-      const sealed = kept.map((old) =>
-        old.end === null ? { sequence: old.sequence, seed: old.seed, start: old.start, ...seal } : old,
-      )
-      yield* this.#writeManifest([...sealed, segment])
+      const sealed = kept.map((old) => ({
+        sequence: old.sequence,
+        seed: old.seed,
+        start: old.start,
+        end: old.end ?? start,
+      }))
+      yield* writeManifest(directory, { identity: this.#identity, segments: [...sealed, segment] })
     } catch (error) {
       yield* ignoreFailure({ op: 'close', file })
       // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be deleted.
@@ -384,17 +337,10 @@ export class SegmentWriter {
       throw error
     }
     this.#active = { ...draft, file }
-    this.#copies = copies
-    for (const old of kept) if (old.end === null) Object.assign(old, seal)
+    for (const old of kept) old.end ??= start
     this.#index.addSegment(segment)
     yield* this.#reader.addActive(path, file)
     return this.#advance(record)
-  }
-
-  *#writeManifest(segments: readonly ListedSegment[]): FileSteps {
-    const { identity, kind } = this.#manifest
-    const tombstones = this.#index.neededTombstones()
-    yield* writeManifest(this.#layout.directory, { identity, kind, segments, tombstones })
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * One log of a WAL in memory. A change passes through three states of the log: `pending` when it is queued, `state` when it
- * becomes visible to reads, and `indexed.state` when it is durable. The last two steps coincide unless it needs no fsync.
+ * The log in memory. A change passes through three states of the log: `pending` when it is queued, `state` when it
+ * becomes visible to reads, and `index.state` when it is durable. The last two steps coincide unless it needs no fsync.
  */
 
 import { emptyConfState } from '../../core/conf-state.ts'
@@ -9,36 +9,31 @@ import { countWithin, entrySize } from '../../core/entry-size.ts'
 import type { StoredConfState } from '../../core/log/log-reader.ts'
 import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import type { LogBounds } from '../validate.ts'
-import type { ReadCache, Tail, TailCache } from './entry-cache.ts'
+import type { ReadCache, TailCache } from './entry-cache.ts'
 import { liveEntries, type LogState, type WalOperation, stateAfter } from './operations.ts'
-import type { IndexedLog } from './wal-index.ts'
+import type { WalIndex } from './wal-index.ts'
 
 export interface Caches {
   readonly tail: TailCache
   readonly read: ReadCache
 }
 
-export class StoredLog implements LogBounds, Tail {
-  readonly indexed: IndexedLog
+export class StoredLog implements LogBounds {
+  readonly index: WalIndex
   /** The state that is visible to reads. */
   state: LogState
   /** The bounds that new changes are validated against. */
   readonly pending: PendingLog
-  /** Whether a write has completed. */
-  exists: boolean
-  /** Set as soon as the deletion is requested. */
-  isDeleted = false
   readonly #caches: Caches
   /** The newest entries, including all that are visible but not written. */
   readonly #tail: EntryList
 
-  constructor(indexed: IndexedLog, caches: Caches) {
-    this.indexed = indexed
-    this.state = indexed.state
+  constructor(index: WalIndex, caches: Caches) {
+    this.index = index
+    this.state = index.state
     this.pending = new PendingLog(this)
-    this.exists = indexed.statePlacement !== null || indexed.damage !== null
     this.#caches = caches
-    this.#tail = new EntryList(indexed.state.lastIndex + 1, 16)
+    this.#tail = new EntryList(index.state.lastIndex + 1, 16)
   }
 
   get snapshot(): Snapshot | null {
@@ -63,7 +58,7 @@ export class StoredLog implements LogBounds, Tail {
     const { compacted, lastIndex } = this.state
     if (index <= compacted.index) return index === compacted.index ? compacted.term : 'compacted'
     if (index > lastIndex) return 'unavailable'
-    return this.#tail.at(index)?.term ?? this.indexed.extents.term(index)
+    return this.#tail.at(index)?.term ?? this.index.extents.term(index)
   }
 
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
@@ -85,7 +80,6 @@ export class StoredLog implements LogBounds, Tail {
 
   /** Makes operations visible. */
   apply(operations: readonly WalOperation[]): void {
-    this.exists = true
     let entries: readonly Entry[] = []
     for (const [i, operation] of operations.entries()) {
       this.state = stateAfter(this.state, operation)
@@ -98,20 +92,19 @@ export class StoredLog implements LogBounds, Tail {
         entries = []
       } else if (operation.type === 'install') this.#clear(first)
       else if (operation.type === 'compact') this.#dropBefore(first)
-      else if (operation.type === 'delete') {
-        this.state = { ...this.state, lastIndex: first - 1 }
-        this.#clear(first)
-      }
     }
   }
 
   /** Allows the eviction of entries that became visible before they were written. */
   unpin(): void {
-    if (this.#tail.first < this.#tail.next) this.#caches.tail.track(this, this.#tail.next)
+    if (this.#tail.first < this.#tail.next) this.#caches.tail.track(this.#tail.next)
   }
 
-  evictBefore(index: LogIndex): void {
-    this.#dropBefore(Math.min(index, this.#tail.next, this.pending.firstChanged()))
+  /** Evicts the oldest entries that exceed the limit of the cache, except those that are not written yet. */
+  evict(): void {
+    this.#caches.tail.evict((index) =>
+      this.#dropBefore(Math.min(index, this.#tail.next, this.pending.firstChanged())),
+    )
   }
 
   #dropBefore(index: LogIndex): void {
@@ -120,7 +113,7 @@ export class StoredLog implements LogBounds, Tail {
 
   #clear(next: LogIndex): void {
     this.#tail.reset(next)
-    this.#caches.read.invalidate(this.indexed.extents)
+    this.#caches.read.invalidate()
   }
 
   #append(entries: readonly Entry[]): void {
@@ -129,14 +122,14 @@ export class StoredLog implements LogBounds, Tail {
     const tail = this.#tail
     if (from < tail.first) this.#clear(from)
     tail.truncateFrom(from)
-    for (const entry of this.#caches.tail.admit(this, entries)) tail.push(entry)
+    for (const entry of this.#caches.tail.admit(entries)) tail.push(entry)
   }
 
   /** Returns one or more leading entries of `[lo, hi)`, from a single page or from the tail. */
   #entriesFrom(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] {
     const limit = this.#tail.first
     if (lo >= limit) return this.#tail.slice(lo, hi, maxSize)
-    const { first, entries } = this.#caches.read.get(this.indexed.extents, { lo, hi, maxSize, limit })
+    const { first, entries } = this.#caches.read.get({ lo, hi, maxSize, limit })
     const from = lo - first
     return entries.slice(
       from,
@@ -145,12 +138,12 @@ export class StoredLog implements LogBounds, Tail {
   }
 }
 
-/** A queued change, as far as its log is concerned. */
+/** A queued change, as far as the log is concerned. */
 export interface QueuedChange {
   readonly operations: readonly WalOperation[]
 }
 
-/** A log as it will be after its queued changes. */
+/** The log as it will be after its queued changes. */
 export class PendingLog implements LogBounds {
   readonly #log: StoredLog
   state: LogState
@@ -190,10 +183,10 @@ export class PendingLog implements LogBounds {
     return this.#log.term(index)
   }
 
-  /** Returns the lowest index that the first `count` changes write or discard, or `Infinity`. */
-  firstChanged(count: number = this.visibleCount): LogIndex {
+  /** Returns the lowest index that the visible changes write or discard, or `Infinity`. */
+  firstChanged(): LogIndex {
     let first = Infinity
-    for (let i = 0; i < count; i++)
+    for (let i = 0; i < this.visibleCount; i++)
       for (const operation of (this.changes[i] as QueuedChange).operations) {
         if (operation.type === 'entries') first = Math.min(first, operation.first)
         else if (operation.type === 'install') return 0
@@ -221,6 +214,6 @@ export class PendingLog implements LogBounds {
   reset(): void {
     this.changes = []
     this.visibleCount = 0
-    this.state = this.#log.indexed.state
+    this.state = this.#log.index.state
   }
 }

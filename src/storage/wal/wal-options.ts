@@ -8,7 +8,7 @@ import { nodeFileSystem } from '../fs/node-fs.ts'
 import { secureRandom } from '../fs/random-id.ts'
 import type { WalError } from '../fs/wal-error.ts'
 
-/** Options of `WalStorage.open` and `SharedWal.open`. */
+/** Options of `WalStorage.open`. */
 export interface WalOptions {
   /** A directory used only by this log and its snapshot store. It is created if missing. */
   readonly directory: string
@@ -23,7 +23,7 @@ export interface WalOptions {
    */
   readonly segmentSize?: ByteCount | undefined
   /**
-   * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. All logs share it. Half holds
+   * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. Half holds
    * the newest entries, and half those last read from disk. Entries that are not written yet and the result of the latest
    * read are always kept.
    * @defaultValue 32 MiB
@@ -37,7 +37,7 @@ export interface WalOptions {
    */
   readonly tornTail?: 'strict' | 'lenient' | undefined
   /**
-   * Called when a segment cannot be created, relocated or deleted. The log keeps working and tries again later.
+   * Called when a segment cannot be created or deleted. The log keeps working and tries again later.
    * It must not throw.
    * @defaultValue `process.emitWarning`
    */

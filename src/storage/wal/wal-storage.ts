@@ -1,9 +1,26 @@
-import { FileSnapshotStore } from '../file-snapshot-store.ts'
+import { canonicalConfState } from '../../core/conf-state.ts'
+import type { StoredConfState } from '../../core/log/log-reader.ts'
+import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { runAsync } from '../fs/steps.ts'
-import type { AsyncStorage } from '../storage.ts'
+import type { SnapshotStore } from '../snapshot-store.ts'
+import type { AsyncStorage, WriteBatch } from '../storage.ts'
+import {
+  checkAtMost,
+  checkBatch,
+  checkCompact,
+  checkConfState,
+  checkIndex,
+  checkLocalSnapshot,
+  checkMaxSize,
+  checkMetadata,
+} from '../validate.ts'
+import { Change } from './commit-queue.ts'
+import { maxPayloadSize } from './format.ts'
+import type { GroupCommitter } from './group-commit.ts'
+import { addRuns, encodedSize, liveEntries, type WalOperation } from './operations.ts'
 import type { TornTail } from './recovery.ts'
-import { addLog, closeWal, openWal, resumeReclamation, type Wal } from './wal.ts'
-import { WalLog } from './wal-log.ts'
+import type { StoredLog } from './stored-log.ts'
+import { openWal, type Wal } from './wal.ts'
 import { resolveWalOptions, type WalOptions } from './wal-options.ts'
 
 /**
@@ -30,32 +47,133 @@ import { resolveWalOptions, type WalOptions } from './wal-options.ts'
  * await storage.close()
  * ```
  */
-export class WalStorage extends WalLog implements AsyncStorage {
+export class WalStorage implements AsyncStorage {
   readonly #wal: Wal
-  readonly #snapshots: FileSnapshotStore
+  readonly #log: StoredLog
+  readonly #committer: GroupCommitter
   #closing: Promise<void> | null = null
   /** The incomplete final record that was dropped at open, or `null`. */
   readonly torn: TornTail | null
+  /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
+  readonly snapshotStore: SnapshotStore
 
   private constructor(wal: Wal) {
-    const [indexed = wal.index.createLog('')] = wal.index.logs.values()
-    const snapshots = FileSnapshotStore.forLog(wal.snapshotOptions, '', wal.snapshotFiles.get('') ?? [])
-    super(addLog(wal, indexed), wal.committer, snapshots)
     this.#wal = wal
-    this.#snapshots = snapshots
+    this.#log = wal.log
+    this.#committer = wal.committer
     this.torn = wal.torn
-    resumeReclamation(wal)
+    this.snapshotStore = wal.snapshots
+    // Frees the segments that a crash has left behind.
+    wal.committer.flush()
   }
 
   /**
    * Opens a log, creating it if necessary.
    * @throws OptionsError if an option is invalid
-   * @throws WalError if the log is damaged, locked or inaccessible, belongs to another node or to a `SharedWal`, or has an
-   * unsupported version
+   * @throws WalError if the log is damaged, locked or inaccessible, belongs to another node, or has an unsupported format
    */
   static async open(options: WalOptions): Promise<WalStorage> {
     const resolved = resolveWalOptions(options)
-    return new WalStorage(await runAsync(resolved.fileSystem, openWal(resolved, 'single')))
+    return new WalStorage(await runAsync(resolved.fileSystem, openWal(resolved)))
+  }
+
+  metadata(): Uint8Array | null {
+    return this.#log.state.metadata
+  }
+
+  hardState(): HardState | null {
+    return this.#log.state.hardState
+  }
+
+  confState(): StoredConfState {
+    return this.#log.confState()
+  }
+
+  firstIndex(): LogIndex {
+    return this.#log.compacted.index + 1
+  }
+
+  lastIndex(): LogIndex {
+    return this.#log.lastIndex
+  }
+
+  term(index: LogIndex): Term | 'compacted' | 'unavailable' {
+    checkIndex('index', index)
+    return this.#log.term(index)
+  }
+
+  /**
+   * Blocks to read entries that are not cached.
+   * @throws WalError if they are damaged or unreadable, or the storage is closed
+   */
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
+    checkIndex('lo', lo)
+    checkIndex('hi', hi)
+    checkMaxSize(maxSize)
+    return this.#log.entries(lo, hi, maxSize)
+  }
+
+  snapshot(): Snapshot | 'temporarily-unavailable' {
+    return this.#log.snapshot ?? 'temporarily-unavailable'
+  }
+
+  /**
+   * See {@link AsyncStorage.write}.
+   * @throws UsageError if the batch is inconsistent with the log and the pending writes, or exceeds 1 GiB
+   * @throws WalError if the write fails
+   */
+  async write(batch: WriteBatch): Promise<void> {
+    this.#committer.checkOpen()
+    await this.#committer.enqueue(this.#batchChange(batch))
+  }
+
+  /**
+   * See {@link AsyncStorage.writeSnapshot}.
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, or `data`
+   * exceeds 64 MiB
+   * @throws WalError if the write fails
+   */
+  async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
+    this.#committer.checkOpen()
+    const term = checkLocalSnapshot(this.#log.pending, index, confState, data)
+    checkSnapshotSize(data)
+    const snapshot = canonicalSnapshot({ index, term, confState, data })
+    await this.#writeDurably({ type: 'snapshot', snapshot }, data.length)
+    return snapshot
+  }
+
+  /**
+   * See {@link AsyncStorage.writeConfState}.
+   * @throws UsageError if `index` is beyond the log, or `confState` is invalid
+   * @throws WalError if the write fails
+   */
+  async writeConfState(confState: ConfState, index: LogIndex): Promise<void> {
+    this.#committer.checkOpen()
+    checkConfState(this.#log.pending, confState, index)
+    await this.#writeDurably({ type: 'confState', confState: canonicalConfState(confState), index })
+  }
+
+  /**
+   * See {@link AsyncStorage.writeMetadata}.
+   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB
+   * @throws WalError if the write fails
+   */
+  async writeMetadata(data: Uint8Array): Promise<void> {
+    this.#committer.checkOpen()
+    checkMetadata(data)
+    // Later segments repeat the metadata, long after the caller may have reused its buffer.
+    await this.#writeDurably({ type: 'metadata', data: new Uint8Array(data) }, data.length)
+  }
+
+  /**
+   * Discards the entries up to and including `index`. The compaction is persisted with the next write, or in the
+   * background if it frees a segment. A crash before then restores the entries.
+   * @throws UsageError if `index` is already compacted or not covered by a durable snapshot
+   * @throws WalError if the log has failed or is closed
+   */
+  compact(index: LogIndex): void {
+    this.#committer.checkOpen()
+    this.#committer.compact({ index, term: checkCompact(this.#log, index) })
   }
 
   /**
@@ -64,7 +182,55 @@ export class WalStorage extends WalLog implements AsyncStorage {
    * Rejects with a WalError if the flush fails. After an earlier failure it only releases resources.
    */
   close(): Promise<void> {
-    this.#closing ??= closeWal(this.#wal, () => this.#snapshots.close())
+    this.#closing ??= this.#close()
     return this.#closing
   }
+
+  async #close(): Promise<void> {
+    const { committer, snapshots, release } = this.#wal
+    const [flushed] = await Promise.allSettled([committer.close(), snapshots.close()])
+    release()
+    if (flushed.status === 'rejected') throw flushed.reason
+  }
+
+  #batchChange(batch: WriteBatch): Change {
+    const { pending } = this.#log
+    checkBatch(pending, batch)
+    const { hardState, entries, snapshot } = batch
+    const size = checkedSize(entries) + (snapshot?.data.length ?? 0)
+    const operations: WalOperation[] = []
+    if (snapshot !== null) {
+      checkSnapshotSize(snapshot.data)
+      operations.push({ type: 'install', snapshot: canonicalSnapshot(snapshot) })
+    }
+    addRuns(operations, liveEntries(entries, (snapshot ?? pending.compacted).index + 1))
+    if (hardState !== null) operations.push({ type: 'hardState', hardState })
+    return new Change(operations, size + stateSize, batch.mustSync || snapshot !== null)
+  }
+
+  #writeDurably(operation: WalOperation, dataSize = 0): Promise<void> {
+    return this.#committer.enqueue(new Change([operation], dataSize + stateSize, true))
+  }
+}
+
+function canonicalSnapshot(snapshot: Snapshot): Snapshot {
+  return { ...snapshot, confState: canonicalConfState(snapshot.confState) }
+}
+
+/** A size allowance for a hard state or a configuration. */
+const stateSize = 1024
+
+function checkedSize(entries: readonly Entry[]): number {
+  let size = 0
+  for (const entry of entries) size += encodedSize(entry)
+  checkAtMost('a batch', size, maxPayloadSize, 'Append fewer entries per batch')
+  return size
+}
+
+/** Other writes wait while a snapshot's record is written, so its size is limited. */
+const maxSnapshotSize = 64 * 2 ** 20
+
+function checkSnapshotSize({ length }: Uint8Array): void {
+  const fix = 'Save the data to `storage.snapshotStore` and pass its reference instead'
+  checkAtMost('snapshot data', length, maxSnapshotSize, fix)
 }

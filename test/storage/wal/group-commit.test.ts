@@ -1,7 +1,10 @@
 import { MemStorage } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
+import { runAsync } from '../../../src/storage/fs/steps.ts'
 import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'
+import { openWal } from '../../../src/storage/wal/wal.ts'
+import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 import {
@@ -235,8 +238,10 @@ describe('writes', () => {
 })
 
 /** Returns the buffers of three consecutive groups, the first of which holds `size` bytes. */
-function buffersAfter(size: number): readonly unknown[] {
-  const queue = new CommitQueue()
+async function buffersAfter(size: number): Promise<readonly unknown[]> {
+  const fileSystem = new SimulatedFileSystem()
+  const options = resolveWalOptions({ directory: '/wal', cluster: 'test', node: 1, fileSystem })
+  const queue = new CommitQueue((await runAsync(fileSystem, openWal(options))).log)
   const groups = [size, 10].map((length) => {
     const group = queue.take()
     group.bytes.raw(new Uint8Array(length))
@@ -246,12 +251,12 @@ function buffersAfter(size: number): readonly unknown[] {
   return [...groups, queue.current].map(({ bytes }) => bytes)
 }
 
-test('CommitQueue reuses the buffer of a written group', () => {
-  const [first, , third] = buffersAfter(1000)
+test('CommitQueue reuses the buffer of a written group', async () => {
+  const [first, , third] = await buffersAfter(1000)
   expect(third).toBe(first)
 })
 
-test('CommitQueue releases a large buffer', () => {
-  const [first, , third] = buffersAfter(2 ** 23)
+test('CommitQueue releases a large buffer', async () => {
+  const [first, , third] = await buffersAfter(2 ** 23)
   expect(third).not.toBe(first)
 })

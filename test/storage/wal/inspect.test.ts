@@ -1,10 +1,9 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { SharedWal, WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate/wal'
 import { expect, test } from 'vitest'
 import { quorate as run } from '../../support/command.ts'
-import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
@@ -90,32 +89,4 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
   expect(error).toMatch(/^quorate: Expected format version 2, got 3 .*Upgrade quorate/)
-})
-
-test('summarizes the largest logs of a host, and selects one by its name or group', async () => {
-  const directory = temporaryDirectory()
-  const wal = await SharedWal.open({ directory, cluster: 'test', node: 'host-1' })
-  const hardState = { term: 2, vote: 3, commit: 1 }
-  const writes = Array.from({ length: 61 }, (_, i) =>
-    wal.log(`g${i}@${i}`).write(batchOf({ entries: entriesFrom(1, 1 + i, 2), hardState })),
-  )
-  await Promise.all(writes)
-  await wal.log('g1@1').writeSnapshot(2, confState(), new Uint8Array(3))
-  await wal.deleteLog('g60@60')
-  await wal.close()
-
-  const [summary, all, one] = await Promise.all([
-    run('inspect', directory),
-    run('inspect', directory, '--all'),
-    run('inspect', directory, '--log', 'g1', '--records'),
-  ])
-  expect(summary.out).toMatch(
-    /^60 logs; \d+ of \d+ bytes are live\n {2}g59@59 +entries 1 to 60; term 2, vote 3, commit 1; no snapshot; \d+ live bytes$/m,
-  )
-  expect(summary.out).toContain('and 10 more')
-  expect([summary, all].map(({ out }) => out.match(/live bytes/g)?.length)).toEqual([50, 60])
-  expect(one.out).toContain('[g1@1] entries 1 to 2 of term 2')
-  expect(one.out).toContain('g1@1  entries 1 to 2; term 2, vote 3, commit 1; snapshot at 2;')
-  expect(new Set(one.out.match(/g\d+@\d+/g))).toEqual(new Set(['g1@1']))
-  expect([summary.code, all.code, one.code]).toEqual([0, 0, 0])
 })

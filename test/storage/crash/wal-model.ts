@@ -1,18 +1,17 @@
 /**
- * Runs generated commands on several logs of a `SharedWal`, and compares them with a model. Before each disk call that changes
- * something, it also checks what a power loss would leave: each log must be in a state from its last durable write on.
+ * Runs generated commands on a `WalStorage`, and compares it with a model. Before each disk call that changes
+ * something, it also checks what a power loss would leave: the log must be in a state from its last durable write on.
  */
 
 import fc from 'fast-check'
 import type { AsyncStorage, ConfState, Entry, HardState, Snapshot } from 'quorate'
-import type { SharedWal } from 'quorate/wal'
+import type { WalStorage } from 'quorate/wal'
 import { seededRandom } from '../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'
-import { batchOf, diskIdle, entriesFrom, errorCodeOf, observe, openSharedOn } from '../../support/wal.ts'
+import { batchOf, diskIdle, entriesFrom, errorCodeOf, observe, openOn } from '../../support/wal.ts'
 import { isMutating } from './crash-explorer.ts'
 
-const names = ['a', 'b', 'c', 'd']
 const segmentSize = 4096
 
 const weights = {
@@ -26,8 +25,6 @@ const weights = {
   compact: 6,
   install: 1,
   invalid: 1,
-  delete: 2,
-  churn: 14,
   run: 40,
   fill: 1,
   free: 4,
@@ -38,7 +35,6 @@ const weights = {
 
 interface Command {
   readonly type: keyof typeof weights
-  readonly name: string
   /** Selects the indexes and sizes. */
   readonly n: number
 }
@@ -47,7 +43,6 @@ export function commands(length: number): fc.Arbitrary<Command[]> {
   const types = Object.entries(weights).flatMap(([type, weight]) => Array<string>(weight).fill(type))
   const command = fc.record({
     type: fc.constantFrom(...(types as Command['type'][])),
-    name: fc.constantFrom(...names),
     n: fc.nat(9999),
   })
   return fc.array(fc.noBias(command), { maxLength: length, size: 'max' })
@@ -76,8 +71,7 @@ const empty: State = {
 }
 
 interface Version {
-  /** `null` if the log does not exist. */
-  readonly state: State | null
+  readonly state: State
   isDone: boolean
 }
 
@@ -113,39 +107,34 @@ function matches(log: AsyncStorage, state: State): boolean {
 /** What the runs have reached, so that a test can verify that its commands are effective. */
 export class Coverage {
   crashStates = 0
-  relocatedBytes = 0
   rejectedWrites = 0
-  recreatedLogs = 0
+  deletedSegments = 0
 }
 
-export class SharedModel {
+export class WalModel {
   readonly #coverage: Coverage
   readonly #random = seededRandom(1)
   readonly #calls: (() => void)[] = []
   readonly #disk = new SimulatedFileSystem({ schedule: (_, run) => this.#calls.push(run) })
-  /** The versions of each log from its last durable one on. */
-  readonly #history = new Map<string, Version[]>()
-  readonly #crashes: { disk: SimulatedFileSystem; history: Map<string, Version[]> }[] = []
-  readonly #deleted = new Set<string>()
+  /** The versions of the log from its last durable one on. */
+  #history: Version[] = [{ state: empty, isDone: true }]
+  readonly #crashes: { disk: SimulatedFileSystem; history: readonly Version[] }[] = []
   readonly #errors: unknown[] = []
   readonly #cacheSize: number
-  #wal!: SharedWal
+  #log!: WalStorage
   #term = 1
 
   constructor(coverage: Coverage, cacheSize: number) {
     this.#coverage = coverage
     this.#cacheSize = cacheSize
-    for (const name of [...names, 'busy']) this.#history.set(name, [{ state: null, isDone: true }])
-    observe(this.#disk, (call) => {
+    observe(this.#disk, (call, path) => {
       if (!isMutating(call)) return
+      if (call.op === 'remove' && path.endsWith('.wal')) coverage.deletedSegments++
       const fates = [0, 1, 2, 3, 4].map(() => Math.floor(this.#random() * 3))
       const disk = this.#disk.durableCopy(
         (change) => [false, true, this.#random() < 0.5][fates[change % 5]!]!,
       )
-      this.#crashes.push({
-        disk,
-        history: new Map([...this.#history].map(([name, all]) => [name, [...all]])),
-      })
+      this.#crashes.push({ disk, history: [...this.#history] })
     })
   }
 
@@ -153,68 +142,55 @@ export class SharedModel {
     await this.#open()
     for (const step of steps) await this.#execute(step)
     this.#disk.capacity = Infinity
-    await this.#execute({ type: 'reopen', name: 'a', n: 0 })
+    await this.#execute({ type: 'reopen', n: 0 })
     await this.#runCalls(Infinity)
-    const { diskBytes, liveBytes } = this.#wal.stats()
-    if (diskBytes > 2 * liveBytes + 4 * segmentSize)
-      throw new Error(`${diskBytes} bytes are on disk, but only ${liveBytes} are live`)
   }
 
   async #execute(command: Command): Promise<void> {
-    const { type, name, n } = command
+    const { type, n } = command
     if (type === 'run') await this.#runCalls(1 + (n % 12))
     else if (type === 'fill') this.#disk.capacity = this.#disk.usedBytes + (n % 2000)
     else if (type === 'free') this.#disk.capacity = Infinity
-    else if (type === 'delete') this.#delete(name)
     else if (type === 'powerLoss' || type === 'kill' || type === 'reopen') await this.#restart(type)
-    else if (type === 'churn') {
-      // Garbage between the writes of the other logs.
-      this.#write({ type: 'install', name: 'busy', n: 0 })
-      this.#write({ type: 'append', name: 'busy', n: 3 + 4 * (200 + (n % 100)) })
-      await this.#runCalls(n % 20)
-    } else this.#write(command)
+    else this.#write(command)
   }
 
-  #write({ type, name, n }: Command): void {
-    const log = this.#wal.log(name)
-    const previous = this.#history.get(name)!.at(-1)!.state
-    const old = previous ?? empty
+  #write({ type, n }: Command): void {
+    const log = this.#log
+    const old = this.#history.at(-1)!.state
     const state = { ...old, compacted: Math.max(old.compacted, log.firstIndex() - 1) }
     const last = lastIndexOf(state)
     const covered = state.snapshot?.index ?? 0
     const voters = confState({ voters: [1, 2] })
-    if (previous === null && this.#deleted.delete(name)) this.#coverage.recreatedLogs++
     if (type === 'append' || type === 'overwrite') {
       const floor = Math.max(covered, state.confState?.index ?? 0)
       const from = type === 'append' ? last + 1 : Math.max(floor + 1, last - (n % 7))
       if (type === 'overwrite') this.#term++
-      const added = entriesFrom(from, from + (n % 4), this.#term, name === 'busy' ? n >> 2 : n % 60)
+      const added = entriesFrom(from, from + (n % 4), this.#term, n % 3 === 0 ? n % 700 : n % 60)
       // Sectors of zeros make a record masked.
       if (n % 50 === 0) added[0] = { ...added[0]!, type: 'EntryNormal', data: new Uint8Array(1100) }
       const entries = [...state.entries.slice(0, from - state.base - 1), ...added]
       const mustSync = n % 11 !== 0
-      this.#track(name, { ...state, entries }, mustSync, () =>
-        log.write(batchOf({ entries: added, mustSync })),
-      )
+      this.#track({ ...state, entries }, mustSync, () => log.write(batchOf({ entries: added, mustSync })))
     } else if (type === 'vote' || type === 'commit') {
       const hardState = { term: this.#term, vote: 1 + (n % 5), commit: n }
       const mustSync = type === 'vote'
-      this.#track(name, { ...state, hardState }, mustSync, () => log.write(batchOf({ hardState, mustSync })))
+      this.#track({ ...state, hardState }, mustSync, () => log.write(batchOf({ hardState, mustSync })))
     } else if (type === 'metadata') {
       const metadata = new Uint8Array(n % 90).fill(n)
-      this.#track(name, { ...state, metadata }, true, () => log.writeMetadata(metadata))
+      this.#track({ ...state, metadata }, true, () => log.writeMetadata(metadata))
     } else if (type === 'confState' && last > covered) {
       const next = { ...state, confState: { confState: voters, index: last } }
-      this.#track(name, next, true, () => log.writeConfState(voters, last))
+      this.#track(next, true, () => log.writeConfState(voters, last))
     } else if (type === 'snapshot' && last > covered) {
       const { index, term } = state.entries[covered - state.base + (n % (last - covered))]!
       const snapshot = { index, term, confState: voters, data: new Uint8Array(n % 200).fill(n) }
-      this.#track(name, { ...state, snapshot }, true, () => log.writeSnapshot(index, voters, snapshot.data))
+      this.#track({ ...state, snapshot }, true, () => log.writeSnapshot(index, voters, snapshot.data))
     } else if (type === 'install') {
       const index = covered + 1 + (n % 20)
       const snapshot = { index, term: ++this.#term, confState: voters, data: Uint8Array.of(n) }
       const next = { ...state, snapshot, confState: null, base: index, entries: [], compacted: index }
-      this.#track(name, next, true, () => log.write(batchOf({ snapshot })))
+      this.#track(next, true, () => log.write(batchOf({ snapshot })))
     } else if (type === 'compact') {
       const snapshot = log.snapshot()
       const count = typeof snapshot === 'string' ? 0 : snapshot.index - log.firstIndex() + 1
@@ -227,15 +203,8 @@ export class SharedModel {
     }
   }
 
-  #delete(name: string): void {
-    // The deletion of a name that was never used writes nothing, so it makes no earlier write durable.
-    this.#wal.log(name)
-    this.#deleted.add(name)
-    this.#track(name, null, true, () => this.#wal.deleteLog(name))
-  }
-
-  #track(name: string, state: State | null, mustSync: boolean, write: () => Promise<unknown>): void {
-    const history = this.#history.get(name)!
+  #track(state: State, mustSync: boolean, write: () => Promise<unknown>): void {
+    const history = this.#history
     const version = { state, isDone: false }
     history.push(version)
     const settle = (code: unknown): void => {
@@ -245,14 +214,13 @@ export class SharedModel {
       else if (code !== 'ERR_WAL_FULL') this.#errors.push(code)
       else {
         this.#coverage.rejectedWrites++
-        // A rejected deletion stays in effect.
-        if (state !== null) history.splice(position, 1)
+        history.splice(position, 1)
       }
     }
     void errorCodeOf(write()).then(settle)
   }
 
-  /** Completes up to `count` disk calls, and checks the logs after each. */
+  /** Completes up to `count` disk calls, and checks the log after each. */
   async #runCalls(count: number): Promise<void> {
     await diskIdle()
     for (let i = 0; i < count && this.#calls.length > 0; i++) {
@@ -262,29 +230,24 @@ export class SharedModel {
     if (this.#errors.length > 0) throw new Error(`unexpected result: ${String(this.#errors[0])}`)
     for (const { disk, history } of this.#crashes.splice(0)) {
       this.#coverage.crashStates++
-      recoveredStates(await openSharedOn(disk), history)
+      recoveredState(await openOn(disk), history)
     }
     if (count < Infinity) this.#checkVisible()
   }
 
   #checkVisible(): void {
-    for (const [name, history] of this.#history) {
-      const { state } = history.findLast((version) => version.isDone || version.state === null)!
-      const exists = this.#wal.logs().includes(name)
-      if (exists !== (state !== null) || (state !== null && !matches(this.#wal.log(name), state)))
-        throw new Error(`log ${name} does not show its latest completed write`)
-    }
+    const { state } = this.#history.findLast(({ isDone }) => isDone)!
+    if (!matches(this.#log, state)) throw new Error('the log does not show its latest completed write')
   }
 
   async #restart(how: 'powerLoss' | 'kill' | 'reopen'): Promise<void> {
-    this.#coverage.relocatedBytes += this.#wal.stats().relocatedBytes
     this.#disk.capacity = Infinity
     await this.#runCalls(0)
     if (how === 'reopen') {
-      const closed = this.#wal.close()
+      const closed = this.#log.close()
       await this.#runCalls(Infinity)
       await closed
-      for (const history of this.#history.values()) history.splice(0, history.length - 1)
+      this.#history = this.#history.slice(-1)
     } else this.#disk[how === 'kill' ? 'crash' : 'powerLoss']()
     await this.#open()
   }
@@ -292,28 +255,17 @@ export class SharedModel {
   async #open(): Promise<void> {
     const onWarning = (warning: Error & { code: string }): unknown =>
       warning.code === 'ERR_WAL_FULL' || this.#errors.push(warning)
-    const opened = openSharedOn(this.#disk, { segmentSize, cacheSize: this.#cacheSize, onWarning })
+    const opened = openOn(this.#disk, { segmentSize, cacheSize: this.#cacheSize, onWarning })
     // Leave the calls of background work pending.
     while ((await Promise.race([opened, diskIdle()])) === undefined) this.#calls.shift()?.()
-    this.#wal = await opened
-    for (const [name, state] of recoveredStates(this.#wal, this.#history))
-      this.#history.set(name, [{ state, isDone: true }])
+    this.#log = await opened
+    this.#history = [{ state: recoveredState(this.#log, this.#history), isDone: true }]
   }
 }
 
-/** Returns the state that each log has recovered to, and throws if it is not in its history. */
-function recoveredStates(wal: SharedWal, history: ReadonlyMap<string, Version[]>): Map<string, State | null> {
-  const states = new Map<string, State | null>()
-  for (const [name, versions] of history) {
-    const exists = wal.logs().includes(name)
-    const version = versions.findLast(({ state }) =>
-      state === null ? !exists : exists && matches(wal.log(name), state),
-    )
-    if (version === undefined)
-      throw new Error(
-        `log ${name} ${exists ? 'has none of its' : 'is missing, but has'} ${versions.length} possible states`,
-      )
-    states.set(name, version.state)
-  }
-  return states
+/** Returns the state that the log has recovered to, and throws if it is not in its history. */
+function recoveredState(log: WalStorage, history: readonly Version[]): State {
+  const version = history.findLast(({ state }) => matches(log, state))
+  if (version === undefined) throw new Error(`the log has none of its ${history.length} possible states`)
+  return version.state
 }
