@@ -1,16 +1,8 @@
-import {
-  defineMachine,
-  type JobRun,
-  type Lock,
-  locks,
-  type MachineClients,
-  scheduler,
-} from 'quorate/machines'
+import { type JobRun, type Lock, locks, type MachineClients, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
-import { withInternals } from '../../src/node/api/internals.ts'
-import { outcomeOf, range } from '../node/helpers.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { aborted, start } from './cluster.ts'
+import { overload, startSlow } from './overload.ts'
 
 describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
   const machines = { locks: locks(), jobs: scheduler() }
@@ -31,19 +23,9 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
 
   for (const id of [1, 2])
     clusterTest(`outlasts an overload by node ${id}, which holds it`, async (cluster) => {
-      const slow = defineMachine({ state: () => ({}), commands: { work() {} } })
-      const limits = { maxBacklogMs: 200, minWindow: 8 }
-      const on = await start(cluster, { ...machines, slow }, withInternals({ limits }))
-      const { machine } = cluster.host(1)
-      const apply = machine.apply.bind(machine)
-      let last = Promise.resolve<unknown>(null)
-      machine.apply = (call, context) =>
-        (last = last.then(() => cluster.sleep(20)).then(() => apply(call, context)))
+      const on = await startSlow(cluster, machines)
       const { signal } = await hold(on(id), aborted, 2000)
-      for (const _ of range(80)) {
-        for (let i = 0; i < 10; i++) void outcomeOf(on(id).slow.work())
-        await cluster.sleep(50)
-      }
+      await overload(cluster, on(id).slow)
       expect(signal.aborted).toBe(false)
     })
 

@@ -3,6 +3,7 @@ import { combineMachines, defineMachine, type TimerOptions } from 'quorate/machi
 import { expect, test } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start, take } from './cluster.ts'
+import { overload, startSlow } from './overload.ts'
 
 const alarms = defineMachine({
   state: () => ({}),
@@ -78,4 +79,12 @@ clusterTest('a timer fires after all members have restarted', async (cluster) =>
   for (const id of [1, 2, 3]) cluster.crash(id)
   await Promise.all([1, 2, 3].map((id) => cluster.start(id)))
   expect(await take(on(2).alarms.watch(), 1)).toMatchObject([{ event: { key: 'delay' } }])
+})
+
+clusterTest('a timer fires on time while the leader is overloaded', async (cluster) => {
+  const on = await startSlow(cluster, { alarms })
+  const setAt = await on(1).alarms.set('delay', { afterMs: 2000 })
+  const fired = take(on(1).alarms.watch(), 1)
+  await overload(cluster, on(1).slow)
+  expect((await fired)[0]?.event.elapsed).toBeLessThan(setAt + 2500)
 })

@@ -1,0 +1,26 @@
+import { defineMachine, type Machines } from 'quorate/machines'
+import { expect } from 'vitest'
+import { withInternals } from '../../src/node/api/internals.ts'
+import { outcomeOf } from '../node/helpers.ts'
+import type { TestCluster } from '../support/driver-cluster.ts'
+import { start } from './cluster.ts'
+
+/** Like `start`, with a further machine `slow`, of whose commands the leader evaluates 50 per second. */
+export function startSlow<M extends Machines>(cluster: TestCluster, machines: M) {
+  const slow = defineMachine({
+    state: () => ({}),
+    commands: { work: () => void cluster.host(1).clock.advance(20) },
+  })
+  return start(cluster, { ...machines, slow }, withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }))
+}
+
+/** Offers four times as many commands as the leader can evaluate, for four seconds. */
+export async function overload(cluster: TestCluster, slow: { work(): Promise<unknown> }): Promise<void> {
+  let refused = 0
+  for (let i = 0; i < 800; i++) {
+    void outcomeOf(slow.work()).then((outcome) => (refused += Number(outcome === 'overloaded')))
+    if (i % 10 === 9) await cluster.sleep(50)
+  }
+  // Otherwise a test would pass without any overload.
+  expect(refused).toBeGreaterThan(0)
+}
