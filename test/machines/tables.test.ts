@@ -262,10 +262,11 @@ const bank = defineMachine({
       ;(state.accounts.get(to) as { balance: number }).balance += amount
     },
     remind: ({ setTimer }, key: string, afterMs: number) => setTimer(key, { afterMs }),
+    fees: ({ state }) => state.fees,
   },
   queries: { all: ({ state }) => [state.fees, ...state.accounts] },
   onTimer({ state, emit, setTimer }, key) {
-    emit(key)
+    emit(`${key} ${state.fees}`)
     if (key !== 'fail') return
     state.fees++
     setTimer(key, { afterMs: 0 })
@@ -275,12 +276,20 @@ const bank = defineMachine({
 
 clusterTest('a command or a timer handler that throws changes no row, timer or event', async (cluster) => {
   const on = await start(cluster, { bank })
-  await on(1).bank.remind('fail', 500)
-  await on(1).bank.remind('last', 1000)
-  await expect(on(2).bank.transfer('ann', 'nobody', 30)).rejects.toMatchObject({ reason: 'command-threw' })
-  await expect(on(2).bank.transfer('ann', 'ann', 200)).rejects.toMatchObject({ reason: 'insufficient' })
+  // Queries see only applied effects. Only a handler that follows in the same batch would see a change in the leader's draft.
+  await Promise.all(['fail', 'last'].map((key) => on(1).bank.remind(key, 500)))
+  const calls = [
+    on(2).bank.transfer('ann', 'nobody', 30),
+    on(2).bank.transfer('ann', 'ann', 200),
+    on(2).bank.fees(),
+  ]
+  expect(await Promise.allSettled(calls)).toMatchObject([
+    { reason: { reason: 'command-threw' } },
+    { reason: { reason: 'insufficient' } },
+    { value: 0 },
+  ])
   for (const id of cluster.ids) {
-    expect(await take(on(id).bank.watch({ after: '0' }), 1)).toMatchObject([{ event: 'last' }])
+    expect(await take(on(id).bank.watch({ after: '0' }), 1)).toMatchObject([{ event: 'last 0' }])
     expect(await on(id).bank.all()).toEqual([0, ['ann', { balance: 100 }]])
   }
   expect(cluster.host(1).warnings).toEqual([
