@@ -31,7 +31,7 @@ function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
     } as never,
     1,
     {
-      tasks: { timeout, tickFor: () => {} },
+      tasks: { timeout },
       core: { leaderTerm: 1 },
       identity: { fingerprint: 1, incarnation: null },
       peers: { nameOf: String },

@@ -185,13 +185,6 @@ export class SimulatedTransport implements Transport {
     )
   }
 
-  notify(to: NodeId, request: Uint8Array, isUrgent: boolean): void {
-    const bytes = request.slice()
-    this.#post(to, 'request', !isUrgent, bytes, (peer) => {
-      void peer.handler?.handleRequest?.(this.#id, bytes, this.#endpoint.name)
-    })
-  }
-
   isInTransit(_: NodeId, signal: AbortSignal): boolean {
     return this.#queued.has(signal)
   }
