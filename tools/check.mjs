@@ -23,7 +23,12 @@ const tsc7 = 'node node_modules/ts7/bin/tsc --pretty false -p'
 const steps = [
   ['format', ['oxfmt --check']],
   ['lint', ['oxlint --type-aware']],
-  ['layers', ['depcruise --config tools/layers.config.mjs src examples']],
+  [
+    'layers',
+    [
+      'depcruise --config tools/layers.config.mjs src examples tools/core-sim tools/node-sim tools/sim-common',
+    ],
+  ],
   ['citations', ['node tools/citations.mjs']],
   // tsup and typedoc compile src/ with TypeScript 6. Everything else needs only the much faster version 7.
   ['types-6', [`${tsc6} src/tsconfig.json`]],

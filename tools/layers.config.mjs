@@ -5,6 +5,9 @@ const base =
 const core = 'core/[^/]+\\.ts'
 const interfaces = '(storage/storage|storage/snapshot-store|transport/transport)\\.ts'
 
+/** The parts of the simulators' shared code that need Node.js. */
+const nodeOnlyEnv = '^tools/sim-common/env/(virtual-clock|file-system)\\.ts'
+
 /** Allows a layer to import only itself, the base modules and the listed layers. Paths are relative to src/. */
 const layer = (path, ...allowed) => ({
   name: 'layers',
@@ -33,15 +36,7 @@ const rules = [
     from: { path: `^src/node/${folder}/` },
     to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
   })),
-  layer(
-    'host/',
-    core,
-    interfaces,
-    'codec/',
-    'node/(api/|util/|(embedding|raft-node)\\.ts)',
-    'storage/mem-storage',
-  ),
-  layer('machines/', 'codec/', 'node/', 'host/raft-host'),
+  layer('machines/', 'codec/', 'node/'),
   // The built-in machines use only what the package exports, so that they can be copied.
   layer(
     'machines/built-in/',
@@ -49,30 +44,30 @@ const rules = [
     'node/api/(codecs|errors|metrics|state-machine)',
   ),
   layer('client/', 'node/', 'machines/'),
-  layer('server/', interfaces, 'node/', 'host/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
-  layer('cli/', 'server/', 'node/', 'host/', 'machines/', 'storage/', 'transport/tcp/'),
+  layer('server/', interfaces, 'node/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
+  layer('cli/', 'server/', 'node/', 'machines/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'machines/', 'storage/mem-storage', 'transport/mem-transport'),
-  layer(
-    'sim/',
-    'core/',
-    'codec/',
-    'node/',
-    'host/',
-    'machines/',
-    'client/',
-    'storage/',
-    'server/(repair|member-record)',
-    interfaces,
-  ),
   {
     name: 'core-sim-runs-only-the-core',
-    from: { path: '^tools/core-sim/', pathNot: '/test/' },
-    to: { path: '^src/', pathNot: `^src/(core/|sim/(env/|checkers/|shrinker)|${interfaces})` },
+    from: { path: '^tools/(core-sim|sim-common)/', pathNot: `/test/|${nodeOnlyEnv}` },
+    to: {
+      pathNot: [`^src/(core/|${interfaces})`, '^tools/(core-sim|sim-common|linearizability)/'],
+    },
+  },
+  {
+    name: 'core-sim-runs-in-browsers',
+    from: { path: '^tools/(core-sim|sim-common)/', pathNot: `/test/|${nodeOnlyEnv}` },
+    to: { path: nodeOnlyEnv },
+  },
+  {
+    name: 'node-sim-has-no-real-network',
+    from: { path: '^tools/node-sim/' },
+    to: { path: '^src/(transport/tcp|cli|testing)/|^tools/core-sim/' },
   },
   {
     name: 'the-root-entry-point-is-the-raft-library',
     from: { path: '^src/index\\.ts' },
-    to: { path: '^src/(host|machines|client|server|cli|testing|sim)/' },
+    to: { path: '^src/(machines|client|server|cli|testing)/' },
   },
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
@@ -89,7 +84,7 @@ const rules = [
     name: 'node-builtins-only-for-io',
     from: {
       path: '^src/',
-      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|cli/|sim/full-stack/)',
+      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|cli/)',
     },
     to: { dependencyTypes: ['core'] },
   },

@@ -3,33 +3,14 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/inject.ts'
 import { mutants } from '../mutants/catalog.ts'
 import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 
-const main = 'tools/sim/main.ts'
-
-// tsx takes two seconds to load both simulators, so most tests run a bundle. It must find esbuild, and be two
-// folders below the root of the repository like its sources.
-const program = `node_modules/.cache/quorate-sim-${process.pid}.mjs`
-beforeAll(async () => {
-  await build({
-    entryPoints: [main],
-    outfile: program,
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
-  })
-})
-afterAll(() => rmSync(program))
-
 const run = async (...args: string[]): Promise<string> =>
-  (await promisify(execFile)(process.execPath, [program, ...args])).stdout
+  (await promisify(execFile)(process.execPath, ['--import', 'tsx', 'tools/sim/main.ts', ...args])).stdout
 
 test('exits with 2 and runs nothing for an invalid seed', async () => {
   const stderr = expect.stringContaining("argument '1.5' is invalid") as string

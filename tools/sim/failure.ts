@@ -17,7 +17,7 @@ interface ReportOptions extends Omit<SeedOptions, 'twice'> {
   readonly maxRuns?: number
 }
 
-const notReproduced = '  the failure did not reproduce; the source may have changed during the run'
+const notReproduced = '  the failure did not reproduce, so the run is not deterministic'
 
 /** Reruns a failed seed, optionally shrinks it, writes its trace to `folder` and returns the report. */
 export async function failureLines(

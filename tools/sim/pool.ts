@@ -1,8 +1,4 @@
 import { type ChildProcess, fork } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { bundle } from '../mutants/inject.ts'
 import { addTotals, emptyTotals, type Totals } from './batch.ts'
 import type { SeedChunk } from './worker.ts'
 
@@ -19,13 +15,9 @@ export async function runAll(options: BatchOptions, onProgress: (totals: Totals)
     chunks.push({ first: first + at, count: Math.min(size, count - at), simulator, seconds, machine, twice })
   const done = new Map<number, Totals>()
   const progress = emptyTotals(simulator)
-  // A bundle runs faster than the output of tsx, and does not change if the sources are edited during a long batch.
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
-  const worker = join(folder, 'worker.mjs')
-  await bundle(null, worker, 'tools/sim/worker.ts')
-  // A run creates many errors and short-lived objects. The replay of a failure in this process has stack traces.
-  const execArgv = ['--stack-trace-limit=0', '--max-semi-space-size=64']
-  const children = Array.from({ length: Math.min(workers, count) }, () => fork(worker, { execArgv }))
+  // `main.ts` puts the bundle of the worker next to this one.
+  const worker = new URL('worker.mjs', import.meta.url)
+  const children = Array.from({ length: Math.min(workers, count) }, () => fork(worker))
   try {
     await Promise.all(
       children.map(async (child) => {
@@ -39,7 +31,6 @@ export async function runAll(options: BatchOptions, onProgress: (totals: Totals)
     )
   } finally {
     for (const child of children) child.kill()
-    rmSync(folder, { recursive: true })
   }
   const all = emptyTotals(simulator)
   for (const [, totals] of [...done].sort(([a], [b]) => a - b)) addTotals(all, totals)

@@ -13,4 +13,6 @@ async function runChunk(chunk: SeedChunk): Promise<void> {
   process.send?.({ totals })
 }
 
+// A run creates many errors, and their stack traces are expensive.
+Error.stackTraceLimit = 0
 process.on('message', (chunk: SeedChunk) => void runChunk(chunk))
