@@ -31,9 +31,8 @@ const maxSkewMs = 5000
 /** As documented, a job runs all slots that are at most this late, unless its `missed` is `latest`. */
 const maxBacklogMs = 60_000
 const runKinds = ['short', 'short', 'short', 'long', 'hung', 'hung', 'cut off'] as const
-const maxHistory = 20
 const monthMs = 30 * 86_400_000
-const codec = /* @__PURE__ */ jsonCodec<MachineCall>()
+const codec = jsonCodec<MachineCall>()
 
 type JobMachines = {
   slots: Machine<{ record(slot: number): Promise<void>; isStopping(): boolean }>

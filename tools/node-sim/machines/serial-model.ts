@@ -43,7 +43,7 @@ interface Choices {
   readonly machines: readonly string[]
 }
 
-const codec = /* @__PURE__ */ jsonCodec()
+const codec = jsonCodec()
 
 export class SerialModel {
   readonly #stored = new Map<string, Stored>()
