@@ -137,7 +137,7 @@ export function randomizedTests(scale: number): void {
         expect(later.filter(({ returned }) => returned !== null && returned < op.invoked)).toEqual([])
         if (op.kind === 'read') expect(op.output).toBe(current)
         else if (op.kind === 'write') current = op.input
-        else if (op.kind === 'cas') {
+        else {
           if (op.output !== undefined) expect(op.output).toBe(current === op.input.from)
           if (current === op.input.from) current = op.input.to
         }
