@@ -156,7 +156,8 @@ export class Client {
     const addressLists = await Promise.all(this.endpoints.map(addressesOf))
     this.#given = addressLists.flat()
     const visit = async (endpoints: readonly string[]): Promise<void> => {
-      const unasked = endpoints.filter((endpoint) => !asked.has(endpoint) && asked.add(endpoint))
+      const unasked = [...new Set(endpoints)].filter((endpoint) => !asked.has(endpoint))
+      for (const endpoint of unasked) asked.add(endpoint)
       await Promise.all(
         unasked.map(async (endpoint) => {
           // `--timeout` may be minutes, for the sake of an evacuation. A member that is down must not delay every command that long.

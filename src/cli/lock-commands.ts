@@ -73,9 +73,10 @@ export const lockCommands: Commands = {
         values.yes === true,
       )
       const released: LockInfo[] = []
-      for (const holder of holders)
-        if (await machine.command<boolean>('forceRelease', name, holder.id, holder.token))
-          released.push(holder)
+      for (const holder of holders) {
+        const isReleased = await machine.command<boolean>('forceRelease', name, holder.id, holder.token)
+        if (isReleased) released.push(holder)
+      }
       return {
         json: { released },
         lines: [

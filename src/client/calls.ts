@@ -202,7 +202,8 @@ export class Calls {
   /** Frees the call's share of the limits of the connection, and its sequence number. */
   #deactivate(call: Call): void {
     const { queue, value, place } = call
-    if (queue.active.delete(call)) queue.activeLength -= value.length
+    if (queue.active.has(call)) queue.activeLength -= value.length
+    queue.active.delete(call)
     this.#delayed.delete(call)
     place?.session.pending.delete(place.sequence)
     call.place = null
@@ -228,7 +229,10 @@ export class Calls {
       const queue = this.#queues[kind]
       for (const call of queue.waiting) {
         if (queue.active.size >= maxRequests[kind] || queue.activeLength >= maxPendingLength) break
-        if (call.request.type === 'command' && !this.#admitCommand(call)) break
+        if (call.request.type === 'command') {
+          const isAdmitted = this.#admitCommand(call)
+          if (!isAdmitted) break
+        }
         queue.waiting.delete(call)
         queue.active.add(call)
         queue.activeLength += call.value.length

@@ -191,7 +191,8 @@ export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
 function readConfChangeSingle(reader: ByteReader): ConfChangeSingle {
   let type: ConfChangeType = 'AddNode'
   let nodeId = 0
-  if (++reader.confChangeCount > maxEntries)
+  reader.confChangeCount++
+  if (reader.confChangeCount > maxEntries)
     throw decodeError(`at most ${maxEntries} conf changes`, reader.offset)
   const outerEnd = reader.enter()
   while (!reader.isAtEnd) {

@@ -201,9 +201,11 @@ export function readWire(bytes: Uint8Array, cluster: Uint8Array | null): WireMes
       case 0x30:
         m.index = reader.uvarint()
         break
-      case 0x3a:
-        if (!decodeEntriesFast(reader, entries)) entries.push(readNestedEntry(reader, entries.length))
+      case 0x3a: {
+        const isDecoded = decodeEntriesFast(reader, entries)
+        if (!isDecoded) entries.push(readNestedEntry(reader, entries.length))
         break
+      }
       case 0x40:
         m.commit = reader.uvarint()
         break
@@ -297,7 +299,8 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
     }
     const end = offset + size
 
-    if (bytes[offset++] !== 0x10) break
+    if (bytes[offset] !== 0x10) break
+    offset++
     let term = bytes[offset++] as number
     if (term > 0x7f) {
       const highByte = bytes[offset++] as number
@@ -305,12 +308,14 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
       term = (term & 0x7f) | (highByte << 7)
     }
 
-    if (bytes[offset++] !== 0x18) break
+    if (bytes[offset] !== 0x18) break
+    offset++
     const index = decodeShortVarint(bytes, offset)
     if (index < 0) break
     offset += shortVarintSize(index)
 
-    if (bytes[offset++] !== 0x22) break
+    if (bytes[offset] !== 0x22) break
+    offset++
     let length = bytes[offset++] as number
     if (length > 0x7f) {
       const highByte = bytes[offset++] as number

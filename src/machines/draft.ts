@@ -118,7 +118,9 @@ export class MachineDraft implements Draft {
     const endsAt = clock.now() + timeSliceMs
     const changes: Change[] = []
     let bytes = 0
-    for (let due; changes.length < maxTimersPerEffect && (due = this.#dueTimer(entry)) !== null;) {
+    while (changes.length < maxTimersPerEffect) {
+      const due = this.#dueTimer(entry)
+      if (due === null) break
       const candidate = this.#runTimer(...due, entry)
       bytes += candidate.effect.length
       if (changes.length > 0 && bytes > maxEffectBytes) break

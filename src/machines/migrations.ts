@@ -188,7 +188,9 @@ export function withInitialFields(
   }
   if (storedVersion(store) > 0) return [store, writes]
   write(versionWrites(1))
-  for (let next; (next = nextMigration(shape, store, version)) !== null;) {
+  for (;;) {
+    const next = nextMigration(shape, store, version)
+    if (next === null) break
     const staged = store.clone()
     const steps: Write[][] = []
     try {

@@ -120,11 +120,13 @@ class StateHandler implements ProxyHandler<object> {
   }
 
   defineProperty(_: object, key: string | symbol, property: PropertyDescriptor): boolean {
-    return 'value' in property && this.set(_, key, property.value)
+    if (!('value' in property)) return false
+    return this.set(_, key, property.value)
   }
 
   deleteProperty(_: object, key: string | symbol): boolean {
-    return !this.has(_, key) || this.#fields.delete(key as string)
+    if (!this.has(_, key)) return true
+    return this.#fields.delete(key as string)
   }
 
   ownKeys(): string[] {

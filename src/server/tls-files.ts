@@ -107,8 +107,9 @@ export class TlsLoader {
         const { validTo } = new X509Certificate(tls.cert)
         log('info', `reloaded the TLS files; the certificate expires on ${validTo}`)
       } catch (error) {
+        failures++
         // A single failure is expected while the key and the certificate are replaced one after the other.
-        if (++failures > 1 && !signal.aborted)
+        if (failures > 1 && !signal.aborted)
           log('warn', `cannot reload the TLS files; the previous ones stay in use: ${describeCause(error)}`, {
             err: error,
           })

@@ -201,7 +201,10 @@ export class FileSnapshotStore implements SnapshotStore {
 
   async #delete(names: readonly string[]): Promise<void> {
     this.#checkOpen()
-    for (const name of names) if (this.#stored.delete(name)) this.#obsolete.add(name)
+    for (const name of names) {
+      if (this.#stored.has(name)) this.#obsolete.add(name)
+      this.#stored.delete(name)
+    }
     await this.#run('delete', '', this.#removeObsolete())
   }
 
@@ -225,7 +228,9 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   *#closeFile(file: FileHandle | null): FileSteps {
-    if (file !== null && this.#openFiles.delete(file)) yield* ignoreFailure({ op: 'close', file })
+    if (file === null || !this.#openFiles.has(file)) return
+    this.#openFiles.delete(file)
+    yield* ignoreFailure({ op: 'close', file })
   }
 
   *#commit(file: FileHandle, name: string): FileSteps {
@@ -243,7 +248,8 @@ export class FileSnapshotStore implements SnapshotStore {
     const errors: unknown[] = []
     // Iterate over a copy, because a failed name is added again.
     for (const name of new Set(this.#obsolete)) {
-      if (this.#readers.has(name) || !this.#obsolete.delete(name)) continue
+      if (this.#readers.has(name) || !this.#obsolete.has(name)) continue
+      this.#obsolete.delete(name)
       try {
         yield* removeIncrementally(this.#options.directory, name)
       } catch (error) {

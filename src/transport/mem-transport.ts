@@ -306,7 +306,8 @@ export class MemTransport implements Transport {
       network.schedule(() => settle(requestError(`Node ${to} stopped before it responded`, true)))
     }
     const respond = (response: Uint8Array | Error): void => {
-      if (!activeRequests.delete(onStop)) return
+      if (!activeRequests.has(onStop)) return
+      activeRequests.delete(onStop)
       network.schedule(() => {
         if (!network.isCut(to, this.#self)) settle(response)
       })

@@ -36,8 +36,12 @@ export async function checkCommand(project: string): Promise<void> {
     })
   const until = async (line: string, expected: RegExp): Promise<void> => {
     const deadline = performance.now() + 60_000
-    for (let output; !expected.test((output = await shell(line))); await sleep(500))
+    for (;;) {
+      const output = await shell(line)
+      if (expected.test(output)) return
       assert.ok(performance.now() < deadline, `\`${line}\` printed: ${output}`)
+      await sleep(500)
+    }
   }
   const count = async (method: 'GET' | 'POST'): Promise<number> =>
     Number(await (await fetch('http://127.0.0.1:8100', { method })).text())

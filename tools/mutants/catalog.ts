@@ -155,8 +155,8 @@ const rawNodeMutants: readonly Mutant[] = [
     id: 'M17',
     description: 'a leader without a quorum never steps down',
     file: `${raft}tick.ts`,
-    find: 'if (raft.options.checkQuorum && !checkQuorum(raft, leader)) return',
-    replace: 'if (raft.options.checkQuorum && raft.term < 0 && !checkQuorum(raft, leader)) return',
+    find: 'const isStillLeader = checkQuorum(raft, leader)',
+    replace: 'const isStillLeader = true',
   },
   {
     id: 'M18',
@@ -425,8 +425,8 @@ const rawNodeMutants: readonly Mutant[] = [
     id: 'M49',
     description: 'the commit index is not recomputed when the quorum shrinks',
     file: `${raft}membership.ts`,
-    find: '  if (maybeCommit(raft, leader)) {\n    resumeReadsAfterCommit',
-    replace: '  if (raft.term < 0) {\n    resumeReadsAfterCommit',
+    find: 'const hasCommitted = maybeCommit(raft, leader)',
+    replace: 'const hasCommitted = false',
   },
   {
     id: 'M50',
@@ -455,9 +455,9 @@ const rawNodeMutants: readonly Mutant[] = [
     id: 'A',
     description: 'a snapshot is acknowledged before it is durable',
     file: `${raft}install-snapshot.ts`,
-    find: '  acknowledge(raft, m, restore(raft, m) ? raft.log.lastIndex : raft.log.committed)\n',
+    find: '  acknowledge(raft, m, isRestored ? raft.log.lastIndex : raft.log.committed)\n',
     replace:
-      "  raft.outbox.send({ type: 'MsgAppResp', from: raft.id, to: m.from, term: raft.term, session: m.session, reject: false, match: restore(raft, m) ? raft.log.lastIndex : raft.log.committed })\n",
+      "  raft.outbox.send({ type: 'MsgAppResp', from: raft.id, to: m.from, term: raft.term, session: m.session, reject: false, match: isRestored ? raft.log.lastIndex : raft.log.committed })\n",
   },
   {
     id: 'B',

@@ -23,11 +23,9 @@ export function commitTo(raft: Raft, index: LogIndex): boolean {
 export function maybeCommit(raft: Raft, leader: Leader): boolean {
   const quorumIndex = leader.progress.majorityMatch()
   // An empty configuration yields Infinity, which fails the term check.
-  return (
-    quorumIndex > raft.log.committed &&
-    raft.log.term(quorumIndex) === raft.term &&
-    commitTo(raft, quorumIndex)
-  )
+  const isCommittable = quorumIndex > raft.log.committed && raft.log.term(quorumIndex) === raft.term
+  if (!isCommittable) return false
+  return commitTo(raft, quorumIndex)
 }
 
 /** Returns whether an entry of the current term is committed. Until then a leader's commit index may be stale (§8). */

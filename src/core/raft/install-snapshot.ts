@@ -11,7 +11,8 @@ import { becomeFollower } from './transitions.ts'
 
 /** Restores the snapshot if it is needed, and acknowledges the resulting log once it is durable. */
 export function handleSnapshot(raft: Raft, m: MsgSnap): void {
-  acknowledge(raft, m, restore(raft, m) ? raft.log.lastIndex : raft.log.committed)
+  const isRestored = restore(raft, m)
+  acknowledge(raft, m, isRestored ? raft.log.lastIndex : raft.log.committed)
 }
 
 /** Replaces the log and the configuration with the snapshot. Returns false if the snapshot was ignored. */

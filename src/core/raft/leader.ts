@@ -15,7 +15,8 @@ export function stepLeader(raft: Raft, self: Leader, m: RoleMessage): DropReason
     case 'MsgAppResp': {
       const progress = self.progress.get(m.from)
       if (progress === undefined) return null // The sender was removed.
-      if (handleAppendResponse(raft, self, progress, m)) continueTransfer(raft, self, progress)
+      const hasProgressed = handleAppendResponse(raft, self, progress, m)
+      if (hasProgressed) continueTransfer(raft, self, progress)
       maybeStepDownOnRemoval(raft, self)
       return null
     }

@@ -96,7 +96,8 @@ function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number
   if (isRemoved && !raft.options.deviations.deferredStepDown) return
   // A smaller quorum may be enough to confirm pending reads and commit pending entries.
   confirmReads(raft, leader)
-  if (maybeCommit(raft, leader)) {
+  const hasCommitted = maybeCommit(raft, leader)
+  if (hasCommitted) {
     resumeReadsAfterCommit(raft, leader)
     return broadcastAppend(raft, leader)
   }

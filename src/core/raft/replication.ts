@@ -36,8 +36,8 @@ export function flushAppends(raft: Raft, leader: Leader, announceUpTo: LogIndex)
   for (const progress of leader.progress.all) {
     if (progress.id === raft.id) continue
     // Send an empty MsgApp only if it advances the follower's commit index.
-    if (maybeSendAppend(raft, progress, progress.canBumpCommit(commitToSend)))
-      sendWhilePossible(raft, progress)
+    const isSent = maybeSendAppend(raft, progress, progress.canBumpCommit(commitToSend))
+    if (isSent) sendWhilePossible(raft, progress)
   }
 }
 
@@ -119,7 +119,8 @@ export function handleHeartbeatResponse(raft: Raft, progress: Progress): void {
 function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void {
   // The follower's entries up to the hint have at most the hint's term, so local entries of later terms cannot match.
   const hint = m.hint.term > 0 ? raft.log.findConflictByTerm(m.hint.index, m.hint.term).index : m.hint.index
-  if (!progress.maybeDecrement(m.rejected, hint)) return
+  const hasMovedBack = progress.maybeDecrement(m.rejected, hint)
+  if (!hasMovedBack) return
   if (progress.state.name === 'StateReplicate') progress.becomeProbe()
   maybeSendAppend(raft, progress)
 }
@@ -128,14 +129,16 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
   // A follower that is up to date can be in StateProbe, for example after `reportUnreachable`. Its response does not
   // raise the match index, but must still end the probe, or it stays there until the next proposal (etcd-io/raft#52).
   const confirmsMatch = progress.match === m.match && progress.state.name === 'StateProbe'
-  if (!progress.maybeUpdate(m.match) && !confirmsMatch) return false
+  const hasAdvanced = progress.maybeUpdate(m.match)
+  if (!hasAdvanced && !confirmsMatch) return false
   if (progress.state.name === 'StateProbe') progress.becomeReplicate()
   else if (progress.state.name === 'StateReplicate') progress.freeInflights(m.match)
   // StateSnapshot ends once the follower can continue from the log, whichever snapshot it installed.
   else if (progress.match + 1 >= raft.log.firstIndex) progress.becomeReplicate()
 
   const isSelf = progress.id === raft.id
-  if (maybeCommit(raft, leader)) {
+  const hasCommitted = maybeCommit(raft, leader)
+  if (hasCommitted) {
     resumeReadsAfterCommit(raft, leader)
     broadcastAppend(raft, leader)
   } else if (!isSelf && raft.options.deviations.coalesceAppends) {
@@ -149,5 +152,8 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
 }
 
 function sendWhilePossible(raft: Raft, progress: Progress): void {
-  while (progress.next < raft.log.next && maybeSendAppend(raft, progress, false));
+  while (progress.next < raft.log.next) {
+    const isSent = maybeSendAppend(raft, progress, false)
+    if (!isSent) break
+  }
 }

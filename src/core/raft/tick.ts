@@ -38,12 +38,16 @@ function tickLeader(raft: Raft, leader: Leader): void {
   raft.heartbeatElapsed++
   if (raft.electionElapsed >= raft.options.electionTick) {
     raft.electionElapsed = 0
-    if (raft.options.checkQuorum && !checkQuorum(raft, leader)) return
+    if (raft.options.checkQuorum) {
+      const isStillLeader = checkQuorum(raft, leader)
+      if (!isStillLeader) return
+    }
     if (raft.options.deviations.retryAutoLeave) maybeLeaveJoint(raft, leader)
   }
-  if (leader.transferee !== null && ++leader.transferElapsed >= raft.options.electionTick) {
+  if (leader.transferee !== null) {
+    leader.transferElapsed++
     // A transfer must complete within an election timeout (thesis §3.10).
-    abortTransfer(raft, leader, 'timeout')
+    if (leader.transferElapsed >= raft.options.electionTick) abortTransfer(raft, leader, 'timeout')
   }
   if (raft.heartbeatElapsed >= raft.options.heartbeatTick) {
     raft.heartbeatElapsed = 0

@@ -96,7 +96,8 @@ export async function acquire(
       // A grant that took long to arrive leaves too little time for the first renewal, and is claimed again.
       else if (clock.now() < sentAt + ttlMs / 2)
         return (lease = new Lease(table, context, { name, mode, id, token, ttlMs, onEnd: endWatch }, sentAt))
-      else if (++lateGrants === maxLateGrants)
+      else lateGrants++
+      if (lateGrants === maxLateGrants)
         throw new LockLostError(
           name,
           `each of ${lateGrants} grants took more than half of its lease of ${ttlMs} ms to arrive; raise \`ttlMs\``,

@@ -175,7 +175,10 @@ function write<Value>(
   if (value !== undefined) {
     emit({ type: 'set', key, value })
     state.values.set(key, value)
-  } else if (state.values.delete(key)) emit({ type: 'delete', key })
+  } else if (state.values.has(key)) {
+    state.values.delete(key)
+    emit({ type: 'delete', key })
+  }
   if (value === undefined || ttlMs === undefined) clearTimer(key)
   else setTimer(key, { afterMs: ttlMs })
 }

@@ -63,13 +63,15 @@ export class Renewal {
       sentAt = clock.now()
       return renew(signal)
     }
-    do {
+    let isHeld = true
+    while (isHeld) {
       if (signal.aborted) return
       this.#expiresAt = sentAt + trustedShare * ttlMs
       this.#cancelTimer()
       this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
-    } while (await retry(context, `the renewal of ${name}`, signal, send))
+      isHeld = await retry(context, `the renewal of ${name}`, signal, send)
+    }
     this.#lose('the cluster has ended its lease')
   }
 

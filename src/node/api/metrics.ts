@@ -125,7 +125,9 @@ export class CommitLatency {
   }
 
   committed(index: LogIndex): void {
-    for (let batch; (batch = this.#uncommitted[0]) !== undefined && batch.index <= index;) {
+    for (;;) {
+      const batch = this.#uncommitted[0]
+      if (batch === undefined || batch.index > index) return
       this.#recorder.record(this.#clock.now() - batch.appendedAt)
       this.#uncommitted.shift()
     }

@@ -54,7 +54,10 @@ export class ResponseCache {
     requests.set(sequence, execution)
     const response = await execution
     // The response to a long request moves to the end, so that it is not the next to be evicted.
-    if (requests.delete(sequence)) requests.set(sequence, response)
+    if (requests.has(sequence)) {
+      requests.delete(sequence)
+      requests.set(sequence, response)
+    }
     return response
   }
 
@@ -83,7 +86,8 @@ export class ResponseCache {
     const sender = this.#senders.get(key) ?? this.#addSender(key)
     if (term !== null && sender.term !== term) {
       if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
-      if (++this.#pinned.count <= maxCachedSenders / 2) sender.term = term
+      this.#pinned.count++
+      if (this.#pinned.count <= maxCachedSenders / 2) sender.term = term
     }
     const { requests } = sender
     sender.floor = Math.max(sender.floor, oldest)

@@ -104,7 +104,8 @@ export class RpcClient {
       if (outcome === 'cancelled') continue
       if (!(outcome instanceof RefusedError))
         return this.#decode<Request['type']>(peer, request.type, outcome)
-      if (retries-- === 0) throw outcome
+      if (retries === 0) throw outcome
+      retries--
       await this.#wait(call, [], heartbeatIntervalMs)
     }
   }

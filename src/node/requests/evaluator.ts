@@ -36,7 +36,7 @@ type Options = Config<'clock' | 'codecs' | 'limits' | 'electionTimeoutMs' | 'max
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'onShutOut' | 'fail'>
   readonly loop: Pick<Loop, 'hasBudget' | 'spend'>
-  readonly tasks: Pick<Tasks, 'wake' | 'when'>
+  readonly tasks: Pick<Tasks, 'wake' | 'repeat'>
   readonly core: Pick<CoreHandle, 'status' | 'request'>
   readonly applier: Pick<
     Applier,
@@ -132,9 +132,9 @@ export class Evaluator {
       entrySizes: [],
       refusals: [],
     })
-    if (this.#isScheduled || this.#run()) return
-    this.#isScheduled = true
-    void this.#parts.tasks.when(() => !(this.#isScheduled = !this.#run()))
+    if (this.#isScheduled) return
+    const isFinished = this.#run()
+    if (!isFinished) this.#continueAfterPasses()
   }
 
   /** Releases the memory of a draft whose entries are all applied. */
@@ -142,10 +142,20 @@ export class Evaluator {
     if (this.#parts.applier.index >= (this.#prediction?.lastIndex ?? Infinity)) this.#prediction = null
   }
 
+  /** The rest of the queue waits for the applier or for the next time slice, both of which end with a pass of the driver. */
+  #continueAfterPasses(): void {
+    this.#isScheduled = true
+    this.#parts.tasks.repeat(() => {
+      const isFinished = this.#run()
+      this.#isScheduled = !isFinished
+      return isFinished
+    })
+  }
+
   /** Evaluates for as long as this turn of the event loop has time. Returns whether the queue is empty. */
   #run(): boolean {
     const { lifecycle, loop, tasks } = this.#parts
-    for (let batch; (batch = this.#queue[0]) !== undefined;)
+    for (let batch = this.#queue[0]; batch !== undefined; batch = this.#queue[0])
       try {
         const prediction = this.#admit(batch)
         if (prediction === null) return false
@@ -178,7 +188,8 @@ export class Evaluator {
     // The response can describe only consecutive entries.
     if (entrySizes.length > 0 && core.status().lastIndex !== index + entrySizes.length - 1)
       throw overloadedError('The leader has appended another entry', 0)
-    return (this.#prediction = this.#predict(term, appender.lastChangeIndex(term)))
+    this.#prediction = this.#predict(term, appender.lastChangeIndex(term))
+    return this.#prediction
   }
 
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {

@@ -33,7 +33,9 @@ export class MigrationWaiters<Command> {
   }
 
   delete(command: Command): void {
-    if (this.#commands.delete(command) && this.#commands.size === 0) this.#cancelTimer()
+    if (!this.#commands.has(command)) return
+    this.#commands.delete(command)
+    if (this.#commands.size === 0) this.#cancelTimer()
   }
 
   #wait(machine: string | null): void {

@@ -30,7 +30,8 @@ export class Conditions {
       }
       return true
     }
-    if (!check()) this.#checks.add(check)
+    const isSettled = check()
+    if (!isSettled) this.#checks.add(check)
     return promise
   }
 
@@ -41,7 +42,10 @@ export class Conditions {
   }
 
   evaluate(): void {
-    for (const check of this.#checks) if (check()) this.#checks.delete(check)
+    for (const check of this.#checks) {
+      const isSettled = check()
+      if (isSettled) this.#checks.delete(check)
+    }
   }
 
   close(): void {

@@ -93,11 +93,19 @@ export class Tasks {
     return this.#conditions.when(condition)
   }
 
+  /** Runs `step` now and after each pass, until it returns true or the node stops. It must not throw. */
+  repeat(step: () => boolean): void {
+    void this.when(step)
+  }
+
   /** Schedules a pass, and resolves when it has run or the node stops. */
   nextPass(): Promise<void> {
-    let evaluations = 0
     this.#loop.wake()
-    return this.#conditions.when(() => evaluations++ > 0)
+    // A condition is evaluated at once, and then after each pass.
+    let isWaiting = false
+    const hasRun = this.#conditions.when(() => isWaiting)
+    isWaiting = true
+    return hasRun
   }
 
   /** Like {@link Tasks.when}, but rejects with `toError(cancellation)` if the request is cancelled or the node stops. */
@@ -137,7 +145,8 @@ export class Tasks {
 
   #expireRequests(explain: () => string | null): void {
     const { clock, limits } = this.#options
-    this.#isExpiring = !this.requests.expire(clock.now(), explain(), limits.maxTimeoutsPerTurn)
+    const isFinished = this.requests.expire(clock.now(), explain(), limits.maxTimeoutsPerTurn)
+    this.#isExpiring = !isFinished
     if (this.#isExpiring) clock.defer(() => this.#expireRequests(explain))
   }
 }

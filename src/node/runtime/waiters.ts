@@ -87,7 +87,9 @@ export class Waiters {
     const { signal } = waiter.context
     if (signal === null) return
     const subscription = this.#signals.get(signal)
-    if (subscription?.waiters.delete(waiter) !== true || subscription.waiters.size > 0) return
+    if (subscription?.waiters.has(waiter) !== true) return
+    subscription.waiters.delete(waiter)
+    if (subscription.waiters.size > 0) return
     signal.removeEventListener('abort', subscription.abort)
     this.#signals.delete(signal)
   }
@@ -124,9 +126,10 @@ export class Waiters {
     for (const waiter of this.#waiters) {
       const { deadline, timeoutMs } = waiter.context
       if (deadline > now) this.#earliest = Math.min(this.#earliest, deadline)
-      else if (expired++ < limit)
+      else if (expired < limit) {
+        expired++
         waiter.cancel({ reason: 'timeout', message: `timed out after ${Math.round(timeoutMs)} ms${suffix}` })
-      else {
+      } else {
         this.#earliest = -Infinity
         return false
       }

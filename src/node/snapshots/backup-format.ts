@@ -82,7 +82,9 @@ export async function decodeBackup(
 }
 
 async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<Uint8Array> {
-  for (let offset = start, crc = 0; ;) {
+  let offset = start
+  let crc = 0
+  for (;;) {
     const length = await reader.readUint32()
     if (length !== null && length > maxFrameBytes)
       throw new BackupError(`the frame at byte ${offset} is corrupt`)
@@ -93,8 +95,9 @@ async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<U
     crc = crc32(payload, crc)
     if (crc !== expected) throw new BackupError(`the frame at byte ${offset} is corrupt`)
     offset += payload.length + 8
-    if (payload.length > 0) yield payload
-    else if ((await reader.read(1)) === null) return
-    else throw new BackupError(`other data follows its end at byte ${offset}`)
+    if (payload.length === 0) break
+    yield payload
   }
+  const rest = await reader.read(1)
+  if (rest !== null) throw new BackupError(`other data follows its end at byte ${offset}`)
 }

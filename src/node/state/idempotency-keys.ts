@@ -121,14 +121,15 @@ export class IdempotencyKeys {
 
   #evict(now: number): void {
     const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
-    for (let block; (block = this.#blocks[0]) !== undefined;) {
+    for (let block = this.#blocks[0]; block !== undefined; block = this.#blocks[0]) {
       const i = this.#evicted
       const age = now - (block.times[i] as number)
       if (age <= keyRetentionMs && this.#count <= maxKeys && this.#bytes <= maxKeyBytes) return
       this.#blockOfKey.delete(block.keys[i] as string)
       this.#count--
       this.#bytes -= sizeOf(block, i)
-      if (++this.#evicted < block.keys.length) continue
+      this.#evicted++
+      if (this.#evicted < block.keys.length) continue
       this.#evicted = 0
       this.#blocks.shift()
       this.#changes?.set(block.name, null)

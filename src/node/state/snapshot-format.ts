@@ -58,10 +58,13 @@ export async function readHeader(
       version > formatVersion ? 'later' : 'earlier',
     )
   const frames: Uint8Array[] = []
-  for (let length; (length = await data.readUint32()) !== 0; await pause()) {
+  for (;;) {
+    const length = await data.readUint32()
+    if (length === 0) break
     const frame = length === null ? null : await data.read(length)
     if (frame === null) throw new StorageError(problem, index)
     frames.push(frame)
+    await pause()
   }
   let state: SystemState
   try {

@@ -39,7 +39,11 @@ export class ChunkReader {
   /** Yields all remaining bytes. */
   async *rest(): AsyncGenerator<Uint8Array> {
     if (this.#unread.length > 0) yield this.#unread
-    for (let next; (next = await this.#source.next()).done !== true;) yield next.value
+    for (;;) {
+      const next = await this.#source.next()
+      if (next.done === true) return
+      yield next.value
+    }
   }
 }
 

@@ -54,7 +54,8 @@ export class GroupCommitter {
 
   /** Queues a change and resolves when it has been applied. */
   enqueue(change: Change): Promise<void> {
-    if (!this.#add(change)) return Promise.resolve()
+    const isQueued = this.#add(change)
+    if (!isQueued) return Promise.resolve()
     return new Promise((resolve, reject) => {
       change.resolve = resolve
       change.reject = reject
@@ -100,7 +101,11 @@ export class GroupCommitter {
     } catch (error) {
       throw isDiskFull(error) ? error : this.#fail(error)
     }
-    while (await this.#dropAlone()) await this.#removing
+    for (;;) {
+      const hasDropped = await this.#dropAlone()
+      if (!hasDropped) break
+      await this.#removing
+    }
     this.#checkNotFailed()
   }
 

@@ -36,7 +36,7 @@ export function* inspect(directory: string, options: InspectOptions = {}): FileS
     manifest?.segments.map(({ sequence }) => segmentFileName(sequence)) ??
     names.filter((name) => parseSequence(name) !== null).toSorted()
   for (const file of files) yield* inspectSegment(directory, file, options, lines)
-  const lastEntry = manifest && (yield* tryRecovery(directory, manifest, options, lines))
+  const lastEntry = manifest === null ? null : yield* tryRecovery(directory, manifest, options, lines)
   return {
     isIntact: lastEntry !== null,
     identity: manifest?.identity ?? null,

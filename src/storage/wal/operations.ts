@@ -225,8 +225,10 @@ function readState(reader: ByteReader): LogState {
   reader.byte()
   const compacted = readEntryId(reader)
   const lastIndex = reader.uvarint()
-  const hardState = reader.bool() ? readHardState(reader) : null
-  const confState = reader.bool() ? readStoredConfState(reader) : null
+  const hasHardState = reader.bool()
+  const hardState = hasHardState ? readHardState(reader) : null
+  const hasConfState = reader.bool()
+  const confState = hasConfState ? readStoredConfState(reader) : null
   const metadata = readOptionalBytes(reader)?.slice() ?? null
   return { hardState, confState, compacted, lastIndex, snapshot: null, metadata }
 }

@@ -269,7 +269,10 @@ function* isInUse(file: string, { identity }: Manifest): FileSteps<boolean> {
     if (!isSameWal(header.identity, identity)) return false
     return yield* withFile(file, function* (handle) {
       const scanner = new SegmentScanner(handle, span)
-      return (yield* scanner.read()) !== null && (yield* scanner.read()) !== null
+      const first = yield* scanner.read()
+      if (first === null) return false
+      const second = yield* scanner.read()
+      return second !== null
     })
   } catch (error) {
     if (error instanceof WalError && error.code === 'ERR_WAL_CORRUPT') return false

@@ -89,7 +89,9 @@ export class SegmentReader {
         return yield* openFile(path, 'read')
       } catch (error) {
         // Another thread may take a descriptor as soon as it is closed.
-        if (!isOutOfDescriptors(error) || !(yield* this.#closeOldest())) throw error
+        if (!isOutOfDescriptors(error)) throw error
+        const hasClosed = yield* this.#closeOldest()
+        if (!hasClosed) throw error
       }
     }
   }

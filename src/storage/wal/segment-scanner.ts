@@ -123,7 +123,8 @@ export class SegmentScanner {
     // Discard the window: if another process is writing, it is older than the content that was just found.
     this.#window = new Uint8Array()
     yield* this.#load(end + recordHeaderSize)
-    if ((yield* this.read()) !== null) return 'growing'
+    const record = yield* this.read()
+    if (record !== null) return 'growing'
     if (this.#hasLaterRecord(end)) return 'corrupt'
     const header = this.#headerAt(offset)
     if (header === null)

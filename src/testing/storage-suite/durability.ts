@@ -213,7 +213,8 @@ function writesAtomically(name: string, batch: WriteBatch): StorageCase {
       for (let steps = 0; ; steps++) {
         if (steps > maxSteps)
           throw new ConformanceError(`Expected crashDuring to return null within ${maxSteps} steps`)
-        if (await crashAtStep(fixture, batch, steps, after)) return
+        const isComplete = await crashAtStep(fixture, batch, steps, after)
+        if (isComplete) return
       }
     },
   }

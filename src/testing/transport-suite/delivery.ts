@@ -129,8 +129,9 @@ const reentrancyCases: readonly TransportCase[] = [
   pairCase('allows a handler to call send', async (fixture, node1, node2) => {
     let replies = 0
     node2.onReceive = () => {
+      replies++
       // Bounded, because every retransmission triggers another reply.
-      if (replies++ < 20) node2.transport.send([heartbeat(2, 1, 1)])
+      if (replies <= 20) node2.transport.send([heartbeat(2, 1, 1)])
     }
     fixture.allow(heartbeat(2, 1, 1))
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])

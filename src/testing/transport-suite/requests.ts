@@ -29,7 +29,8 @@ function startRequest(
 async function startPair(fixture: TransportFixture): Promise<readonly [Peer, Peer]> {
   const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
   for (let elapsed = 0; elapsed < fixture.timeouts.timeoutMs; elapsed += fixture.timeouts.quietMs) {
-    if ('response' in (await startRequest(fixture, node1, 2, Uint8Array.of(1))())) {
+    const outcome = await startRequest(fixture, node1, 2, Uint8Array.of(1))()
+    if ('response' in outcome) {
       node2.requests.length = 0
       return [node1, node2]
     }

@@ -252,13 +252,15 @@ export const lookup: LookupFunction = (host, options, done) => {
   const fallbackTimer = last === null ? undefined : setTimeout(() => waiter(...last), slowLookupMs).unref()
   const waiter: LookupCallback = (...result) => {
     clearTimeout(fallbackTimer)
-    if (entry.waiters.delete(waiter)) done(...result)
+    if (!entry.waiters.has(waiter)) return
+    entry.waiters.delete(waiter)
+    done(...result)
   }
   entry.waiters.add(waiter)
   if (entry.inFlight) return
   entry.inFlight = true
-  if (!entry.isSlow) startLookup(entry)
-  else if (slowQueue.push(entry) === 1) startLookup(entry)
+  if (entry.isSlow) slowQueue.push(entry)
+  if (!entry.isSlow || slowQueue.length === 1) startLookup(entry)
 }
 
 /** Resolves with the IP addresses in all A and AAAA records of a host. */

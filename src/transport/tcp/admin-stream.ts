@@ -45,7 +45,8 @@ export function serveAdminStream(
   }
   const send = async (data: Uint8Array): Promise<void> => {
     signal.throwIfAborted()
-    if (write(FrameType.data, data)) return
+    const canWriteMore = write(FrameType.data, data)
+    if (canWriteMore) return
     const stalled = setTimeout(() => socket.destroy(), readTimeoutMs)
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }

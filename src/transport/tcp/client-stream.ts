@@ -95,7 +95,8 @@ export class ClientConnections {
       connection.abort(
         connectionError(`it has ${this.#bytes.get(connection)} bytes of buffered messages`, ''),
       )
-    if (this.#count(changed) > maxClientBytes) close(changed)
+    const changedBytes = this.#count(changed)
+    if (changedBytes > maxClientBytes) close(changed)
     if (this.#totalBytes <= maxTotalBytes) return
     const sizes = Array.from(this.#bytes.keys(), (connection) => ({
       connection,

@@ -135,7 +135,9 @@ export class Connection {
 
   /** Closes the connection and discards queued frames. */
   close(): void {
-    if (this.#markClosed()) this.#socket.destroy()
+    if (this.#isClosed) return
+    this.#markClosed()
+    this.#socket.destroy()
   }
 
   /** Fails the connection on behalf of someone other than its owner, whose callbacks receive the error. */
@@ -147,7 +149,9 @@ export class Connection {
   finish(): Promise<void> {
     if (!this.#isClosed && this.#batch.bytes > 0) this.#write(this.#batch.take())
     const socket = this.#socket
-    if (!this.#markClosed() || socket.destroyed) return Promise.resolve()
+    if (this.#isClosed) return Promise.resolve()
+    this.#markClosed()
+    if (socket.destroyed) return Promise.resolve()
     return new Promise((resolve) => {
       // A peer that does not read must not keep the connection open.
       const timer = setTimeout(() => socket.destroy(), closeGraceMs)
@@ -159,17 +163,15 @@ export class Connection {
     })
   }
 
-  /** Returns `false` if the connection was already closed. */
-  #markClosed(): boolean {
-    if (this.#isClosed) return false
+  #markClosed(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
     this.#reader.close()
-    return true
   }
 
   #fail(error: TransportError): void {
-    if (!this.#markClosed()) return
+    if (this.#isClosed) return
+    this.#markClosed()
     this.#socket.destroy()
     this.#callbacks.onClose(error)
   }
@@ -208,8 +210,11 @@ export class Connection {
     this.#isFlushScheduled = false
     // The 'drain' event flushes again.
     if (this.#isClosed || this.#socket.writableNeedDrain) return
-    const canWriteMore = this.#batch.bytes === 0 || this.#write(this.#batch.take())
-    if (canWriteMore) this.#callbacks.onDrain?.()
+    if (this.#batch.bytes > 0) {
+      const canWriteMore = this.#write(this.#batch.take())
+      if (!canWriteMore) return
+    }
+    this.#callbacks.onDrain?.()
   }
 
   /** Returns `false` on backpressure, like `socket.write`. */

@@ -62,7 +62,8 @@ export class TransportContext {
   /** Delivers a message. Returns `false` if the transport has stopped or the handler threw. */
   receive(message: TransportMessage, peer: NodeId): boolean {
     const { handler } = this
-    return handler !== null && this.#callHandler('receive', peer, () => handler.receive(message))
+    if (handler === null) return false
+    return this.#callHandler('receive', peer, () => handler.receive(message))
   }
 
   unreachable(peer: NodeId): void {

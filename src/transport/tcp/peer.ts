@@ -88,7 +88,8 @@ export class Peer {
     const payload = this.#encode(message, stream)
     if (payload === null) return
     const target = sizeOf(payload) > maxControlBytes ? this.#bulk : stream
-    if (!target.send(FrameType.message, payload)) this.#stats.dropped++
+    const isQueued = target.send(FrameType.message, payload)
+    if (!isQueued) this.#stats.dropped++
   }
 
   request(request: Uint8Array, signal: AbortSignal | undefined, isUrgent: boolean): Promise<Uint8Array> {

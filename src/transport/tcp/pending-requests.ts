@@ -42,7 +42,8 @@ export class PendingRequests {
       const id = this.#nextId()
       const prefix = Buffer.allocUnsafe(4)
       prefix.writeUInt32LE(id, 0)
-      if (!send([prefix, ...request]))
+      const isQueued = send([prefix, ...request])
+      if (!isQueued)
         return reject(
           requestError(
             `Cannot send a request to node ${this.#peer}: it is unreachable or its queue is full`,

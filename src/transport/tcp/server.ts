@@ -550,7 +550,8 @@ class MessageReceiver {
         // The peer learns only that the request failed; the error may contain private details.
       }
       active.bytes -= request.length
-      if (--active.count === 0) this.#activeRequests.delete(owner)
+      active.count--
+      if (active.count === 0) this.#activeRequests.delete(owner)
     }
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(
