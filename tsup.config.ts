@@ -15,6 +15,34 @@ const entryPoints = {
   wal: 'src/storage/wal/index.ts',
 }
 
+/** The other entry points whose types appear in the API of each one. */
+const typeSources: Record<keyof typeof entryPoints, readonly string[]> = {
+  index: [],
+  codec: ['index'],
+  cluster: ['index'],
+  machines: ['index', 'cluster'],
+  node: ['index', 'cluster', 'machines', 'tcp', 'wal'],
+  client: ['index', 'cluster', 'machines'],
+  tcp: ['index', 'cluster'],
+  testing: ['index', 'cluster', 'machines'],
+  wal: ['index'],
+}
+
+/**
+ * Both formats share the CommonJS declarations, so that their classes are the same types. The compiler can name a type in a
+ * user's own declarations only if it has read an entry point that exports it, so each file also imports those.
+ */
+async function writeDeclarations(): Promise<void> {
+  for (const [name, sources] of Object.entries(typeSources))
+    for (const [file, extension] of [
+      [`${name}.d.ts`, 'js'],
+      [`${name}.d.cts`, 'cjs'],
+    ]) {
+      const imports = sources.map((source) => `import './${source}.${extension}'\n`).join('')
+      await writeFile(`dist/${file}`, `${imports}export * from './${name}-types.cjs'\n`)
+    }
+}
+
 const common = {
   tsconfig: 'src/tsconfig.json',
   target: 'node20',
@@ -35,14 +63,7 @@ export default defineConfig([
   {
     ...common,
     format: 'esm',
-    entry: {
-      ...entryPoints,
-      // Not public entry points. Modules share a chunk if the same entries reach them, so these two keep RawNode and
-      // MemStorage out of the chunk that imports eventemitter3. A bundler can then drop it when RaftNode is not used.
-      'raft-node': 'src/node/raft-node.ts',
-      'raw-node': 'src/core/raw-node.ts',
-      quorate: 'src/cli/main.ts',
-    },
+    entry: { ...entryPoints, quorate: 'src/cli/main.ts' },
     // esbuild keeps the doc comments of class members. Those of the public ones are in the declarations.
     plugins: [
       {
@@ -50,11 +71,7 @@ export default defineConfig([
         renderChunk: (code) => ({ code: code.replaceAll(/^ +\/\*\*[^]*?\*\/\n/gm, '') }),
       },
     ],
-    // Both formats share the CommonJS declarations, so that their classes are the same types.
-    onSuccess: async () => {
-      for (const name of Object.keys(entryPoints))
-        await writeFile(`dist/${name}.d.ts`, `export * from './${name}.cjs'\n`)
-    },
+    onSuccess: writeDeclarations,
   },
   {
     ...common,
@@ -66,6 +83,7 @@ export default defineConfig([
     keepNames: true,
     esbuildOptions: (options) => void (options.lineLimit = 160),
     dts: {
+      entry: Object.fromEntries(Object.entries(entryPoints).map(([name, path]) => [`${name}-types`, path])),
       // The declarations use these libraries, which the consumer's `lib` may lack.
       banner: '/// <reference lib="es2020" />\n/// <reference lib="esnext.disposable" />',
       compilerOptions: {

@@ -4,9 +4,9 @@
  * - {@link RawNode} is the synchronous core, for applications that manage timers and I/O themselves.
  * - {@link Storage} and {@link Transport} are the pluggable interfaces. {@link MemStorage} and {@link MemTransport}
  *   implement them in memory.
- * - {@link RaftNode} drives a `RawNode`, and replicates a state machine over any storage and transport.
  *
- * For a durable node on TCP, use `openNode` from `quorate/node`.
+ * This entry point loads nothing else. For a complete cluster member, use `openNode` from `quorate/node`, or `RaftNode` from
+ * `quorate/cluster`.
  *
  * @example
  * ```ts

@@ -3,7 +3,11 @@
 const base =
   'core/(types|messages|errors|random|trace|validate|conf-state|entry-size|entry-list|log/log-reader)\\.ts'
 const core = 'core/[^/]+\\.ts'
-const interfaces = '(storage/storage|storage/snapshot-store|transport/transport)\\.ts'
+const interfaces = '(storage/storage|storage/snapshot-store|transport/(cluster-)?transport)\\.ts'
+
+/** The modules of `core/` and `node/` that a client loads. */
+const shared =
+  'core/(errors|validate|entry-size)\\.ts|node/(util/|shared/|api/(errors|codecs|health|logger)\\.ts)'
 
 /** The parts of the simulators' shared code that need Node.js. */
 const nodeOnlyEnv = '^tools/sim-common/env/(virtual-clock|file-system)\\.ts'
@@ -16,7 +20,8 @@ const layer = (path, ...allowed) => ({
 })
 
 /** The folders of `node/`, from the bottom up. */
-const nodeFolders = 'util api runtime state cluster requests snapshots formation driver operations'.split(' ')
+const nodeFolders =
+  'util api shared runtime state cluster requests snapshots formation driver operations'.split(' ')
 
 const rules = [
   layer(base),
@@ -43,7 +48,7 @@ const rules = [
     'machines/(client|definition|errors|history|schema|table)',
     'node/api/(codecs|errors|metrics|state-machine)',
   ),
-  layer('client/', 'node/', 'machines/'),
+  layer('client/', 'node/', 'machines/', 'transport/tcp/'),
   layer('server/', interfaces, 'node/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
   layer('cli/', 'server/', 'node/', 'machines/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'machines/', 'storage/mem-storage', 'transport/mem-transport'),
@@ -67,7 +72,15 @@ const rules = [
   {
     name: 'the-root-entry-point-is-the-raft-library',
     from: { path: '^src/index\\.ts' },
-    to: { path: '^src/(machines|client|server|cli|testing)/' },
+    to: {
+      path: '^src/(node|machines|client|server|cli|testing|storage/wal|transport/tcp)/',
+      reachable: true,
+    },
+  },
+  {
+    name: 'a-client-loads-neither-the-core-nor-the-node',
+    from: { path: `^src/(client/|machines/|transport/tcp/|codec/|${shared})` },
+    to: { path: '^src/(core|node|storage)/', pathNot: `^src/(${shared})`, dependencyTypesNot: ['type-only'] },
   },
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
@@ -84,7 +97,7 @@ const rules = [
     name: 'node-builtins-only-for-io',
     from: {
       path: '^src/',
-      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|cli/)',
+      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|client/connect|cli/)',
     },
     to: { dependencyTypes: ['core'] },
   },

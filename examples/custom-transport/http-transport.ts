@@ -1,7 +1,10 @@
 import { once } from 'node:events'
 import { Agent, createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { buffer, text } from 'node:stream/consumers'
-import type { NodeId, Transport, TransportHandler, TransportMessage } from 'quorate'
+import type { NodeId, TransportMessage } from 'quorate'
+import type { ClusterTransport } from 'quorate/cluster'
+import type { ClusterTransportHandler } from 'quorate/cluster'
+import type { TransportHandler } from 'quorate'
 import { Credential } from './credential.ts'
 import { fromJson, toJson } from './json-message.ts'
 import { type HttpResponse, post } from './post.ts'
@@ -29,7 +32,7 @@ export interface HttpTransportOptions {
 }
 
 /** Sends batches of messages as JSON over HTTP, without encryption. Addresses have the form `host:port`. */
-export class HttpTransport implements Transport {
+export class HttpTransport implements ClusterTransport {
   readonly advertisedAddress: string
   readonly #peers: Map<NodeId, string>
   readonly #credential: Credential
@@ -40,7 +43,8 @@ export class HttpTransport implements Transport {
   /** The addresses that rejected the latest request. */
   readonly #rejecting = new Set<string>()
   #self: NodeId = 0
-  #handler: TransportHandler | null = null
+  /** The handler of a `RawNode` has no `handleRequest` and `describe`. */
+  #handler: (TransportHandler & Partial<ClusterTransportHandler>) | null = null
 
   /** @param address - The address at which peers reach this node, such as `127.0.0.1:7000`. */
   constructor(address: string, options: HttpTransportOptions = {}) {
@@ -52,7 +56,7 @@ export class HttpTransport implements Transport {
     this.#server = listen ? createServer((request, response) => this.handle(request, response)) : null
   }
 
-  async start(self: NodeId, handler: TransportHandler): Promise<void> {
+  async start(self: NodeId, handler: TransportHandler | ClusterTransportHandler): Promise<void> {
     // A node that takes a new id calls this again.
     if (this.#server?.listening === false) {
       const { hostname, port } = new URL(`http://${this.advertisedAddress}`)

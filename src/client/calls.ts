@@ -8,15 +8,15 @@ import { assertPositive } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { OutcomeUnknownError, overloadedError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
-import { checkSignal } from '../node/operations/call-options.ts'
-import { MigrationWaiters } from '../node/requests/migration-waiters.ts'
+import { MigrationWaiters } from '../node/shared/migration-waiters.ts'
 import {
   type Cancellation,
   refusalError,
   unknownOutcomeError,
   type Waiter,
   Waiters,
-} from '../node/runtime/waiters.ts'
+} from '../node/shared/waiters.ts'
+import { checkSignal } from '../node/util/async.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { Link } from './link.ts'
 import {

@@ -1,6 +1,41 @@
 /**
+ * {@link connect} gives a Node.js process the machines of a cluster, without making it a member. This entry point loads neither
+ * the Raft core, nor `RaftNode`, nor the write-ahead log.
+ *
+ * The API of this entry point may change in a minor release.
+ *
+ * @example
+ * ```ts
+ * import { connect, OutcomeUnknownError } from 'quorate/client'
+ * import { map } from 'quorate/machines'
+ *
+ * const client = await connect({
+ *   endpoints: ['127.0.0.1:7100'],
+ *   machines: { flags: map<boolean>() },
+ * })
+ * try {
+ *   await client.machines.flags.set('dark-mode', true)
+ * } catch (error) {
+ *   if (error instanceof OutcomeUnknownError) console.error('The flag may have been set')
+ *   throw error
+ * } finally {
+ *   await client.close()
+ * }
+ * ```
+ *
+ * @experimental
  * @module quorate/client
  */
 
-export { connect, type ConnectOptions } from '../server/connect.ts'
+export { connect, type ConnectOptions } from './connect.ts'
 export type { Client } from './client.ts'
+export type { TlsFiles } from '../transport/tcp/tls-files.ts'
+export { OptionsError, RaftError, UsageError } from '../core/errors.ts'
+export { LockLostError, PositionError } from '../machines/errors.ts'
+export {
+  CommandRejectedError,
+  OutcomeUnknownError,
+  RefusedError,
+  ResultCodecError,
+} from '../node/api/errors.ts'
+export { TransportError } from '../transport/tcp/errors.ts'

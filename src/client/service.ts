@@ -17,7 +17,7 @@ import type { CallOptions } from '../node/api/options.ts'
 import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { failIfMigrating } from '../node/requests/migration-waiters.ts'
+import { failIfMigrating } from '../node/shared/migration-waiters.ts'
 import { promiseTry } from '../node/util/async.ts'
 import {
   type Channel,

@@ -25,16 +25,8 @@ import { startTransfer, type TransferRefusal } from './raft/transfer.ts'
 import { type Ready, ReadyCycle } from './ready.ts'
 import { type Status, statusOf } from './status.ts'
 import type { ConfChangeRefusal, DropReason, ElectionRefusal } from './trace.ts'
-import type {
-  ByteCount,
-  ConfChangeEntry,
-  ConfChangeProposal,
-  ConfState,
-  LogIndex,
-  NodeId,
-  Term,
-} from './types.ts'
-import { checkBoolean, checkBytes, checkId, checkInteger, copyConfChange } from './validate.ts'
+import type { ConfChangeEntry, ConfChangeProposal, ConfState, LogIndex, NodeId, Term } from './types.ts'
+import { checkBoolean, checkBytes, checkId, copyConfChange } from './validate.ts'
 
 /** Result of {@link RawNode.propose}. Test `index`, `forwarded` or `dropped` to narrow it. */
 export type ProposeResult =
@@ -376,17 +368,6 @@ export class RawNode {
   releaseLease(): void {
     this.#run(() => {
       if (this.#raft.role.name === 'leader') this.#raft.role.reads.releaseLease()
-    })
-  }
-
-  /**
-   * Changes the option `maxCommittedSizePerReady`, so that many nodes in one process can share a memory limit.
-   * @throws UsageError if `size` is not a positive integer
-   */
-  setMaxCommittedSizePerReady(size: ByteCount): void {
-    this.#run(() => {
-      checkInteger('size', size, 1)
-      this.#raft.log.setMaxApplyingSize(size)
     })
   }
 

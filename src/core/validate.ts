@@ -234,6 +234,16 @@ export function withDefaults<
   return resolved as WithDefaults<Options, Defaults>
 }
 
+/** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
+export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
+  if (!isObject(value)) throw new OptionsError(path, 'an object', value)
+  for (const name in value) {
+    if (names.includes(name)) continue
+    const option = path === 'options' ? name : `${path}.${name}`
+    throw unknownOptionError(option, names, (value as Record<string, unknown>)[name])
+  }
+}
+
 /** Throws unless the option is a safe integer >= `min`. */
 export function assertInteger(name: string, value: unknown, min: number, fix?: string): void {
   if (!isIntegerAtLeast(value, min)) throw new OptionsError(name, describeIntegerRange(min), value, fix)

@@ -2,8 +2,9 @@
 
 import { UsageError } from '../core/errors.ts'
 import type { Random } from '../core/random.ts'
+import { assertKnownOptions } from '../core/validate.ts'
 import type { Logger } from '../node/api/logger.ts'
-import { assertKnownOptions, type CallOptions } from '../node/api/options.ts'
+import type { CallOptions } from '../node/api/options.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { Clock } from '../node/util/clock.ts'

@@ -1,8 +1,7 @@
 /** The definition of a machine, and the types that are inferred from it. */
 
 import { OptionsError } from '../core/errors.ts'
-import { assertInteger, isObject } from '../core/validate.ts'
-import { assertKnownOptions } from '../node/api/options.ts'
+import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
 import { asyncAdvice } from './errors.ts'
@@ -246,4 +245,25 @@ function assertSynchronous(option: string, value: unknown): void {
   if (typeof value !== 'function') throw new OptionsError(option, 'a function', value)
   if (Symbol.toStringTag in value)
     throw new OptionsError(option, 'a function that is neither async nor a generator', value, asyncAdvice)
+}
+
+/**
+ * Returns the latest version of the application that any of the machines names.
+ * @throws OptionsError unless `machines` is an object of machines
+ */
+export function versionOf(machines: Machines): number {
+  if (!isObject(machines) || Object.keys(machines).length === 0)
+    throw new OptionsError('machines', 'an object with at least one machine', machines)
+  let version = 1
+  for (const [name, machine] of Object.entries(machines)) {
+    if (!isObject(machine) || !isObject(machine.resolved))
+      throw new OptionsError(
+        `machines.${name}`,
+        'a machine, such as the result of defineMachine() or map()',
+        machine,
+      )
+    const { commandVersions, migrations } = machine.resolved
+    version = Math.max(version, ...commandVersions.values(), ...migrations.keys())
+  }
+  return version
 }

@@ -2,8 +2,7 @@
 
 import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
-import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
-import { isObject } from '../core/validate.ts'
+import { argumentError, describeValue } from '../core/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
@@ -12,7 +11,7 @@ import { systemClock } from '../node/util/clock.ts'
 import { exposeInstances, findMigration, listJobs } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
-import { defineMachine, type Machines } from './definition.ts'
+import { defineMachine, type Machines, versionOf } from './definition.ts'
 import { MachineDraft } from './draft.ts'
 import { decodeEffect, resultOf } from './effect.ts'
 import { Instance, type InstanceOwner } from './instance.ts'
@@ -191,27 +190,6 @@ export class MachineSet
         : `Unknown method ${describeValue(method)}; the ${kind} of ${instance.name} on this member are`
     throw argumentError(`${summary} ${[...known].join(', ')}`, '', call)
   }
-}
-
-/**
- * Returns the latest version of the application that any of the machines names.
- * @throws OptionsError unless `machines` is an object of machines
- */
-export function versionOf(machines: Machines): number {
-  if (!isObject(machines) || Object.keys(machines).length === 0)
-    throw new OptionsError('machines', 'an object with at least one machine', machines)
-  let version = 1
-  for (const [name, machine] of Object.entries(machines)) {
-    if (!isObject(machine) || !isObject(machine.resolved))
-      throw new OptionsError(
-        `machines.${name}`,
-        'a machine, such as the result of defineMachine() or map()',
-        machine,
-      )
-    const { commandVersions, migrations } = machine.resolved
-    version = Math.max(version, ...commandVersions.values(), ...migrations.keys())
-  }
-  return version
 }
 
 function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {

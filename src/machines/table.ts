@@ -1,10 +1,9 @@
 /** Tables, as commands and queries see them. */
 
 import { argumentError, unexpectedArgumentError } from '../core/errors.ts'
-import { assertInteger, isObject } from '../core/validate.ts'
+import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
-import { assertKnownOptions } from '../node/api/options.ts'
 import { noRows, type ReadonlyTree, type Tree } from './store.ts'
 
 /** Selects consecutive rows of a table. */

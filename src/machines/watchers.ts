@@ -4,8 +4,8 @@
  */
 
 import { describeValue, OptionsError } from '../core/errors.ts'
-import { assertKnownOptions } from '../node/api/options.ts'
-import { checkSignal } from '../node/operations/call-options.ts'
+import { assertKnownOptions } from '../core/validate.ts'
+import { checkSignal } from '../node/util/async.ts'
 import { PositionError } from './errors.ts'
 import { eventOf, type History, sequenceOf } from './history.ts'
 import type { TimeSlice } from './time-slice.ts'

@@ -1,5 +1,6 @@
 /**
- * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers.
+ * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers. It drives a `RawNode`,
+ * and replicates a {@link StateMachine}. For a member on the included log and TCP, use `openNode` from `quorate/node`.
  *
  * @example
  * ```ts
@@ -48,21 +49,12 @@ export type { Member } from './api/members.ts'
 export type { MembershipChange } from './state/membership.ts'
 export type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
 export type { Clock } from './util/clock.ts'
-export {
-  BackupError,
-  CommandRejectedError,
-  IncompleteChangeError,
-  JoinError,
-  OutcomeUnknownError,
-  RefusedError,
-  type RefusalReason,
-  ResultCodecError,
-  StateMachineError,
-  StateMismatchError,
-  VersionError,
-  ShutdownTimeoutError,
-  ShutOutError,
-} from './api/errors.ts'
+export type {
+  ClusterTransport,
+  ClusterTransportHandler,
+  MinimalClusterTransport,
+} from '../transport/cluster-transport.ts'
+export * from './errors.ts'
 export { bytesCodec, jsonCodec } from './api/codecs.ts'
 export type {
   ApplyContext,

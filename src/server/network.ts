@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { isIP } from 'node:net'
 import { OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
+import type { ClusterTransport } from '../transport/cluster-transport.ts'
 import {
   insecureError,
   isAddress,
@@ -15,8 +16,7 @@ import {
   type PeerAddress,
 } from '../transport/tcp/address.ts'
 import type { TcpOptions } from '../transport/tcp/options.ts'
-import type { Transport } from '../transport/transport.ts'
-import type { TlsFiles } from './tls-files.ts'
+import type { TlsFiles } from '../transport/tcp/tls-files.ts'
 
 /** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or `[::1]:7100`. */
 export interface NetworkOptions {
@@ -73,12 +73,12 @@ export interface NetworkOptions {
   /**
    * A transport to use instead of TCP, or a function that wraps the TCP transport, for example to delay messages.
    *
-   * A replacement needs `advertisedAddress`, `request`, `discover` and `setPeer`, and defines the form of the addresses in
+   * A replacement defines the form of the addresses in
    * `members` and `join`. It must authenticate peers and reject other clusters itself. Its `stop` may be called before
    * `start`, and more than once. With a replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for
    * the `quorate` command, to which `secret`, `insecure`, `admin` and `tcp` apply.
    */
-  readonly transport?: Transport | ((tcp: Transport) => Transport) | undefined
+  readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
 }
 
 /** The options that only the TCP transport uses. */

@@ -14,8 +14,8 @@ import type { RaftNode } from '../node/raft-node.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
+import type { ClusterTransport } from '../transport/cluster-transport.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
-import type { Transport } from '../transport/transport.ts'
 import { AdminService } from './admin-service.ts'
 import {
   type DirectoryOptions,
@@ -27,7 +27,7 @@ import {
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { MemberDirectory, nodeKind } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
-import { TlsLoader } from './tls-files.ts'
+import { TlsLoader } from '../transport/tcp/tls-files.ts'
 
 type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
 
@@ -134,7 +134,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
 }
 
 interface Network {
-  readonly transport: Transport
+  readonly transport: ClusterTransport
   /** Serves the `quorate` command if `transport` replaces TCP. */
   readonly adminPort?: TcpTransport
   /** Whether the transport listens on a free loopback port, because the options give it no address. */

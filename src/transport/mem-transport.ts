@@ -1,6 +1,7 @@
 import { describeValue, OptionsError, UsageError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { isNodeId } from '../core/validate.ts'
+import type { ClusterTransport, ClusterTransportHandler } from './cluster-transport.ts'
 import type { Transport, TransportHandler, TransportMessage } from './transport.ts'
 
 /** Options of a {@link MemNetwork}. */
@@ -136,7 +137,7 @@ export class MemNetwork {
 }
 
 /**
- * The {@link Transport} of one node on a {@link MemNetwork}.
+ * The {@link Transport} of one node on a {@link MemNetwork}. It is also a `ClusterTransport`, so a `RaftNode` can use it.
  *
  * @example
  * ```ts
@@ -146,7 +147,7 @@ export class MemNetwork {
  * const transports = ['a', 'b', 'c'].map((address) => new MemTransport(network, { address }))
  * ```
  */
-export class MemTransport implements Transport {
+export class MemTransport implements Transport, ClusterTransport {
   /** See {@link MemTransportOptions.address}. */
   readonly advertisedAddress: string | null
   readonly #network: MemNetwork
@@ -157,7 +158,7 @@ export class MemTransport implements Transport {
   /** Functions that fail the requests that the handler is processing. */
   readonly #activeRequests = new Set<() => void>()
   #self: NodeId = 0
-  #handler: TransportHandler | null = null
+  #handler: (TransportHandler & Partial<ClusterTransportHandler>) | null = null
 
   /**
    * @param network - The network shared by all nodes.
@@ -176,7 +177,7 @@ export class MemTransport implements Transport {
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
    * running with it
    */
-  start(self: NodeId, handler: TransportHandler): Promise<void> {
+  start(self: NodeId, handler: TransportHandler | ClusterTransportHandler): Promise<void> {
     const reject = (problem: string, fix: string): Promise<void> =>
       Promise.reject(new UsageError('ERR_INVALID_ARGUMENT', problem, fix, self))
     if (!isNodeId(self))

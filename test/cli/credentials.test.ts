@@ -2,9 +2,10 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Transport, TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate'
 import type { TlsFiles } from 'quorate/node'
 import { describe, expect, test, vi } from 'vitest'
+import type { ClusterTransport } from 'quorate/cluster'
 import {
   bootstrapCluster,
   interceptInput,
@@ -43,7 +44,7 @@ describe('a revoked operator', () => {
       tls: await issue('quorate://quorate/b'),
       join: [a.address],
       role: 'learner',
-      transport: (tcp: Transport) => interceptInput(tcp, (message) => network.drops(message)),
+      transport: (tcp: ClusterTransport) => interceptInput(tcp, (message) => network.drops(message)),
     })
     const file = join(temporaryDirectory(), 'backup')
     return { a, b, network, file, leader: await a.open(), former: await operator('former') }

@@ -1,8 +1,9 @@
 /** Members with faults that a test can switch, and an operator who follows the advice of `quorate status`. */
 
 import { rmSync } from 'node:fs'
-import type { Transport, TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate'
 import { expect, onTestFinished, vi } from 'vitest'
+import type { ClusterTransport } from 'quorate/cluster'
 import { systemClock } from '../../src/node/util/clock.ts'
 import {
   counter,
@@ -63,7 +64,7 @@ class Machine {
       stateMachine,
       clock: { ...systemClock, wallTime: () => Date.now() + this.clockErrorMs },
       wal: { segmentSize: 65_536, fileSystem: { ...unsyncedFileSystem, call } },
-      transport: (tcp: Transport) => this.#intercept(tcp),
+      transport: (tcp: ClusterTransport) => this.#intercept(tcp),
       ...options,
     } as never
     this.instance = await this.member.open(all)
@@ -91,7 +92,7 @@ class Machine {
     rmSync(this.member.directory, { recursive: true })
   }
 
-  #intercept(tcp: Transport): Transport {
+  #intercept(tcp: ClusterTransport): ClusterTransport {
     const request = tcp.request!.bind(tcp)
     tcp.request = (...args) =>
       this.canSendRequests ? request(...args) : Promise.reject(new Error('blocked'))

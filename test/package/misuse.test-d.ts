@@ -21,7 +21,10 @@ import type {
   Status,
   Storage,
   Term,
+  Transport,
 } from 'quorate'
+import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate/cluster'
+import { openNode } from 'quorate/node'
 import type { ProgressState } from '../../src/core/tracker/progress.ts'
 import type { Role } from '../../src/core/raft/role.ts'
 
@@ -176,3 +179,18 @@ export const readOnly: Storage = {
   entries: () => [],
   snapshot: () => 'temporarily-unavailable',
 }
+
+// Custom transports
+declare const plain: Transport
+declare const minimal: Transport & Pick<ClusterTransport, 'request'>
+declare const complete: ClusterTransport
+declare const stateMachine: StateMachine<number, number>
+void RaftNode.start({ name: 'a', stateMachine, storage, transport: complete })
+void RaftNode.start({ id: 1, stateMachine, storage, transport: minimal })
+// @ts-expect-error -- a named node needs `advertisedAddress`, `discover` and `setPeer`
+void RaftNode.start({ name: 'a', stateMachine, storage, transport: minimal })
+// @ts-expect-error -- every node needs `request`
+void RaftNode.start({ id: 1, stateMachine, storage, transport: plain })
+void openNode({ name: 'a', directory: 'data', stateMachine, transport: complete })
+// @ts-expect-error -- the node of `openNode` is named
+void openNode({ name: 'a', directory: 'data', stateMachine, transport: minimal })

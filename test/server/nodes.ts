@@ -1,9 +1,10 @@
 /** Members on real sockets and directories, which are stopped when the current test finishes. */
 
-import type { Transport, TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate'
 import type { RaftNode, StateMachine } from 'quorate/cluster'
 import { openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
+import type { ClusterTransport } from 'quorate/cluster'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import { until } from '../support/recorder.ts'
@@ -94,9 +95,9 @@ export class Member {
 
 /** Makes a transport lose the incoming Raft messages that `drops` selects. */
 export function interceptInput(
-  transport: Transport,
+  transport: ClusterTransport,
   drops: (message: TransportMessage) => boolean,
-): Transport {
+): ClusterTransport {
   const start = transport.start.bind(transport)
   transport.start = (id, handler) =>
     start(id, { ...handler, receive: (message) => (drops(message) ? undefined : handler.receive(message)) })

@@ -107,7 +107,9 @@ test('uses the result of a function that wraps the TCP transport', async () => {
       advertisedAddress: 'wrapped:1',
       start: (id, handler) => tcp.start(id, handler),
       send: (messages) => tcp.send(messages),
-      request: (...args) => tcp.request!(...args),
+      request: (...args) => tcp.request(...args),
+      discover: (...args) => tcp.discover(...args),
+      setPeer: (...args) => tcp.setPeer(...args),
       stop: () => tcp.stop(),
     }),
   })

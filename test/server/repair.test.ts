@@ -3,6 +3,7 @@ import { MemNetwork, MemTransport, seededRandom } from 'quorate'
 import type { RaftNodeOptions } from 'quorate/cluster'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test, vi } from 'vitest'
+import type { ClusterTransportHandler } from 'quorate/cluster'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { MemberDirectory, nodeKind } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
@@ -429,11 +430,11 @@ describe('an interrupted join', () => {
       }
       const [request, listen] = [transport.request.bind(transport), transport.start.bind(transport)]
       transport.request = (...args) => request(...args).then(intercept)
-      transport.start = (id, handler) =>
+      transport.start = (id, handler: ClusterTransportHandler) =>
         listen(id, {
           ...handler,
           handleRequest: async (peer, bytes, peerName) =>
-            handler.handleRequest!(peer, await intercept(bytes), peerName),
+            handler.handleRequest(peer, await intercept(bytes), peerName),
         })
     })
   }

@@ -6,17 +6,11 @@
  * `cluster.node(host).id` for any other in messages, calls of `network` and membership changes.
  */
 
-import {
-  MemNetwork,
-  MemTransport,
-  type NodeId,
-  seededRandom,
-  type Transport,
-  type TransportHandler,
-  type TransportMessage,
-} from 'quorate'
+import { MemNetwork, MemTransport, type NodeId, seededRandom, type TransportMessage } from 'quorate'
 import {
   type ApplyContext,
+  type ClusterTransport,
+  type ClusterTransportHandler,
   type Logger,
   type NodeEvent,
   RaftNode,
@@ -82,7 +76,7 @@ export class Host {
   machine!: ListMachine
   transport!: MemTransport
   /** Delivers forged messages and requests. */
-  handler!: Required<TransportHandler>
+  handler!: ClusterTransportHandler
   /** The addresses that the node has passed to its transport. */
   peers = new Map<NodeId, string>()
   /** The revoked names that the node has passed to its transport. */
@@ -404,7 +398,7 @@ export class TestCluster {
   }
 
   /** Returns a transport whose input waits while the process is blocked. */
-  #connect(host: Host): Transport {
+  #connect(host: Host): ClusterTransport {
     const { id: from, clock, transport } = host
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {

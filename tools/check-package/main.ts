@@ -26,7 +26,7 @@ const selected = args.filter((argument) => argument !== '--update' && argument !
 
 let project: Project
 /** The output of test/package/project/main.ts, from the sources instead of the tarball. */
-let expected: { portable: string; server: object }
+let expected: string
 
 const node = (...nodeArgs: string[]): Promise<string> => run(process.execPath, nodeArgs, project.folder)
 const tool = (name: string, ...toolArgs: string[]): Promise<string> =>
@@ -44,6 +44,22 @@ function bundleForBrowser(contents: string): string {
   const stdin = { contents, resolveDir: project.folder }
   const { outputFiles } = buildSync({ stdin, bundle: true, minify: true, platform: 'browser', write: false })
   return outputFiles[0]?.text ?? ''
+}
+
+/** Returns the text of all files that Node.js loads for a file of `dist`, whether or not a program uses them. */
+function loadedCode(file: string): string {
+  const { metafile } = buildSync({
+    absWorkingDir: project.folder,
+    entryPoints: [`node_modules/quorate/dist/${file}`],
+    bundle: true,
+    platform: 'node',
+    metafile: true,
+    write: false,
+    logLevel: 'error',
+  })
+  return Object.keys(metafile.inputs)
+    .map((input) => readFileSync(join(project.folder, input), 'utf8'))
+    .join('')
 }
 
 const defaultSteps: Record<string, () => unknown> = {
@@ -69,16 +85,19 @@ const defaultSteps: Record<string, () => unknown> = {
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>
       node(`node_modules/${compiler}/bin/tsc`, '--strict', '--noEmit', ...options.split(' '))
+    const declare = (file: string): Promise<string> =>
+      node(
+        'node_modules/typescript/bin/tsc',
+        ...'--strict --declaration --module nodenext --skipLibCheck --outDir declared'.split(' '),
+        file,
+      )
     // `prepare` has compiled the whole program with `--module commonjs`, and checked the declarations.
     await Promise.all([
       compile('typescript', '--module nodenext --skipLibCheck --types node esm/main.ts main.ts'),
       compile('typescript', '--module preserve --target es2022 --skipLibCheck --types node main.ts'),
-      node(
-        'node_modules/typescript/bin/tsc',
-        ...'--strict --declaration --module nodenext --skipLibCheck --outDir declared declarations.ts'.split(
-          ' ',
-        ),
-      ),
+      declare('declarations.ts'),
+      declare('declarations-of-node.ts'),
+      declare('esm/declarations-of-node.ts'),
       // Without the types of Node.js.
       compile('typescript-oldest', '--module commonjs --target es2015 --typeRoots none portable.ts'),
     ])
@@ -95,38 +114,33 @@ const defaultSteps: Record<string, () => unknown> = {
     await using browser = await launch(path)
     const page = await browser.newPage()
     await page.addScriptTag({ content })
-    assert.deepEqual(await page.evaluate('window.result'), expected.portable)
+    assert.deepEqual(await page.evaluate('window.result'), expected)
   },
   layers() {
-    // Node.js loads every file that an entry point imports, whether or not the program uses it.
-    const markers = { host: 'createGroup', machines: 'defineMachine' }
-    for (const extension of ['js', 'cjs'])
-      for (const entry of ['index', 'machines', 'host']) {
-        const { metafile } = buildSync({
-          absWorkingDir: project.folder,
-          entryPoints: [`node_modules/quorate/dist/${entry}.${extension}`],
-          bundle: true,
-          metafile: true,
-          write: false,
-          logLevel: 'error',
-        })
-        const files = Object.keys(metafile.inputs)
-        const code = files.map((file) => readFileSync(join(project.folder, file), 'utf8')).join('')
-        const loaded = Object.entries(markers).flatMap(([name, marker]) =>
-          code.includes(marker) ? name : [],
+    // A string that only the code of that part has.
+    const markers = {
+      core: 'randomizedElectionTimeout',
+      node: 'waitForLeader',
+      wal: 'segmentSize',
+      tcp: 'maxQueueBytes',
+      machines: 'commandVersions',
+      eventemitter3: 'removeAllListeners',
+    }
+    const expectedParts = {
+      index: ['core'],
+      cluster: ['core', 'node', 'eventemitter3'],
+      machines: ['machines'],
+      client: ['tcp', 'machines'],
+      node: Object.keys(markers),
+    }
+    for (const [entry, parts] of Object.entries(expectedParts))
+      for (const file of [`${entry}.js`, `${entry}.cjs`]) {
+        const code = loadedCode(file)
+        const loaded = Object.entries(markers).flatMap(([part, marker]) =>
+          code.includes(marker) ? part : [],
         )
-        assert.deepEqual(
-          loaded,
-          entry === 'index' ? [] : [entry],
-          `${entry}.${extension} loads: ${loaded.join(', ')}`,
-        )
+        assert.deepEqual(loaded, parts, `${file} loads: ${loaded.join(', ')}`)
       }
-  },
-  'tree-shaking'() {
-    const core = bundleForBrowser(`import { RawNode, MemStorage } from 'quorate'; use(RawNode, MemStorage)`)
-    const full = bundleForBrowser(`import * as all from 'quorate'; use(all)`)
-    for (const marker of ['waitForLeader', 'removeAllListeners'])
-      assert.ok(full.includes(marker) && !core.includes(marker), `a bundle of RawNode contains ${marker}`)
   },
 }
 
@@ -157,7 +171,8 @@ async function prepare(root: string): Promise<void> {
   const sources = ['main.ts', 'portable.ts', 'server.ts']
   buildSync({ absWorkingDir: folder, entryPoints: sources, format: 'esm', outdir: 'esm' })
   writeFileSync(join(folder, 'esm/package.json'), '{ "type": "module" }')
-  for (const source of sources) writeFileSync(join(folder, 'esm', source), readFileSync(join(folder, source)))
+  for (const source of [...sources, 'declarations-of-node.ts'])
+    writeFileSync(join(folder, 'esm', source), readFileSync(join(folder, source)))
 
   buildSync({
     entryPoints: [join(repository, 'test/package/project/main.ts')],
@@ -168,7 +183,7 @@ async function prepare(root: string): Promise<void> {
   })
   const output = await node('from-sources.cjs')
   writeFileSync(join(folder, 'expected.json'), output)
-  expected = JSON.parse(output) as typeof expected
+  expected = JSON.parse(output) as string
 }
 
 /** Prints the outcome of a step and returns its exit code. */

@@ -20,7 +20,7 @@ import { CommandError } from './args.ts'
 import { emptyConfState, ScriptStorage } from './script-storage.ts'
 
 /** The options that a script can set. */
-export type NodeOptions = Omit<RaftOptions, 'id' | 'storage' | 'applied' | 'invariants'>
+export type NodeOptions = Omit<RaftOptions, 'id' | 'storage' | 'applied'>
 
 /** The defaults of etcd/raft's scripts: no optional features and no limits. */
 export const defaults: NodeOptions = {

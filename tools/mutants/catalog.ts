@@ -1907,7 +1907,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'N547',
     description: 'a stop does not wait for a running job',
-    file: 'src/node/requests/stop-hooks.ts',
+    file: 'src/node/shared/stop-hooks.ts',
     find: 'this.#tasks.size > 0',
     replace: 'false',
     suites: ['test/machines/scheduler.test.ts'],
@@ -1915,7 +1915,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'N548',
     description: 'a stopping member starts a new run',
-    file: 'src/node/requests/stop-hooks.ts',
+    file: 'src/node/shared/stop-hooks.ts',
     find: 'this.#isStopping || this.#lifecycle.departure !== null',
     replace: 'false',
     suites: ['test/machines/scheduler.test.ts'],

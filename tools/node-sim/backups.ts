@@ -3,7 +3,7 @@
 import { describeCause } from '../../src/core/errors.ts'
 import { RaftNode } from '../../src/node/raft-node.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
-import type { Transport } from '../../src/transport/transport.ts'
+import type { MinimalClusterTransport } from '../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../sim-common/checkers/context.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { Deployment } from './deployment.ts'
@@ -17,7 +17,7 @@ const timeoutMs = 3_000
 /** The number of the temporary computer in messages. */
 const scratchComputer = 0
 
-const noPeers: Transport = {
+const noPeers: MinimalClusterTransport = {
   start: () => Promise.resolve(),
   send() {},
   request: () => Promise.reject(new Error('a restored node has no peers')),

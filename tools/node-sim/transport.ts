@@ -3,7 +3,9 @@
 import { crc32 } from 'node:zlib'
 import { decodeMessage, encodeMessage } from '../../src/codec/message-codec.ts'
 import type { NodeId } from '../../src/core/types.ts'
-import type { Transport, TransportHandler, TransportMessage } from '../../src/transport/transport.ts'
+import type { ClusterTransport } from '../../src/transport/cluster-transport.ts'
+import type { ClusterTransportHandler } from '../../src/transport/cluster-transport.ts'
+import type { TransportMessage } from '../../src/transport/transport.ts'
 import { Network } from '../sim-common/env/network.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { VirtualClock } from '../sim-common/env/virtual-clock.ts'
@@ -109,7 +111,7 @@ export interface MessageObserver {
   mustIgnore(message: TransportMessage, invariant: 'ClusterIsolation'): void
 }
 
-export class SimulatedTransport implements Transport {
+export class SimulatedTransport implements ClusterTransport {
   readonly advertisedAddress: string | null
   readonly maxMessageBytes: number
   readonly #world: World
@@ -124,7 +126,7 @@ export class SimulatedTransport implements Transport {
   readonly #queued = new Set<AbortSignal | undefined>()
   #id: NodeId = 0
   /** `null` unless the transport is running. */
-  handler: TransportHandler | null = null
+  handler: ClusterTransportHandler | null = null
   /** The fingerprint of the latest message. */
   fingerprint: number | undefined
   revoked: readonly string[] = []
@@ -138,7 +140,7 @@ export class SimulatedTransport implements Transport {
     this.#rng = endpoint.rng.fork('transport')
   }
 
-  start(self: NodeId, handler: TransportHandler): Promise<void> {
+  start(self: NodeId, handler: ClusterTransportHandler): Promise<void> {
     if (this.handler !== null) this.#world.cover('new id taken without a restart')
     this.#id = self
     this.handler = handler
@@ -224,7 +226,7 @@ export class SimulatedTransport implements Transport {
     to: NodeId | null,
     request: Uint8Array,
     { isBulk, signal }: { isBulk: boolean; signal: AbortSignal | undefined },
-    handle: (handler: TransportHandler) => Promise<Uint8Array> | undefined,
+    handle: (handler: ClusterTransportHandler) => Promise<Uint8Array> | undefined,
   ): Promise<Uint8Array> {
     const { number, clock } = this.#endpoint
     const computer = computerOf(address)

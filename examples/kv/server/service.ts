@@ -1,8 +1,8 @@
 /** Runs the store on a cluster member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Transport } from 'quorate'
 import { openNode, type OpenNodeOptions } from 'quorate/node'
+import type { ClusterTransport } from 'quorate/cluster'
 import { FaultInjector } from './faults/injector.ts'
 import { createMachines, type KvNode, maxCommandBytes } from './store.ts'
 
@@ -14,7 +14,7 @@ export interface Service {
 
 export interface ServiceOptions extends Omit<OpenNodeOptions<never, never>, 'stateMachine' | 'codecs'> {
   /** Replaces the TCP transport. */
-  readonly transport?: Transport | undefined
+  readonly transport?: ClusterTransport | undefined
   /** The version of the store. The default is the latest. */
   readonly appVersion?: number | undefined
   /** Enables fault injection. */
@@ -36,7 +36,7 @@ export async function startService({
     ...options,
     ...(injector && {
       clock: injector.clock,
-      transport: transport ? injector.wrap(transport) : (tcp: Transport) => injector.wrap(tcp),
+      transport: transport ? injector.wrap(transport) : (tcp: ClusterTransport) => injector.wrap(tcp),
     }),
     machines: createMachines(appVersion),
     maxCommandBytes,

@@ -30,7 +30,7 @@ export class RaftLog {
   readonly unstable: Unstable
   /** Direct access to storage, bypassing the unstable tail. */
   readonly stored: CheckedReader
-  #maxApplyingSize: ByteCount
+  readonly #maxApplyingSize: ByteCount
   /** The storage's first index when last read. It never decreases. */
   #storedFirst: LogIndex = 0
   #committed: LogIndex = 0
@@ -231,11 +231,6 @@ export class RaftLog {
     this.unstable.restore(snapshot)
     this.#committed = snapshot.index
     this.#barrier = Infinity
-  }
-
-  setMaxApplyingSize(size: ByteCount): void {
-    this.#maxApplyingSize = size
-    this.#applyingPaused ||= this.#applyingSize >= size
   }
 
   /** Returns whether committed entries are ready to apply. */

@@ -1,12 +1,13 @@
 /** Options of RaftNode, with their defaults and validation. */
 
 import { emptyConfState } from '../../core/conf-state.ts'
-import { OptionsError, unknownOptionError } from '../../core/errors.ts'
+import { OptionsError } from '../../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../../core/options.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import {
   assertInteger,
+  assertKnownOptions,
   assertMethods,
   assertNodeId,
   assertPositive,
@@ -16,7 +17,7 @@ import {
   withDefaults,
 } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
-import type { Transport } from '../../transport/transport.ts'
+import type { ClusterTransport, MinimalClusterTransport } from '../../transport/cluster-transport.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../util/clock.ts'
 import { jsonCodec } from './codecs.ts'
@@ -166,8 +167,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
     | DurableStateMachine<Command, Result, Query, QueryResult>
   /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
-  /** Connects the node to its peers. It must implement `request`. */
-  readonly transport: Transport
+  /** Connects the node to its peers. With `id`, `RaftNode.start` also accepts a {@link MinimalClusterTransport}. */
+  readonly transport: ClusterTransport
   /**
    * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none is known to disagree. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
@@ -275,7 +276,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly random?: Random | undefined
 }
 
-type AnyOptions = RaftNodeOptions<unknown, unknown, unknown, unknown>
+type AnyOptions = Omit<RaftNodeOptions<unknown, unknown, unknown, unknown>, 'transport'> & {
+  readonly transport: MinimalClusterTransport
+}
 type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 
 /** Validated options with defaults applied. */
@@ -375,15 +378,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const options = { ...given, heartbeatIntervalMs }
   assertStateMachine(options.stateMachine)
   assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
-  assertMethods('transport', transport, ['start', 'send', 'stop'])
+  assertMethods('transport', transport, ['start', 'send', 'request', 'stop'])
   assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
-  if (transport.request === undefined)
-    throw new OptionsError(
-      'transport',
-      'a transport with a `request` method',
-      transport,
-      'Implement it; nodes use it to verify that they belong to the same cluster',
-    )
   for (const option of ['heartbeatIntervalMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
     assertInteger(option, options[option], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs)
@@ -440,16 +436,6 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       disableProposalForwarding: true,
       random: options.random,
     },
-  }
-}
-
-/** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
-export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
-  if (!isObject(value)) throw new OptionsError(path, 'an object', value)
-  for (const name in value) {
-    if (names.includes(name)) continue
-    const option = path === 'options' ? name : `${path}.${name}`
-    throw unknownOptionError(option, names, (value as Record<string, unknown>)[name])
   }
 }
 
@@ -531,7 +517,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
 function resolveInitialMembers(
   bootstrap: NonNullable<RaftNodeOptions<never, never, never, never>['bootstrap']>,
   id: NodeId,
-  transport: Transport,
+  transport: MinimalClusterTransport,
 ): readonly InitialMember[] {
   assertKnownOptions('bootstrap', bootstrap, ['voters', 'addresses'])
   const { voters, addresses = {} } = bootstrap

@@ -1,5 +1,5 @@
 /**
- * The encoding of everything that is sent with `Transport.request`, and of the responses (docs/reference/wire-format.md).
+ * The encoding of everything that is sent with `ClusterTransport.request`, and of the responses (docs/reference/wire-format.md).
  *
  * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type` selects the row of
  * {@link validators} that validates it. A response is JSON: `{ value }` or `{ error }`.

@@ -12,7 +12,7 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import { RetryDelay } from '../runtime/retry-delay.ts'
 import type { Tasks } from '../runtime/tasks.ts'
-import { unknownOutcomeError } from '../runtime/waiters.ts'
+import { unknownOutcomeError } from '../shared/waiters.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import type { Identity } from './identity.ts'
@@ -44,7 +44,7 @@ interface Call {
   deadline: number
 }
 
-/** One call of `Transport.request`. */
+/** One call of `ClusterTransport.request`. */
 interface Exchange {
   readonly controller: AbortController
   readonly size: number
@@ -54,7 +54,7 @@ interface Exchange {
 
 /** Ends one wait for a response. */
 const stillWaiting = new Error('The request has no response yet')
-/** The bandwidth that `Transport.isInTransit` requires of a transport without that method. */
+/** The bandwidth that `ClusterTransport.isInTransit` requires of a transport without that method. */
 const minBytesPerTimeout = 256 * 1024
 /** A transport refuses requests for a moment while it reconnects. */
 const maxRetriesWhileUnreachable = 2
@@ -185,13 +185,7 @@ export class RpcClient {
     const { fingerprint, incarnation } = identity
     const bytes = encodeRequest({ request, fingerprint, incarnation: incarnation?.token, payloads })
     const controller = new AbortController()
-    const send = () =>
-      this.#options.transport.request?.(
-        peer,
-        bytes,
-        controller.signal,
-        isUrgent(call.request),
-      ) as Promise<Uint8Array>
+    const send = () => this.#options.transport.request(peer, bytes, controller.signal, isUrgent(call.request))
     // A connection that this request opens outlives the caller.
     const settled = promiseTry(() => detached(send)).catch((error: unknown) => {
       const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`

@@ -25,7 +25,7 @@ interface Parts {
   readonly formation: { readonly inviter: string | null }
 }
 
-/** The response to `Transport.discover`, if the node is a running member. */
+/** The response to `ClusterTransport.discover`, if the node is a running member. */
 export interface Description {
   readonly id: NodeId
   readonly leader: NodeId | null
@@ -67,7 +67,7 @@ const maxMemberListBytes = 24 * 1024
  */
 const maxRequestsPerSeed = 4
 
-/** Returns this node's response to `Transport.discover`. */
+/** Returns this node's response to `ClusterTransport.discover`. */
 export function describeCluster(
   { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
   parts: Parts,

@@ -1,9 +1,10 @@
 /** Validates the options of the public methods. */
 
 import { OptionsError } from '../../core/errors.ts'
-import { assertPositive } from '../../core/validate.ts'
-import { assertKnownOptions, type CallOptions } from '../api/options.ts'
-import { abortCancellation, refusalError, type RequestContext } from '../runtime/waiters.ts'
+import { assertKnownOptions, assertPositive } from '../../core/validate.ts'
+import type { CallOptions } from '../api/options.ts'
+import { abortCancellation, refusalError, type RequestContext } from '../shared/waiters.ts'
+import { checkSignal } from '../util/async.ts'
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'
 
@@ -58,12 +59,6 @@ export function requestContext(
   const signal = checkSignal(options.signal)
   if (signal?.aborted === true) throw refusalError('The request was not submitted', abortCancellation(signal))
   return tasks.context(timeoutMs, signal)
-}
-
-export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
-  if (signal === undefined) return null
-  if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
-  throw new OptionsError('signal', 'an AbortSignal', signal)
 }
 
 export function resolveStopOptions(options: StopOptions): {

@@ -3,8 +3,8 @@
  * public API: applications retry with idempotency keys.
  */
 
-import { assertInteger, checkInteger } from '../../core/validate.ts'
-import { assertKnownOptions, type CallOptions } from '../api/options.ts'
+import { assertInteger, assertKnownOptions, checkInteger } from '../../core/validate.ts'
+import type { CallOptions } from '../api/options.ts'
 import type { RequestId, SessionId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'
 import type { StartedNode } from './start.ts'

@@ -8,7 +8,7 @@
 
 import { overloadedError, type RefusedError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
-import type { RequestContext } from '../runtime/waiters.ts'
+import type { RequestContext } from '../shared/waiters.ts'
 
 /** As in BBR's startup, the capacity is known once the best throughput has not risen by this factor for `steadyIntervals`. */
 const growthFactor = 1.25

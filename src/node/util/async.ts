@@ -1,5 +1,6 @@
 /** Promise utilities. */
 
+import { OptionsError } from '../../core/errors.ts'
 import type { Clock } from './clock.ts'
 
 export interface Deferred<T> {
@@ -57,4 +58,11 @@ export function runSteps<T>(steps: Steps<T>): T | Promise<T> {
     return step.value
   }
   return finish()
+}
+
+/** Validates the option `signal`. */
+export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
+  if (signal === undefined) return null
+  if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
+  throw new OptionsError('signal', 'an AbortSignal', signal)
 }

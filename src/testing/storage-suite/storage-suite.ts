@@ -1,5 +1,5 @@
 import { OptionsError } from '../../core/errors.ts'
-import { assertKnownOptions } from '../../node/api/options.ts'
+import { assertKnownOptions } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { type OptionalHook, checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { appendCases } from './append.ts'

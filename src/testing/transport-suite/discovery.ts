@@ -1,6 +1,5 @@
-/** Tests of the parts of `Transport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
+/** Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
 
-import type { Transport } from '../../transport/transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
 import {
   type Outcome,
@@ -25,7 +24,7 @@ function addressOf({ transport: { advertisedAddress } }: Peer): string {
 
 function discover(
   fixture: TransportFixture,
-  transport: Transport,
+  transport: Peer['transport'],
   address: string,
   signal?: AbortSignal,
   isInvitation?: boolean,
@@ -85,8 +84,9 @@ const cases: readonly TransportCase[] = [
       [node1, joiner],
       [joiner, node1],
     ] as const) {
+      if (from.transport.setPeer === undefined) throw missing('a `setPeer` method')
       from.transport.validateAddress?.(to.id, addressOf(to))
-      from.transport.setPeer?.(to.id, addressOf(to))
+      from.transport.setPeer(to.id, addressOf(to))
       await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
     }
   }),

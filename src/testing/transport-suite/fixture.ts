@@ -1,5 +1,6 @@
 import type { NodeId } from '../../core/types.ts'
-import type { Transport, TransportHandler, TransportMessage } from '../../transport/transport.ts'
+import type { ClusterTransport, ClusterTransportHandler } from '../../transport/cluster-transport.ts'
+import type { Transport, TransportMessage } from '../../transport/transport.ts'
 import { ConformanceError, difference, show } from '../assert.ts'
 import type { TestCase } from '../runner.ts'
 
@@ -33,9 +34,10 @@ export interface Timeouts {
 export type Outcome = { readonly response: Uint8Array } | { readonly error: unknown }
 
 /** A node that records every call to its transport handler. */
-export class Peer implements TransportHandler {
+export class Peer implements ClusterTransportHandler {
   readonly id: NodeId
-  readonly transport: Transport
+  /** The tests of `request` and `discover` check that the transport has the members that they use. */
+  readonly transport: Transport & Partial<Omit<ClusterTransport, keyof Transport>>
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}
   /** Produces the response to a request. Echoes the request by default. */

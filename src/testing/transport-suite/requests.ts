@@ -1,4 +1,4 @@
-/** Tests of `Transport.request`. */
+/** Tests of `ClusterTransport.request`. */
 
 import type { NodeId } from '../../core/types.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'

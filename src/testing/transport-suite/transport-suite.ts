@@ -1,5 +1,4 @@
-import { assertInteger } from '../../core/validate.ts'
-import { assertKnownOptions } from '../../node/api/options.ts'
+import { assertInteger, assertKnownOptions } from '../../core/validate.ts'
 import { checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
@@ -12,8 +11,8 @@ export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
-   * Reasons for skipping tests, keyed by test name. The key `request` skips all tests of that method, and `discover`
-   * all tests of what only named nodes require.
+   * Reasons for skipping tests, keyed by test name. For a `MinimalClusterTransport`, pass the key `discover`, which skips
+   * the tests of what only named nodes require. For a plain `Transport`, also pass `request`.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -41,7 +40,7 @@ const cases: readonly TransportCase[] = [
 ]
 
 /**
- * Registers tests of the `Transport` contract, including `request` and `discover`. The tests tolerate lost,
+ * Registers tests of the `Transport` and `ClusterTransport` contracts. The tests tolerate lost,
  * duplicated and reordered messages, and fail on any that are altered or misrouted.
  *
  * @example

@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto'
 import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
+import type { ClusterTransportHandler } from '../cluster-transport.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
 import type { AdminHandler } from './admin-call.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
@@ -27,7 +28,7 @@ export class TransportContext {
   credentials: Credentials | null
   self: NodeId = 0
   /** `null` unless the transport is running. */
-  handler: TransportHandler | null = null
+  handler: (TransportHandler & Partial<ClusterTransportHandler>) | null = null
   /** `null` if admin connections are refused. */
   adminHandler: AdminHandler | null = null
   /** `null` if clients are refused. */

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
+import type { ClusterTransport, ClusterTransportHandler } from '../cluster-transport.ts'
 import type { Transport, TransportHandler, TransportMessage } from '../transport.ts'
 import {
   checkAddress,
@@ -27,7 +28,7 @@ import { checkTls, type TcpTlsOptions } from './tls.ts'
 import { connectionError, requestError, notRunningError } from './errors.ts'
 
 /**
- * A {@link Transport} over TCP with optional authentication by mutual TLS or a shared secret.
+ * A {@link Transport} and {@link ClusterTransport} over TCP with optional authentication by mutual TLS or a shared secret.
  *
  * Every node dials every other node and sends messages only on its outbound connections: one for heartbeats
  * and votes, one for entries and requests, and one for snapshots. See docs/reference/transport.md.
@@ -46,7 +47,7 @@ import { connectionError, requestError, notRunningError } from './errors.ts'
  * })
  * ```
  */
-export class TcpTransport implements Transport {
+export class TcpTransport implements Transport, ClusterTransport {
   readonly #context: TransportContext
   readonly #peers = new Map<NodeId, Peer>()
   readonly #stats = new Map<NodeId, PeerStats>()
@@ -87,7 +88,7 @@ export class TcpTransport implements Transport {
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport was already
    * started with it
    */
-  async start(self: NodeId, handler: TransportHandler): Promise<void> {
+  async start(self: NodeId, handler: TransportHandler | ClusterTransportHandler): Promise<void> {
     if (!isNodeId(self)) throw argumentError('`self` to be a node id', self, 'Pass a safe integer >= 1')
     if (this.#isRunning() && self !== this.#context.self) return this.#changeId(self, handler)
     if (this.#state !== 'new')

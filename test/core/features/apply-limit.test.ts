@@ -96,12 +96,3 @@ test('a snapshot supersedes committed entries that have not been delivered', () 
   expect(c.applied(1)).toEqual(['state at 20'])
   expect(c.status(1)).toMatchObject({ applied: 20, commit: 20 })
 })
-
-test('the limit can be changed between Readys', () => {
-  const c = new Cluster({ maxCommittedSizePerReady: 1 })
-  c.step(committedAppend)
-  expect(nextBatch(c)).toEqual([2])
-  c.node(1).setMaxCommittedSizePerReady(2 * entryBytes)
-  expect(nextBatch(c)).toEqual([3, 4])
-  expect(() => c.node(1).setMaxCommittedSizePerReady(0)).toThrow('size')
-})

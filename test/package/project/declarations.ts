@@ -4,9 +4,10 @@
  */
 
 import { bootstrapBatch, type MsgAppResp, type RawNode, type Storage } from 'quorate'
+import { connect } from 'quorate/client'
 import type { Logger, RaftNodeOptions, StateMachine } from 'quorate/cluster'
 import { combineMachines, defineMachine, locks, map, scheduler, table } from 'quorate/machines'
-import { openHost, openNode } from 'quorate/node'
+import { openNode } from 'quorate/node'
 import { startTestCluster } from 'quorate/testing'
 
 export const batch = bootstrapBatch({ voters: [1] })
@@ -33,16 +34,16 @@ export const counter = defineMachine({
 export const machines = { counter, locks: locks(), flags: map<boolean>(), jobs: scheduler() }
 export const combined = combineMachines(machines)
 export const cluster = () => startTestCluster({ machines })
-export const host = () => openHost({ name: 'a', directory: 'data', machines })
+export const client = () => connect({ endpoints: ['127.0.0.1:7100'], machines })
 
 export async function open() {
   const node = await openNode({ name: 'a', directory: 'data', machines })
-  const { counter: client, flags, locks: lockClient } = node.machines
+  const { counter: counterClient, flags, locks: lockClient } = node.machines
   return {
     node,
-    client,
-    add: client.add,
-    with: client.with.bind(client),
+    counterClient,
+    add: counterClient.add,
+    with: counterClient.with.bind(counterClient),
     flags,
     request: lockClient.request.bind(lockClient),
     on: node.on.bind(node),

@@ -4,12 +4,12 @@ import { createReadStream, createWriteStream, mkdtempSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { OptionsError } from 'quorate'
-import { openHost, openNode, restoreBackup } from 'quorate/node'
-import { simulate } from 'quorate/sim'
-import { TransportError } from 'quorate/tcp'
-import { WalError } from 'quorate/wal'
+import { CommandRejectedError, connect } from 'quorate/client'
+import { defineMachine } from 'quorate/machines'
+import { openNode, OptionsError, restoreBackup, TransportError, WalError } from 'quorate/node'
 import { counter, expectEqual } from './portable.js'
+
+const tls = { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' }
 
 function freeAddress(): Promise<string> {
   return new Promise((resolve) => {
@@ -20,14 +20,13 @@ function freeAddress(): Promise<string> {
   })
 }
 
-/** Returns the call counts of a simulation, which must be the same in every runtime. */
-export async function runServer(): Promise<object> {
+export async function runServer(): Promise<void> {
   const root = mkdtempSync('data-')
   const options = (name: string) => ({
     name,
     directory: join(root, name),
     stateMachine: counter(),
-    tls: { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' },
+    tls,
     timeoutMs: 60_000,
     logger: false as const,
   })
@@ -73,16 +72,25 @@ export async function runServer(): Promise<object> {
     await Promise.all([e, f].map((node) => node.stop({ transfer: false })))
   }
 
-  const host = await openHost({ ...options('host'), stateMachine: counter })
-  await host.createGroup('orders')
-  expectEqual((await (await host.group('orders')).propose(7)).result, 7)
-  await host.stop()
+  await runClient(join(root, 'g'), address)
+}
 
-  const { calls } = await simulate({
-    seed: 1,
-    stateMachine: counter,
-    workload: async ({ propose }) => void (await propose(1)),
+async function runClient(directory: string, address: string): Promise<void> {
+  const stock = defineMachine({
+    state: () => ({ count: 1 }),
+    commands: {
+      take({ state }) {
+        if (state.count === 0) throw new CommandRejectedError('sold-out')
+        return --state.count
+      },
+    },
   })
-  expectEqual(calls.succeeded > 0, true)
-  return calls
+  const shared = { machines: { stock }, tls, timeoutMs: 60_000, logger: false as const }
+  const node = await openNode({ ...shared, name: 'g', directory, listen: address })
+  const client = await connect({ ...shared, endpoints: [address] })
+  expectEqual(await client.machines.stock.take(), 0)
+  const rejection: unknown = await client.machines.stock.take().catch((error: unknown) => error)
+  expectEqual(rejection instanceof CommandRejectedError && rejection.reason, 'sold-out')
+  await client.close()
+  await node.stop()
 }

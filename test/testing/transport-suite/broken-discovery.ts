@@ -1,6 +1,7 @@
 /** Deliberately broken transports that mishandle discovery. */
 
-import type { NodeId, TransportHandler } from 'quorate'
+import type { NodeId } from 'quorate'
+import type { ClusterTransportHandler } from 'quorate/cluster'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class RequiresStart extends FakeTransport {
@@ -33,7 +34,7 @@ class DropsInvitations extends FakeTransport {
 }
 
 class TruncatesIds extends FakeTransport {
-  override start(self: NodeId, handler: TransportHandler): Promise<void> {
+  override start(self: NodeId, handler: ClusterTransportHandler): Promise<void> {
     return super.start(self >>> 0, handler)
   }
 }

@@ -1,6 +1,7 @@
 /** Deliberately broken transports that mishandle failure reports, reconnection or shutdown. */
 
-import type { NodeId, PeerMessage, TransportHandler } from 'quorate'
+import type { NodeId, PeerMessage } from 'quorate'
+import type { ClusterTransportHandler } from 'quorate/cluster'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class DeliversSynchronously extends FakeTransport {
@@ -112,7 +113,7 @@ class DropsSilently extends FakeTransport {
 }
 
 class ReceivesAfterStop extends FakeTransport {
-  #last: TransportHandler | null = null
+  #last: ClusterTransportHandler | null = null
 
   override stop(): Promise<void> {
     this.#last = this.handler

@@ -1,7 +1,8 @@
 /** A minimal correct transport with overridable steps, which the broken transports extend. */
 
-import type { NodeId, PeerMessage, Transport, TransportHandler } from 'quorate'
+import type { NodeId, PeerMessage } from 'quorate'
 import type { TransportNetwork } from 'quorate/testing'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
 
 /** Per peer. */
 const maxQueued = 100
@@ -50,10 +51,10 @@ export class FakeNetwork implements TransportNetwork {
   }
 }
 
-export class FakeTransport implements Transport {
+export class FakeTransport implements ClusterTransport {
   protected readonly network: FakeNetwork
   protected self: NodeId = 0
-  protected handler: TransportHandler | null = null
+  protected handler: ClusterTransportHandler | null = null
   /** Reject functions of the requests that this node has sent or received. */
   protected readonly failOnStop: ((error: Error) => void)[] = []
   readonly #queued = new Map<NodeId, number>()
@@ -66,7 +67,7 @@ export class FakeTransport implements Transport {
     return String(this.self)
   }
 
-  start(self: NodeId, handler: TransportHandler): Promise<void> {
+  start(self: NodeId, handler: ClusterTransportHandler): Promise<void> {
     this.self = self
     this.handler = handler
     this.network.running.set(self, this)
@@ -83,17 +84,20 @@ export class FakeTransport implements Transport {
       signal?.addEventListener('abort', () => reject(new Error('aborted')))
       this.failOnStop.push(reject)
       const target = this.network.running.get(to)
-      if (target?.handler?.handleRequest === undefined) return reject(new Error('not running'))
+      if (target === undefined || target.handler === null) return reject(new Error('not running'))
       target.failOnStop.push(reject)
       target.handler.handleRequest(this.self, request).then(resolve, reject)
     })
   }
 
+  /** The network routes by id. */
+  setPeer(): void {}
+
   discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       const inviter = isInvitation ? String(this.self) : undefined
-      const description = this.network.running.get(Number(address))?.handler?.describe?.(inviter)
+      const description = this.network.running.get(Number(address))?.handler?.describe(inviter)
       if (description === undefined) reject(new Error('not running'))
       else resolve(description)
     })

@@ -3,6 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 import { RaftError, type TransportHandler } from 'quorate'
 import { type PeerAddress, type TcpOptions, TcpTransport, TransportError } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { ClusterTransportHandler } from 'quorate/cluster'
 import { heartbeat, Recorder, until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
@@ -105,7 +106,7 @@ const noopHandler: TransportHandler = { receive() {}, unreachable() {}, snapshot
 
 async function startTransport(
   id: number,
-  handler: TransportHandler,
+  handler: TransportHandler & Partial<ClusterTransportHandler>,
   overrides: Partial<TcpOptions> = {},
 ): Promise<TcpTransport> {
   const transport = new TcpTransport({ cluster: 'test', listen: { port: 0 }, peers: new Map(), ...overrides })

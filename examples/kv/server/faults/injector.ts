@@ -1,4 +1,4 @@
-import type { Transport, TransportHandler } from 'quorate'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
 import type { Faults } from '../../api.ts'
 import { PausableClock } from './pausable-clock.ts'
 
@@ -21,11 +21,11 @@ export class FaultInjector {
   }
 
   /** Returns a transport that applies the faults to everything that `inner` receives. */
-  wrap(inner: Transport): Transport {
+  wrap(inner: ClusterTransport): ClusterTransport {
     return {
       ...(inner.maxMessageBytes === undefined ? {} : { maxMessageBytes: inner.maxMessageBytes }),
       get advertisedAddress() {
-        return inner.advertisedAddress ?? null
+        return inner.advertisedAddress
       },
       start: (self, handler) => inner.start(self, this.#wrapHandler(handler)),
       send: (messages) => {
@@ -33,15 +33,15 @@ export class FaultInjector {
         if (!this.#faults.failed) inner.send(messages)
       },
       request: async (...args) => {
-        const response = await (inner.request?.(...args) ?? missing('request'))
+        const response = await inner.request(...args)
         await this.#receive()
         return response
       },
       isInTransit: (...args) => inner.isInTransit?.(...args) ?? false,
-      discover: (...args) => inner.discover?.(...args) ?? missing('discover'),
-      resolve: (address) => inner.resolve?.(address) ?? missing('resolve'),
+      discover: (...args) => inner.discover(...args),
+      resolve: (address) => inner.resolve?.(address) ?? Promise.resolve([address]),
       setRevoked: (names) => inner.setRevoked?.(names),
-      setPeer: (...args) => inner.setPeer?.(...args),
+      setPeer: (...args) => inner.setPeer(...args),
       validateAddress: (...args) => inner.validateAddress?.(...args),
       releasePeer: (id) => inner.releasePeer?.(id),
       stop: () => {
@@ -51,7 +51,7 @@ export class FaultInjector {
     }
   }
 
-  #wrapHandler(handler: TransportHandler): TransportHandler {
+  #wrapHandler(handler: ClusterTransportHandler): ClusterTransportHandler {
     return {
       receive: (message) =>
         void this.#receive().then(
@@ -62,11 +62,11 @@ export class FaultInjector {
       snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
       handleRequest: async (...args) => {
         await this.#receive()
-        return handler.handleRequest?.(...args) ?? missing('handleRequest')
+        return handler.handleRequest(...args)
       },
       describe: (inviter) => {
         this.#assertRunning()
-        return handler.describe?.(inviter) ?? missing('describe')
+        return handler.describe(inviter)
       },
     }
   }
@@ -83,8 +83,4 @@ export class FaultInjector {
   #assertRunning(): void {
     if (this.#faults.failed || this.#isStopped) throw new Error('The node has failed or stopped')
   }
-}
-
-function missing(method: string): never {
-  throw new TypeError(`Fault injection requires the method ${method}`)
 }

@@ -1,7 +1,9 @@
 /** Fault injection with `--faults`. */
 
-import type { Transport, TransportHandler, TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { ClusterTransport } from 'quorate/cluster'
+import type { ClusterTransportHandler } from 'quorate/cluster'
 import type { Faults } from '../../api.ts'
 import { FaultInjector } from '../../server/faults/injector.ts'
 import { eventually, expectExit, TestCluster } from '../support/cluster.ts'
@@ -13,10 +15,14 @@ describe('FaultInjector', () => {
     onTestFinished(() => void vi.useRealTimers())
     const injector = new FaultInjector()
     const delivered: unknown[] = []
-    let inbound!: TransportHandler
-    const inner: Transport = {
+    let inbound!: ClusterTransportHandler
+    const inner: ClusterTransport = {
       start: (_, handler) => Promise.resolve(void (inbound = handler)),
       send: () => {},
+      advertisedAddress: null,
+      request: vi.fn(),
+      discover: vi.fn(),
+      setPeer: () => {},
       stop: async () => {},
     }
     const transport = injector.wrap(inner)
@@ -24,6 +30,8 @@ describe('FaultInjector', () => {
       receive: ({ from }) => delivered.push(from),
       unreachable() {},
       snapshotSent() {},
+      handleRequest: vi.fn(),
+      describe: vi.fn(),
     })
     const arrive = (from: number): void => inbound.receive({ from } as TransportMessage)
     return { injector, transport, delivered, arrive }

@@ -1,8 +1,13 @@
 /** Warns before a member's certificate, or a CA that it depends on, expires. */
 
 import { X509Certificate } from 'node:crypto'
-import type { Log } from '../node/api/logger.ts'
-import { splitPem, type TcpTlsOptions } from '../transport/tcp/tls.ts'
+import { splitPem, type TcpTlsOptions } from './tls.ts'
+
+export type Log = (
+  level: 'info' | 'warn' | 'error',
+  message: string,
+  fields?: Record<string, unknown>,
+) => void
 
 const hourMs = 3_600_000
 const dayMs = 24 * hourMs

@@ -1,8 +1,8 @@
 /** Connects a client to the members of a cluster over TCP. */
 
 import { hostname } from 'node:os'
-import { type Client, startClient } from '../client/client.ts'
-import type { ClientTransport } from '../client/link.ts'
+import { type Client, startClient } from './client.ts'
+import type { ClientTransport } from './link.ts'
 import { OptionsError, redacted, unknownOptionError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import type { Machines } from '../machines/definition.ts'
@@ -12,7 +12,7 @@ import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.t
 import { dialMember } from '../transport/tcp/client-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { checkName, checkSecure, resolveTcpOptions } from '../transport/tcp/options.ts'
-import { type TlsFiles, TlsLoader } from './tls-files.ts'
+import { type TlsFiles, TlsLoader } from '../transport/tcp/tls-files.ts'
 
 /** Options of {@link connect}. */
 export interface ConnectOptions<M extends Machines> {

@@ -4,12 +4,10 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { describeCause, OptionsError, redacted } from '../core/errors.ts'
-import { assertInteger } from '../core/validate.ts'
-import type { Log } from '../node/api/logger.ts'
-import { assertKnownOptions } from '../node/api/options.ts'
-import { checkTls, type TcpTlsOptions, validateCertificateName } from '../transport/tcp/tls.ts'
-import { ExpiryMonitor } from './certificate-expiry.ts'
+import { describeCause, OptionsError, redacted } from '../../core/errors.ts'
+import { assertInteger, assertKnownOptions } from '../../core/validate.ts'
+import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
+import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
 
 /** Paths of the PEM files for mutual TLS. See docs/reference/transport.md for how to create them. */
 export interface TlsFiles {

@@ -1,16 +1,17 @@
 /**
- * The work that a node completes before it stops or leaves, while it still serves requests. It first lets its tasks finish,
+ * The work that a node or a client completes before it stops or leaves, while it still serves requests. It first lets its tasks finish,
  * such as the runs of jobs, and only then calls the hooks, because a task may need a lock that a hook would give up.
  */
 
-import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry, settlesWithin } from '../util/async.ts'
+import type { Clock } from '../util/clock.ts'
 
 /** `signal` is aborted once the node no longer waits for the result. */
 type Hook = (signal: AbortSignal) => unknown
-type Options = Config<'clock'>
+type Options = { readonly clock: Clock }
+/** `departure` is `null` unless the node has announced that it stops or leaves. */
+type Lifecycle = { readonly isServing: boolean; readonly departure: unknown }
 
 /** Unless the application has chosen a timeout, tasks get this many times as long as hooks. */
 export const taskTimeoutFactor = 5
@@ -19,13 +20,13 @@ const cleanupMs = 1000
 
 export class StopHooks {
   readonly #options: Options
-  readonly #lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>
+  readonly #lifecycle: Lifecycle
   readonly #hooks = new Set<Hook>()
   readonly #tasks = new Map<AbortController, Promise<unknown>>()
   #isStopping = false
   #run: { readonly signal: AbortSignal; readonly results: Promise<unknown>[] } | null = null
 
-  constructor(options: Options, lifecycle: Pick<Lifecycle, 'isServing' | 'departure'>) {
+  constructor(options: Options, lifecycle: Lifecycle) {
     this.#options = options
     this.#lifecycle = lifecycle
   }

@@ -1,0 +1,27 @@
+/** The errors that the users of a node catch, for `quorate/cluster` and `quorate/node`. */
+
+export {
+  ConfChangeError,
+  InvariantError,
+  LogLostError,
+  OptionsError,
+  RaftError,
+  type RaftErrorCode,
+  StorageError,
+  UsageError,
+} from '../core/errors.ts'
+export {
+  BackupError,
+  CommandRejectedError,
+  IncompleteChangeError,
+  JoinError,
+  OutcomeUnknownError,
+  RefusedError,
+  type RefusalReason,
+  ResultCodecError,
+  StateMachineError,
+  StateMismatchError,
+  VersionError,
+  ShutdownTimeoutError,
+  ShutOutError,
+} from './api/errors.ts'
