@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { CommandRejectedError } from 'quorate/cluster'
-import { defineMachine, map, table } from 'quorate/machines'
+import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'

@@ -9,7 +9,7 @@ import { start } from './cluster.ts'
 export function startSlow<M extends Machines>(cluster: TestCluster, machines: M) {
   const slow = defineMachine({
     state: () => ({}),
-    commands: { work: () => void cluster.host(1).clock.advance(20) },
+    commands: { work: () => cluster.host(1).clock.advance(20) },
   })
   return start(cluster, { ...machines, slow }, withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }))
 }
