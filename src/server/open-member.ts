@@ -7,10 +7,11 @@ import { memberIds } from '../core/conf-state.ts'
 import { isObject } from '../core/validate.ts'
 import { systemClock } from '../node/util/clock.ts'
 import { isEmpty } from '../node/cluster/metadata.ts'
-import { finalConfState } from '../node/operations/join.ts'
+import { finalConfState } from '../node/formation/sole-member.ts'
 import { createLog, type Log } from '../node/api/logger.ts'
 import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
-import type { RaftNode } from '../node/raft-node.ts'
+import type { Embedding } from '../node/operations/start.ts'
+import { RaftNode } from '../node/raft-node.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
@@ -25,7 +26,7 @@ import {
   withAdvanced,
 } from './directory.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
-import { MemberDirectory, nodeKind } from './repair.ts'
+import { MemberDirectory } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
 import { TlsLoader } from '../transport/tcp/tls-files.ts'
 
@@ -71,7 +72,6 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       await onStopped?.()
     }
   }
-  const kind = nodeKind({ ...startOptions, onStopped: closeAndNotify })
   const data = new MemberDirectory({
     path: walOptions.directory,
     name,
@@ -85,30 +85,30 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       return storage
     },
   })
-  let opened = null as { readonly membershipLog: AsyncStorage; readonly wasEmpty: boolean } | null
-  const start: typeof kind.start = (storage, given) => {
-    const onStarted: typeof given.onStarted = (node) => {
-      admin.node = node
-      given.onStarted(node)
-    }
-    const embedding = { ...given, onStarted }
-    if (embedding.rejoin !== null) return kind.start(storage, embedding)
-    const membershipLog = kind.membershipLog(storage())
-    opened = { membershipLog, wasEmpty: isEmpty(membershipLog) && membershipLog.metadata() === null }
+  let opened = null as { readonly storage: AsyncStorage; readonly wasEmpty: boolean } | null
+  const start = (storage: AsyncStorage, { rejoin, onStarted }: Embedding) => {
+    if (rejoin === null) opened = { storage, wasEmpty: isEmpty(storage) && storage.metadata() === null }
     // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
-    if (network.usesDefaultAddress && memberIds(finalConfState(membershipLog)).length > 1)
+    if (network.usesDefaultAddress && memberIds(finalConfState(storage)).length > 1)
       throw new OptionsError(
         'listen',
         'set on a member of a cluster with peers',
         undefined,
         'Pass `listen` or `members`, as at the previous start',
       )
-    return kind.start(storage, embedding)
+    const embedding: Embedding = {
+      rejoin,
+      onStarted(node) {
+        admin.node = node
+        onStarted(node)
+      },
+    }
+    return RaftNode.embed({ ...startOptions, storage, onStopped: closeAndNotify }, embedding)
   }
   network.watchTls?.(closing.signal)
   try {
     await network.adminPort?.startForAdmin()
-    const member = await data.start({ ...kind, start })
+    const member = await data.start(start)
     admin.member = member
     return member
   } catch (error) {
@@ -116,9 +116,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     // member keeps its metadata, which its peers may have seen, and which records whether it may still bootstrap.
     const isInitialMember = Object.hasOwn(members ?? {}, name)
     const hasNoState =
-      opened !== null &&
-      isEmpty(opened.membershipLog) &&
-      (!isInitialMember || opened.membershipLog.metadata() === null)
+      opened !== null && isEmpty(opened.storage) && (!isInitialMember || opened.storage.metadata() === null)
     // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log. Keeping it would
     // leave a cluster of one in the directory, which a retry with `members` or `join` could not turn into a member.
     const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'

@@ -16,7 +16,7 @@ test.each(['before', 'after'])(
       transport: new MemTransport(new MemNetwork()),
       stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
     })
-    const identity = await Identity.open(options)
+    const identity = await Identity.open(options, 2)
     const handshake = new Handshake(options, identity)
     const { storageId, bootstrap } = handshake.hello(1, emptyMembership, {
       lineage: [],
@@ -45,6 +45,6 @@ test.each(['before', 'after'])(
     const late = order === 'after' && handshake.receive(1, hello, emptyMembership)
     await expect(joined).rejects.toBeInstanceOf(LogLostError)
     await Promise.all([early, late])
-    await expect(Identity.open(options)).rejects.toBeInstanceOf(LogLostError)
+    await expect(Identity.open(options, 2)).rejects.toBeInstanceOf(LogLostError)
   },
 )

@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { MemNetwork, MemTransport, seededRandom } from 'quorate'
-import type { RaftNodeOptions } from 'quorate/cluster'
+import { RaftNode, type RaftNodeOptions } from 'quorate/cluster'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test, vi } from 'vitest'
 import type { ClusterTransportHandler } from 'quorate/cluster'
 import { concatChunks } from '../../src/node/util/chunks.ts'
-import { MemberDirectory, nodeKind } from '../../src/server/repair.ts'
+import { MemberDirectory } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
 import { VirtualTime } from '../../tools/sim-common/env/virtual-clock.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
@@ -51,8 +51,10 @@ class Rig {
 
   /** The machine `b2` runs a copy of the member `b`. */
   node(machine: string, options: Options = { members }): Promise<TestNode> {
-    const kind = nodeKind({ stateMachine: new ListMachine(), ...this.#process(machine), ...options })
-    return this.#directory(machine, (wal) => WalStorage.open(wal)).start(kind)
+    const all = { stateMachine: new ListMachine(), ...this.#process(machine), ...options }
+    return this.#directory(machine).start((storage, embedding) =>
+      RaftNode.embed({ ...all, storage }, embedding),
+    )
   }
 
   /** Starts a, then b and c with `join`, so that a has no peers in its options. */
@@ -117,10 +119,7 @@ class Rig {
     }
   }
 
-  #directory<Storage extends { close(): Promise<void> }>(
-    name: string,
-    open: (options: Parameters<typeof WalStorage.open>[0]) => Promise<Storage>,
-  ): MemberDirectory<Storage> {
+  #directory(name: string): MemberDirectory {
     const [path, fileSystem] = ['/data/raft', this.disk(name)]
     const wal = { directory: path, cluster: 'test', node: memberOn(name), fileSystem, segmentSize: 65_536 }
     return new MemberDirectory({
@@ -128,7 +127,7 @@ class Rig {
       name: memberOn(name),
       fileSystem,
       log: () => true,
-      open: () => open(wal),
+      open: () => WalStorage.open(wal),
     })
   }
 }

@@ -939,7 +939,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N48',
     description: 'a node does not record its new address',
-    file: 'src/node/operations/join.ts',
+    file: 'src/node/operations/catch-up.ts',
     find: 'address !== null && address !== self.address',
     replace: 'false',
   },
@@ -1868,7 +1868,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N153',
     description: 'a disk from before the end of a join resumes it, although the member has run since',
     file: 'src/node/formation/handshake.ts',
-    find: 'hasRun === true && this.#options.choosesId',
+    find: 'hasRun === true && this.#options.name !== null',
     replace: 'false',
     suites: ['test/server/repair.test.ts'],
   },

@@ -9,7 +9,7 @@ import type { Cluster } from '../../src/node/cluster/cluster-record.ts'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { notEmbedded } from '../../src/node/operations/start.ts'
 import { recordFile } from '../../src/server/member-record.ts'
-import { MemberDirectory, type MemberKind } from '../../src/server/repair.ts'
+import { MemberDirectory, type StartNode } from '../../src/server/repair.ts'
 import type { FileCall } from '../../src/storage/fs/file-system.ts'
 import type { AsyncStorage } from '../../src/storage/storage.ts'
 import type { WalOptions } from '../../src/storage/wal/wal-options.ts'
@@ -135,11 +135,7 @@ export class Disk {
   }
 
   /** Starts a node in the same way as `openNode`. A node without a name cannot repair itself. */
-  async start<Member>(
-    user: DiskUser,
-    kind: MemberKind<WalStorage, Member>,
-    onOpened: () => void,
-  ): Promise<Member> {
+  async start<Member>(user: DiskUser, startNode: StartNode<Member>, onOpened: () => void): Promise<Member> {
     this.#use(user)
     const open = async (): Promise<WalStorage> => {
       const storage = await this.#open()
@@ -147,12 +143,12 @@ export class Disk {
       return storage
     }
     const { name } = user
-    if (name === undefined) return open().then((storage) => kind.start(() => storage, notEmbedded))
+    if (name === undefined) return open().then((storage) => startNode(storage, notEmbedded))
     const log: Log = (_, message) => {
       this.#world.log(() => `node ${this.#computer}: ${message}`)
       return true
     }
-    return new MemberDirectory({ path: directory, name, fileSystem: this.files, log, open }).start(kind)
+    return new MemberDirectory({ path: directory, name, fileSystem: this.files, log, open }).start(startNode)
   }
 
   /** Opens the WAL for an operator's tool, after restoring any corrupt files. */

@@ -14,8 +14,9 @@ import {
 } from '../../src/node/api/errors.ts'
 import { withInternals } from '../../src/node/api/internals.ts'
 import type { LogFields } from '../../src/node/api/logger.ts'
-import type { RaftNode } from '../../src/node/raft-node.ts'
-import { nodeKind } from '../../src/server/repair.ts'
+import type { RaftNodeOptions } from '../../src/node/api/options.ts'
+import type { Embedding } from '../../src/node/operations/start.ts'
+import { RaftNode } from '../../src/node/raft-node.ts'
 import type { AsyncStorage } from '../../src/storage/storage.ts'
 import type { TransportMessage } from '../../src/transport/transport.ts'
 import type { LogImage } from '../sim-common/checkers/context.ts'
@@ -104,7 +105,7 @@ export class Process implements MessageObserver {
     const world = this.#world
     let node: SimulatedNode
     try {
-      const kind = nodeKind({
+      const options: Omit<RaftNodeOptions<TaggedCommand, unknown, TaggedQuery, unknown>, 'storage'> = {
         ...world.config.node,
         ...computer.placement,
         zone: computer.zone,
@@ -130,9 +131,11 @@ export class Process implements MessageObserver {
           trace: (event) => this.history?.traced(event, number),
         },
         logger: { info: this.#log, warn: this.#log, error: this.#log },
-      })
+      }
+      const start = (storage: AsyncStorage, embedding: Embedding) =>
+        RaftNode.embed({ ...options, storage }, embedding)
       const { disk } = computer
-      node = await disk.start(this, kind, () => {
+      node = await disk.start(this, start, () => {
         this.#storage = disk.wal
         computer.history?.storages.set(disk.owner ?? 0, disk.image as LogImage)
       })

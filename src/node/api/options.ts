@@ -285,6 +285,7 @@ type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 export interface ResolvedNodeOptions extends Defined<
   Omit<
     AnyOptions,
+    | 'id'
     | 'name'
     | 'members'
     | 'join'
@@ -299,13 +300,12 @@ export interface ResolvedNodeOptions extends Defined<
     | 'logger'
   >
 > {
-  /** `null` if the node was started with an `id`. Otherwise `id` is 0 until it has been assigned. */
+  /** Exactly one of `id` and `name` is `null`. */
+  readonly id: NodeId | null
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
   readonly zone: string | null
-  /** Whether the node has chosen its own id. Until it is active, `Formation.takeNewId` may then change `id` and `initialMembers`. */
-  readonly choosesId: boolean
   /** `null` if it is turned off, or the node was started with an `id`. */
   readonly autopilot: Defined<AutopilotOptions> | null
   readonly log: Log
@@ -414,7 +414,6 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     observe,
     storage: toAsyncStorage(options.storage),
     version: options.stateMachine.version ?? 1,
-    choosesId: name !== null,
     voterCount: options.voterCount ?? Math.max(defaultVoterCount, placement.initialMembers?.length ?? 0),
     autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
     log,
@@ -511,7 +510,11 @@ function resolveName(name: string, input: AnyOptions): Placement {
       role,
       'Omit the node from `members`, and pass `join`',
     )
-  return { id: 0, initialMembers: initialMembers.length > 0 ? initialMembers : null, seeds: [...addresses] }
+  return {
+    id: null,
+    initialMembers: initialMembers.length > 0 ? initialMembers : null,
+    seeds: [...addresses],
+  }
 }
 
 function resolveInitialMembers(

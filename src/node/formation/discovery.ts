@@ -20,7 +20,7 @@ import { promiseTry, settlesWithin } from '../util/async.ts'
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'membership'>
-  readonly identity: Pick<Identity, 'cluster'>
+  readonly identity: Pick<Identity, 'id' | 'cluster' | 'initialMembers'>
   readonly peers: Pick<Peers, 'activeLeader'>
   readonly formation: { readonly inviter: string | null }
 }
@@ -68,14 +68,11 @@ const maxMemberListBytes = 24 * 1024
 const maxRequestsPerSeed = 4
 
 /** Returns this node's response to `ClusterTransport.discover`. */
-export function describeCluster(
-  { id, transport, initialMembers }: Config<'id' | 'transport' | 'initialMembers'>,
-  parts: Parts,
-): Uint8Array {
+export function describeCluster({ transport }: Config<'transport'>, parts: Parts): Uint8Array {
   const {
     lifecycle,
     applier: { membership },
-    identity: { cluster },
+    identity: { id, cluster, initialMembers },
     peers,
   } = parts
   const addresses = new Map(membership.addresses)
@@ -130,12 +127,8 @@ function listMembers(
  * @throws JoinError if a peer rejects this node permanently, and no other peer responds
  */
 export async function discover(
-  {
-    transport,
-    seeds,
-    clock,
-    electionTimeoutMs,
-  }: Config<'transport' | 'seeds' | 'clock' | 'electionTimeoutMs'>,
+  { transport, clock, electionTimeoutMs }: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
+  seeds: readonly string[],
   accepts: (description: Description) => boolean = () => true,
   isInvitation = false,
 ): Promise<Discovery> {
@@ -177,7 +170,9 @@ export async function discover(
     let addresses: readonly string[] = []
     // After a failure, `discover` reports why the name cannot be resolved.
     if (transport.resolve !== undefined) {
-      const resolved = promiseTry(async () => (addresses = (await transport.resolve?.(seed)) ?? []))
+      const resolved = promiseTry(async () => {
+        addresses = (await transport.resolve?.(seed)) ?? []
+      })
       await settlesWithin(clock, timeoutMs, resolved)
     }
     const queue = addresses.length > 0 ? [...addresses] : [seed]
@@ -186,7 +181,7 @@ export async function discover(
     }
     await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
   }
-  await Promise.all(seeds.map(askAll))
+  await Promise.all(Array.from(new Set(seeds), askAll))
   const [rejection] = rejections
   if (rejection !== undefined && !isReachable)
     throw new JoinError('rejected', rejection.problem, rejection.error)

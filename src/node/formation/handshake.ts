@@ -24,7 +24,7 @@ import type { Mismatch } from '../cluster/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 
-type Options = Config<'id' | 'choosesId' | 'initialMembers' | 'voterCount' | 'storage' | 'electionTimeoutMs'>
+type Options = Config<'name' | 'voterCount' | 'storage' | 'electionTimeoutMs'>
 
 /** The conclusion drawn from a peer's {@link Hello}. */
 type Verdict =
@@ -74,7 +74,7 @@ export class Handshake {
       incarnations,
       storageId: this.#identity.storageId,
       cluster: this.#identity.cluster,
-      bootstrap: this.#options.initialMembers,
+      bootstrap: this.#identity.initialMembers,
       initialState: this.#initialState,
       ...this.#identity.initialVersion,
       voterCount: this.#options.voterCount,
@@ -95,8 +95,8 @@ export class Handshake {
       const verdict = this.#receiveAsNewNode(peer, hello)
       // The report is stored. Suppose that two of three initial members are wiped, and that a supervisor keeps restarting
       // them. As soon as the third is down, nobody would contradict them, and they would bootstrap an empty cluster.
-      // A node that chooses its id stores a new one instead.
-      if (verdict.type === 'wiped' && !this.#options.choosesId) await this.#identity.markWiped(peer)
+      // A named node stores a new id instead.
+      if (verdict.type === 'wiped' && this.#options.name === null) await this.#identity.markWiped(peer)
       if (verdict.type !== 'wiped' && this.contacts().includes(peer))
         await this.#recordAgreement(peer, verdict)
       return verdict
@@ -145,7 +145,7 @@ export class Handshake {
    * reveal it if the two options give that member different ids.
    */
   async compareMembers(peer: NodeId, theirs: readonly InitialMember[]): Promise<string | null> {
-    const ours = { initialMembers: this.#options.initialMembers ?? [], initialState: null }
+    const ours = { initialMembers: this.#identity.initialMembers ?? [], initialState: null }
     const verdict = compareOrigins(peer, ours, { ...ours, initialMembers: theirs })
     if (verdict.type !== 'mismatch') return null
     await this.#recordAgreement(peer, verdict)
@@ -154,8 +154,8 @@ export class Handshake {
 
   /** Returns the peers that a node without a cluster should contact. */
   contacts(): readonly NodeId[] {
-    const initialMembers = this.#options.initialMembers ?? this.#clusterWithVacancy()?.initialMembers ?? []
-    return initialMembers.map(({ id }) => id).filter((id) => id !== this.#options.id)
+    const initialMembers = this.#identity.initialMembers ?? this.#clusterWithVacancy()?.initialMembers ?? []
+    return initialMembers.map(({ id }) => id).filter((id) => id !== this.#identity.id)
   }
 
   /** Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. */
@@ -171,7 +171,7 @@ export class Handshake {
     if (now - this.#readySince < this.#delayMs()) return null
     const storageId = this.#identity.storageId
     const initialMembers = cluster.initialMembers.map((initial) =>
-      initial.id === this.#options.id ? { ...initial, storageId } : initial,
+      initial.id === this.#identity.id ? { ...initial, storageId } : initial,
     )
     return { ...cluster, initialMembers }
   }
@@ -189,23 +189,23 @@ export class Handshake {
 
   /** Returns how long a new node waits after it could first have started. */
   #delayMs(): number {
-    const { choosesId, electionTimeoutMs } = this.#options
+    const { name, electionTimeoutMs } = this.#options
     const contacts = this.contacts()
     // This node may have been wiped, and only a member that has not responded yet may know its earlier storage. Starting
     // as soon as a majority agrees would bootstrap an empty cluster beside that member, so the node waits a little for it.
     if (!contacts.every((id) => this.#hellos.has(id)))
       return Math.max(2 * electionTimeoutMs, minBootstrapDelayMs)
     // All initial members may have been wiped, and a recovered node that they do not list needs time to invite them.
-    return choosesId && contacts.length > 0 ? electionTimeoutMs / 2 : 0
+    return name !== null && contacts.length > 0 ? electionTimeoutMs / 2 : 0
   }
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved, hasRun } = hello.recipient
     // The node has derived its id from `members`, but that member was replaced. It must join under another id.
-    if (isRemoved) return { type: this.#options.choosesId ? 'wiped' : 'removed' }
+    if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
-    if (hasRun === true && this.#options.choosesId) return { type: 'wiped' }
+    if (hasRun === true && this.#options.name !== null) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
   }
@@ -230,11 +230,11 @@ export class Handshake {
   }
 
   #origin(): string {
-    return `${formatInitialMembers(this.#options.initialMembers ?? [])} ${this.#initialState} ${this.#options.voterCount}`
+    return `${formatInitialMembers(this.#identity.initialMembers ?? [])} ${this.#initialState} ${this.#options.voterCount}`
   }
 
   #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
-    const { id, initialMembers } = this.#options
+    const { id, initialMembers } = this.#identity
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (theirs === null) return compatible
     // An initial member that was started without the list of initial members learns it from its peers, but still has its own state.
@@ -252,7 +252,7 @@ export class Handshake {
 
   /** Returns a running cluster of which this node is an initial member that has never started. */
   #clusterWithVacancy(): Cluster | null {
-    const { id } = this.#options
+    const { id } = this.#identity
     for (const [peer, hello] of this.#hellos) {
       const { cluster } = hello
       if (cluster === null || initialMemberOf(cluster, id)?.storageId !== null) continue
@@ -263,7 +263,7 @@ export class Handshake {
 
   /** Returns a new cluster if a majority of the initial members is new and agrees, and none is known to disagree. */
   #newCluster(): Cluster | null {
-    const { id: self, initialMembers: configured } = this.#options
+    const { id: self, initialMembers: configured } = this.#identity
     if (configured === null || this.#mismatches().length > 0) return null
     const initialMembers: InitialMemberRecord[] = []
     for (const initial of configured) {

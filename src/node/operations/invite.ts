@@ -7,31 +7,31 @@
  */
 
 import { isSameCluster } from '../cluster/cluster-record.ts'
-import type { Parts } from '../driver/parts.ts'
 import { discover } from '../formation/discovery.ts'
-import type { NodeConfig } from '../runtime/config.ts'
+import type { MemberParts } from './clearance.ts'
 
 /** New initial members wait half an election timeout before they bootstrap, which allows for two invitations. */
 const invitationsPerElectionTimeout = 5
 
 /** Sends invitations until another member runs at one of the addresses, through which the remaining nodes find the cluster. */
-export function inviteEmptyNodes(options: NodeConfig, { lifecycle, tasks, identity }: Parts): void {
+export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: MemberParts): void {
   const { cluster, invitees } = identity
   if (cluster === null || invitees === null) return
   const invite = async (seed: string): Promise<void> => {
     while (lifecycle.isServing && identity.invitees !== null) {
       const members = await discover(
-        { ...options, seeds: [seed] },
-        (description) => description.id !== options.id && isSameCluster(cluster, description.cluster),
+        config,
+        [seed],
+        (description) => description.id !== config.id && isSameCluster(cluster, description.cluster),
         true,
       ).then(
         ({ responses }) => responses,
         () => [],
       )
       if (members.length > 0 && (lifecycle.isServing as boolean)) await tasks.spawn(identity.endInvitations())
-      await tasks.sleep(options.electionTimeoutMs / invitationsPerElectionTimeout)
+      await tasks.sleep(config.electionTimeoutMs / invitationsPerElectionTimeout)
     }
   }
   // An address that does not respond must not delay the others.
-  for (const seed of new Set([...options.seeds, ...invitees])) void invite(seed)
+  for (const seed of new Set([...config.seeds, ...invitees])) void invite(seed)
 }

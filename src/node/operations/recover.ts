@@ -8,7 +8,7 @@ import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/metadata.ts'
 import { encodeEnvelope } from '../state/envelope.ts'
 import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
-import { finalConfState } from './join.ts'
+import { finalConfState } from '../formation/sole-member.ts'
 import { skipAhead } from './skip-ahead.ts'
 
 /** Three configuration changes and the entry that skips ahead. */

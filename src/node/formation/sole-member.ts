@@ -1,0 +1,36 @@
+/** Keeps a cluster of one from running beside the cluster that its options name, as after restoring a backup on every member. */
+
+import { memberIds } from '../../core/conf-state.ts'
+import type { LogReader } from '../../core/log/log-reader.ts'
+import { RawNode } from '../../core/raw-node.ts'
+import type { ConfState } from '../../core/types.ts'
+import { JoinError } from '../api/errors.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
+import type { Identity } from '../cluster/identity.ts'
+import { discover } from './discovery.ts'
+
+/** Returns the stored cluster if this node is its only member although the options name peers, or else `null`. */
+export function soleMemberCluster(
+  { storage, seeds }: ResolvedNodeOptions,
+  { id, cluster }: Identity,
+): Cluster | null {
+  if (seeds.length === 0 || cluster?.initialMembers.length !== 1) return null
+  return memberIds(finalConfState(storage)).every((member) => member === id) ? cluster : null
+}
+
+/** @throws JoinError if a peer belongs to another cluster */
+export async function assertNoOtherCluster(options: ResolvedNodeOptions, cluster: Cluster): Promise<void> {
+  const discovery = await discover(options, options.seeds).catch(() => null)
+  const other = discovery?.responses.find((response) => !isSameCluster(cluster, response.cluster))
+  if (other !== undefined)
+    throw new JoinError(
+      'other-cluster',
+      `this node is the only member of cluster ${formatClusterId(cluster)}, but ${other.address} belongs to cluster ${formatClusterId(other.cluster)}`,
+    )
+}
+
+/** Returns the configuration after all changes in the log, using a temporary RawNode that treats them as applied. */
+export function finalConfState(storage: LogReader): ConfState {
+  return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState
+}

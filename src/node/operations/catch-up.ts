@@ -1,0 +1,44 @@
+/** The last part of a node's start, from `catching-up` to `started`. See `runtime/states.ts`. */
+
+import { InvariantError } from '../../core/errors.ts'
+import { RefusedError, withoutFix } from '../api/errors.ts'
+import { membersOf } from '../state/membership.ts'
+import { awaitClearance, type MemberParts } from './clearance.ts'
+
+/** Retries until the node has started or no longer serves. */
+export async function catchUp(parts: MemberParts): Promise<void> {
+  const { config, lifecycle, tasks, peers } = parts
+  while (lifecycle.isServing) {
+    try {
+      return await attempt(parts)
+    } catch (error) {
+      if (error instanceof InvariantError) return lifecycle.fail(error)
+      if (!(lifecycle.isServing as boolean)) return
+      if (peers.activeLeader !== null) {
+        const isPersistent =
+          error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
+        config.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)
+      }
+      await tasks.sleep(config.electionTimeoutMs / 2)
+    }
+  }
+}
+
+/** Waits until the node has caught up, then updates a named node's address and waits for any vote that is due to it. */
+async function attempt(parts: MemberParts): Promise<void> {
+  const { config, lifecycle, tasks, reads, applier, admin } = parts
+  const context = () => tasks.backgroundContext(5 * config.electionTimeoutMs)
+  await reads.barrier('linearizable', context())
+  const self = membersOf(applier.membership).find(({ id }) => id === config.id)
+  if (config.name === null || self === undefined) return lifecycle.enter('started')
+  const address = config.transport.advertisedAddress ?? self.address
+  if (address !== null && address !== self.address)
+    await admin.changeMembership({ update: self.id, address }, null, context())
+  if (config.role === 'voter' && self.role === 'learner') {
+    if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
+    await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity))
+    // The node's own view then shows whether it has become a voter.
+    await reads.barrier('linearizable', context())
+  }
+  lifecycle.enter('started')
+}

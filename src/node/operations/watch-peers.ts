@@ -1,0 +1,105 @@
+/**
+ * Asks the peers of a named node to describe their cluster: at the start, and again while something is wrong. This finds what
+ * hellos cannot, because those need the right id at the right address.
+ */
+
+import type { InitialMember } from '../api/members.ts'
+import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
+import { type Description, discover, type Discovery } from '../formation/discovery.ts'
+import { membersOf } from '../state/membership.ts'
+import type { MemberParts } from './clearance.ts'
+import { isExpected } from './join.ts'
+import { rejoinIfEvicted } from './leave.ts'
+
+/** Runs until the node no longer serves. */
+export async function watchPeers(parts: MemberParts): Promise<void> {
+  const { config, lifecycle, identity, tasks } = parts
+  const { clock, electionTimeoutMs } = config
+  const intervalMs = 4 * electionTimeoutMs
+  const warnAt = clock.now() + intervalMs
+  for (let isFirst = true; lifecycle.isServing; isFirst = false) {
+    const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
+    if (!(lifecycle.isServing as boolean)) return
+    if (discovery !== null && lifecycle.state === 'bootstrapping')
+      checkBootstrap(parts, discovery, clock.now() >= warnAt)
+    else if (discovery !== null && identity.cluster !== null) {
+      locateMembers(parts, identity.cluster, discovery)
+      await rejoinIfEvicted(parts, discovery)
+    }
+    // A peer may be invited, or join a running cluster, while this node waits to bootstrap without that peer.
+    await tasks.sleep(lifecycle.state === 'bootstrapping' ? electionTimeoutMs / 2 : intervalMs)
+  }
+}
+
+function addressesToAsk({ config, core, applier, peers }: MemberParts, isFirst: boolean): readonly string[] {
+  const isLeaderless = peers.activeLeader === null
+  // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
+  const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
+  const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !peers.isActive(id)))
+  const isAlone = watched.length === 1
+  // A silent member may have moved together with the leader, so that neither has the other's address.
+  const seeds = isFirst || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
+}
+
+/** Makes an initial member join if a cluster exists already, and otherwise reports why it cannot bootstrap one. */
+function checkBootstrap(
+  { config, tasks, identity, formation }: MemberParts,
+  { responses, nonMembers, problems }: Discovery,
+  isOverdue: boolean,
+): void {
+  const initialMembers = identity.initialMembers as readonly InitialMember[]
+  // The remaining initial members would otherwise bootstrap without the one that has been invited.
+  const [inviter] = nonMembers.flatMap((nonMember) => nonMember.inviter ?? [])
+  if (inviter !== undefined) return formation.acceptInvitation(inviter)
+  for (const { advertised, initialMembers: theirs } of nonMembers) {
+    const peer = initialMembers.find(({ address }) => address === advertised)?.id
+    if (peer !== undefined && theirs !== null) void tasks.spawn(formation.compareMembers(peer, theirs))
+  }
+  // No hello reports this if the other initial members have been replaced, or have never been part of that cluster.
+  const running = responses.find((response) => !isExpected(config, initialMembers, response))
+  if (running !== undefined)
+    void tasks.spawn(formation.takeNewId(`the cluster at ${running.address} is running without this storage`))
+  else if (isOverdue && responses.length === 0)
+    config.log('warn', `waiting for a majority of the initial members: ${problems}`)
+}
+
+/** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */
+function locateMembers(
+  { config, applier, peers, formation }: MemberParts,
+  cluster: Cluster,
+  { responses, nonMembers }: Discovery,
+): void {
+  const isAtRecordedAddress = ({ id, members }: Description): boolean =>
+    members.find((member) => member.id === id)?.address === applier.membership.addresses.get(id)
+  const unmoved = responses.filter((one) => isSameCluster(cluster, one.cluster) && isAtRecordedAddress(one))
+  for (const response of responses) {
+    const { id, address, leader, members, cluster: theirs } = response
+    if (!isSameCluster(cluster, theirs)) {
+      formation.reportMismatch(
+        id,
+        `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters; ` +
+          'correct the address, or delete the data of the node that has created a cluster by mistake and let it join',
+      )
+      continue
+    }
+    // A member that responds at its recorded address has not moved, so any other process with its id is a copy.
+    if (!unmoved.includes(response) && unmoved.some((one) => one.id === id)) continue
+    if (peers.activeLeader === null) {
+      // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones.
+      peers.introduce(members.filter((member) => member.id === id))
+      // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that it does not know.
+      if (leader === null) continue
+      if (!responses.some((one) => one.id === leader))
+        peers.introduce(members.filter((member) => member.id === leader))
+      formation.greet(leader)
+    } else if (peers.activeLeader === config.id && !peers.isActive(id))
+      peers.introduce(members.filter((member) => member.id === id))
+  }
+  if (peers.activeLeader !== config.id) return
+  for (const member of membersOf(applier.membership).filter(({ id }) => !peers.isActive(id))) {
+    // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
+    const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
+    if (typeof address === 'string') peers.introduce([{ ...member, address }])
+  }
+}
