@@ -250,6 +250,7 @@ describe('a client', () => {
     await start(cluster, machines)
     const { client, clock } = await connectTo(cluster, machines)
     clock.wallOffsetMs = 86_400_000
+    await cluster.sleep(1100 - (cluster.time.now % 1000))
     const delays: number[] = []
     client.machines.jobs.schedule('tick', { everyMs: 1000 }, ({ slot }) => {
       delays.push(cluster.node(1).time().timestamp - slot)

@@ -39,7 +39,7 @@ describe('an upgrade of quorate', () => {
     await deploy(cluster, [1, 2], next)
     expect(cluster.node(3).clusterStatus()).toMatchObject({
       formatLevel: supportedFormatLevel,
-      blockedBy: ['3'],
+      blockedBy: ['n3'],
       members: [nextLevel, nextLevel, supportedFormatLevel].map((formatLevel) => ({ formatLevel })),
     })
     await deploy(cluster, [2, 1], {})

@@ -7,14 +7,23 @@ import {
 } from 'quorate/machines'
 import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
+const defaultTiming = { electionTimeoutMs: undefined, heartbeatIntervalMs: undefined }
+
 /** Returns the options of nodes that run `machines`. */
 export function running(machines: Machines, options: NodeOptions = {}): NodeOptions {
   return { ...options, machine: () => combineMachines(machines) as never }
 }
 
-/** Starts three nodes, of which node 1 leads, and returns a function that gives the machines of a node. */
+/** For tests in which a delay of a few hundred milliseconds must cause an election. */
+export const shortTimeouts = { electionTimeoutMs: 150, heartbeatIntervalMs: 50 }
+
+/**
+ * Starts three nodes, of which node 1 leads, and returns a function that gives the machines of a node.
+ *
+ * The nodes have the default timing of `openNode`. With it, an idle second costs a fraction of the CPU time.
+ */
 export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
-  await cluster.bootstrap(3, running(machines, options))
+  await cluster.bootstrap(3, running(machines, { ...defaultTiming, ...options }))
   return (id: number) => (cluster.node(id) as MachineNode<M>).machines
 }
 

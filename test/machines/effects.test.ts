@@ -4,7 +4,7 @@ import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start } from './cluster.ts'
+import { running, shortTimeouts, start } from './cluster.ts'
 import { inNewSession } from '../node/sessions.ts'
 
 function release(fee: number, initial = 0) {
@@ -227,7 +227,7 @@ for (const caller of [1, 2])
   clusterTest(
     `a command of node ${caller} that is too slow is rejected, and changes nothing`,
     async (cluster) => {
-      const on = await start(cluster, { slow: slow(cluster) })
+      const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
       const { term } = cluster.node(1).status()
       const tooSlow = { code: 'ERR_COMMAND_REJECTED', reason: 'command-too-slow' }
       await expect(on(caller).slow.loop()).rejects.toMatchObject(tooSlow)
@@ -239,7 +239,7 @@ for (const caller of [1, 2])
   )
 
 clusterTest('a timer handler that deposes each leader is dropped, and later timers fire', async (cluster) => {
-  const on = await start(cluster, { slow: slow(cluster) })
+  const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
   await on(1).slow.addLater(4000)
   await on(1).slow.addLater(5)
   await cluster.sleep(45_000)
@@ -247,14 +247,14 @@ clusterTest('a timer handler that deposes each leader is dropped, and later time
 })
 
 clusterTest('a command succeeds if the leader was paused while it ran', async (cluster) => {
-  const on = await start(cluster, { slow: slow(cluster) })
+  const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
   expect(await on(2).slow.addAfterPause()).toBe(1)
 })
 
 clusterTest(
   'a backlog of slow commands delays neither heartbeats nor commands of high priority',
   async (cluster) => {
-    const on = await start(cluster, { slow: slow(cluster) })
+    const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
     const { term } = cluster.node(1).status()
     await Promise.all(cluster.ids.map((id) => on(id).slow.add(0)))
     const calls = Array.from({ length: 300 }, (_, i) =>

@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { outcomeOf } from '../node/helpers.ts'
 import type { TestCluster } from '../support/driver-cluster.ts'
-import { start } from './cluster.ts'
+import { shortTimeouts, start } from './cluster.ts'
 
 /** Like `start`, with a further machine `slow`, of whose commands the leader evaluates 50 per second. */
 export function startSlow<M extends Machines>(cluster: TestCluster, machines: M) {
@@ -11,7 +11,11 @@ export function startSlow<M extends Machines>(cluster: TestCluster, machines: M)
     state: () => ({}),
     commands: { work: () => cluster.host(1).clock.advance(20) },
   })
-  return start(cluster, { ...machines, slow }, withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }))
+  return start(
+    cluster,
+    { ...machines, slow },
+    { ...shortTimeouts, ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }) },
+  )
 }
 
 /** Offers four times as many commands as the leader can evaluate, for four seconds. */

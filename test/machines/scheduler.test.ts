@@ -4,7 +4,7 @@ import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -18,8 +18,8 @@ const calendar = (...slots: number[]) => ({
 })
 
 /** Starts three nodes, and returns helpers for the job `a`. Times are in seconds since the start of the test. */
-async function setUp(cluster: TestCluster) {
-  const on = await start(cluster, machines, { electionTimeoutMs: 500, heartbeatIntervalMs: 160 })
+async function setUp(cluster: TestCluster, nodeOptions?: NodeOptions) {
+  const on = await start(cluster, machines, nodeOptions)
   const runs: { id: number; slot: number; attempt: number; at: number }[] = []
   const info = async (id = 1) => (await on(id).jobs.list())[0] as JobInfo
   return {
@@ -445,7 +445,8 @@ describe('wrong clocks', () => {
     ['far ahead and then behind do not stop the job', [3600, -3600], [3630, 30, 40, 50, 60, 70, 80], true],
   ] as const)
     clusterTest(`that are ${title}`, async (cluster) => {
-      const { schedule, slots, runs, until, warnings } = await setUp(cluster)
+      // The members compare their clocks once per election timeout, and must notice each of these brief steps.
+      const { schedule, slots, runs, until, warnings } = await setUp(cluster, { electionTimeoutMs: 500 })
       schedule(all, { everyMs })
       await until(30.2)
       for (const offset of offsets) await setClocks(cluster, 1000 * offset, 4000 / offsets.length)

@@ -13,7 +13,8 @@ clusterTest('a watcher continues through a snapshot, and resumes on another memb
   const first = watcher.next()
   const installed = new Promise((resolve) => cluster.node(3).once('snapshotInstalled', resolve))
   cluster.partition([1, 2], [3])
-  await cluster.sleep(1000)
+  // The leader retains the log for a follower that has responded recently.
+  await cluster.sleep(3000)
   for (let i = 0; i < 20; i++) await on(1).values.set(i % 2 === 0 ? `a${i}` : 'b', i)
   const ahead = on(3).values.watch({ after: (await on(1).values.list()).position })
   cluster.network.heal()
@@ -156,7 +157,7 @@ describe('a watcher without a position', () => {
     async 'is cut off for longer than a request may take'(cluster, on, count) {
       cluster.partition([1, 2], [3])
       await write(on, count)
-      await cluster.sleep(400)
+      await cluster.until(() => cluster.node(3).health() === 'no-quorum')
       void cluster.sleep(12_000).then(() => cluster.network.heal())
       return 3
     },
