@@ -1,6 +1,6 @@
 /** Connects the clients that the TCP transport accepts to the machines of a node. */
 
-import { ClientConnection } from '../client/service.ts'
+import { ClientConnection } from './client-service.ts'
 import { listMachines } from '../machines/admin.ts'
 import type { MachineHandle } from '../machines/call.ts'
 import type { ClientHandler } from '../transport/tcp/client-handler.ts'

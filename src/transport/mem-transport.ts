@@ -78,7 +78,10 @@ export class MemNetwork {
     this.#isolated.clear()
   }
 
-  /** Makes `name` stand for these addresses in `join`, like a DNS name with several records. */
+  /**
+   * Makes `name` stand for these addresses in `join`, like a DNS name with several records.
+   * @internal
+   */
   setRecords(name: string, addresses: readonly string[]): void {
     this.#records.set(name, [...addresses])
   }
@@ -243,7 +246,7 @@ export class MemTransport implements Transport, ClusterTransport {
     }
   }
 
-  /** Returns the addresses from {@link MemNetwork.setRecords}, or else `address` itself. */
+  /** @internal */
   resolve(address: string): Promise<readonly string[]> {
     return Promise.resolve(this.#network.resolve(address))
   }

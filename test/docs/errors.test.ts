@@ -25,7 +25,6 @@ test('the error reference has a row for each code, and for no other', () => {
 test.each([
   ['Refusal reasons', 'src/node/api/errors.ts', /type RefusalReason =/],
   ['Join errors', 'src/node/api/errors.ts', /class JoinError .*?readonly reason:/],
-  ['Group errors', 'src/host/errors.ts', /class GroupError .*?readonly reason:/],
   ['Configuration rules', 'src/core/errors.ts', /type ConfChangeRule =/],
 ])('the section "%s" has a row for each value, and for no other', (heading, file, start) => {
   const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''

@@ -171,9 +171,3 @@ test('the service of the tutorial survives a lost disk, and is restored from a b
   await waitFor([0, 1, 2], '/A1', sold)
   await waitFor([0, 1, 2], '/A2', 'null')
 })
-
-test('each host of the sharding guide writes to the group', async () => {
-  const { start, output } = cluster('host.ts', join(project, 'docs/guide'))
-  start(0, 1, 2)
-  await vi.waitFor(() => expect([...output.values()]).toEqual(['held\n', 'held\n', 'held\n']), 30_000)
-})

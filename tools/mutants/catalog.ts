@@ -1338,7 +1338,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'C01',
     description: "a member proposes a client's command without its request id",
-    file: 'src/client/service.ts',
+    file: 'src/server/client-service.ts',
     find: '{ [inSession]: requestId, [failIfMigrating]: true }',
     replace: '{ [failIfMigrating]: true }',
   },
@@ -1664,7 +1664,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C04',
     description: 'a member serves a client before it has caught up',
-    file: 'src/client/service.ts',
+    file: 'src/server/client-service.ts',
     find: '    await this.#member.machines.barrier(options)\n',
     replace: '',
     suites: ['test/client/client.test.ts'],
@@ -1704,7 +1704,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C09',
     description: 'a poll does not pass the events of other keys',
-    file: 'src/client/service.ts',
+    file: 'src/server/client-service.ts',
     find: 'position = watcher.idlePosition ?? position',
     replace: '',
     suites: ['test/client/client.test.ts'],
@@ -1712,7 +1712,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C10',
     description: 'a member buffers every result for a client that does not read',
-    file: 'src/client/service.ts',
+    file: 'src/server/client-service.ts',
     find: 'this.#channel.queuedBytes > maxQueuedBytes',
     replace: 'false',
     suites: ['test/client/connect.test.ts'],
@@ -1720,7 +1720,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C11',
     description: 'a member accepts any number of requests of a client',
-    file: 'src/client/service.ts',
+    file: 'src/server/client-service.ts',
     find: 'pending.count >= maxRequests[kind] || ',
     replace: '',
     suites: ['test/client/connect.test.ts'],

@@ -2,7 +2,7 @@
 
 import type { ClientTransport } from '../../../src/client/link.ts'
 import type { Channel, ChannelListener } from '../../../src/client/protocol.ts'
-import { ClientConnection, type ServingMember } from '../../../src/client/service.ts'
+import { ClientConnection, type ServingMember } from '../../../src/server/client-service.ts'
 import type { VirtualClock, VirtualTime } from '../../sim-common/env/virtual-clock.ts'
 
 export interface Server {

@@ -1,6 +1,6 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
-import type { ServingMember } from '../../../src/client/service.ts'
+import type { ServingMember } from '../../../src/server/client-service.ts'
 import { argumentError } from '../../../src/core/errors.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../../../src/machines/call.ts'
 import { type ClientContext, createClient } from '../../../src/machines/client.ts'

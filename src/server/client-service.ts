@@ -32,7 +32,7 @@ import {
   type MemberStatus,
   type Outcome,
   type Request,
-} from './protocol.ts'
+} from '../client/protocol.ts'
 
 export interface ServingMember {
   /** The node to which the machines are attached. */
