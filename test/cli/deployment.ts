@@ -93,7 +93,7 @@ class Machine {
   }
 
   #intercept(tcp: ClusterTransport): ClusterTransport {
-    const request = tcp.request!.bind(tcp)
+    const request = tcp.request.bind(tcp)
     tcp.request = (...args) =>
       this.canSendRequests ? request(...args) : Promise.reject(new Error('blocked'))
     return interceptInput(tcp, (message) => this.drops(message))

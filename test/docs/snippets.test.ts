@@ -14,7 +14,7 @@ const context = `
   declare const stateMachine: import('quorate/cluster').StateMachine<unknown, unknown, unknown, unknown>
   declare const raw: import('quorate').RawNode
   declare const storage: import('quorate').Storage
-  declare const transport: import('quorate/cluster').ClusterTransport`
+  declare const transport: import('quorate').MemTransport`
 
 function runNode(args: readonly string[], cwd: string) {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {

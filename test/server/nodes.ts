@@ -1,10 +1,9 @@
 /** Members on real sockets and directories, which are stopped when the current test finishes. */
 
 import type { TransportMessage } from 'quorate'
-import type { RaftNode, StateMachine } from 'quorate/cluster'
+import type { ClusterTransport, RaftNode, StateMachine } from 'quorate/cluster'
 import { openNode, type OpenNodeOptions } from 'quorate/node'
 import { onTestFinished } from 'vitest'
-import type { ClusterTransport } from 'quorate/cluster'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import { until } from '../support/recorder.ts'

@@ -407,14 +407,13 @@ export class TestCluster {
       resolve: (address) => this.resolve(address, from),
       setRevoked: (names) => void (host.revoked = names),
       start(self, handler) {
-        host.handler = handler as Host['handler']
-        const { handleRequest } = host.handler
+        host.handler = handler
         return transport.start(self, {
-          describe: host.handler.describe,
+          describe: (inviter) => handler.describe(inviter),
           receive: (message) => clock.dispatch(() => handler.receive(message)),
           unreachable: (peer) => clock.dispatch(() => handler.unreachable(peer)),
           snapshotSent: (peer, outcome) => clock.dispatch(() => handler.snapshotSent(peer, outcome)),
-          handleRequest: (peer, bytes) => turn().then(() => handleRequest(peer, bytes)),
+          handleRequest: (peer, bytes) => turn().then(() => handler.handleRequest(peer, bytes)),
         })
       },
       send: (messages) => {

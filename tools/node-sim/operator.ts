@@ -377,6 +377,6 @@ export class Operator {
           `node ${target.number} served a forged ${forged.type} request of node ${name ?? from}`,
         )
     }
-    this.#world.spawn(Promise.resolve(handler?.handleRequest?.(from, request, name).then(checkResponse)))
+    this.#world.spawn(Promise.resolve(handler?.handleRequest(from, request, name).then(checkResponse)))
   }
 }

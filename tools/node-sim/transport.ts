@@ -3,8 +3,7 @@
 import { crc32 } from 'node:zlib'
 import { decodeMessage, encodeMessage } from '../../src/codec/message-codec.ts'
 import type { NodeId } from '../../src/core/types.ts'
-import type { ClusterTransport } from '../../src/transport/cluster-transport.ts'
-import type { ClusterTransportHandler } from '../../src/transport/cluster-transport.ts'
+import type { ClusterTransport, ClusterTransportHandler } from '../../src/transport/cluster-transport.ts'
 import type { TransportMessage } from '../../src/transport/transport.ts'
 import { Network } from '../sim-common/env/network.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
@@ -183,7 +182,7 @@ export class SimulatedTransport implements ClusterTransport {
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     const bytes = request.slice()
     return this.#exchange(this.#addressOf(to), to, bytes, { isBulk: !isUrgent, signal }, (handler) =>
-      handler.handleRequest?.(this.#id, bytes, this.#endpoint.name),
+      handler.handleRequest(this.#id, bytes, this.#endpoint.name),
     )
   }
 
@@ -193,7 +192,7 @@ export class SimulatedTransport implements ClusterTransport {
 
   discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     return this.#exchange(address, null, new Uint8Array(), { isBulk: false, signal }, (handler) =>
-      Promise.resolve(handler.describe?.(isInvitation ? this.#endpoint.address : undefined) as Uint8Array),
+      Promise.resolve(handler.describe(isInvitation ? this.#endpoint.address : undefined)),
     )
   }
 
@@ -226,7 +225,7 @@ export class SimulatedTransport implements ClusterTransport {
     to: NodeId | null,
     request: Uint8Array,
     { isBulk, signal }: { isBulk: boolean; signal: AbortSignal | undefined },
-    handle: (handler: ClusterTransportHandler) => Promise<Uint8Array> | undefined,
+    handle: (handler: ClusterTransportHandler) => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     const { number, clock } = this.#endpoint
     const computer = computerOf(address)
@@ -252,7 +251,7 @@ export class SimulatedTransport implements ClusterTransport {
         if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, number)) this.#disconnect()
         // A violation throws, after the world has recorded it.
         handle(peer.handler)
-          ?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
+          .then((response) => (peer.handler === null ? lost() : respond(response)), lost)
           .catch(() => {})
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)

@@ -2,8 +2,7 @@
 
 import type { TransportMessage } from 'quorate'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { ClusterTransport } from 'quorate/cluster'
-import type { ClusterTransportHandler } from 'quorate/cluster'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
 import type { Faults } from '../../api.ts'
 import { FaultInjector } from '../../server/faults/injector.ts'
 import { eventually, expectExit, TestCluster } from '../support/cluster.ts'
