@@ -30,7 +30,7 @@ const extended = [
   'test/machines/{built-in,leases,scheduler}.test.ts',
   'test/node/{admission,autopilot,clones,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
-  'test/server/{membership,offline,open-host,repair,security}.test.ts',
+  'test/server/{membership,offline,repair,security}.test.ts',
   'tools/node-sim/test/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',
   'test/storage/wal/{inspect,reads,real-files}.test.ts',

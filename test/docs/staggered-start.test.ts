@@ -34,7 +34,6 @@ test.each([
   ['tools/docs/cron.mjs', ['a', 'b']],
   ['docs/guide/app.ts', ['a', 'b']],
   [exampleIn('src/server/open-node.ts'), ['app-0', 'app-1']],
-  [exampleIn('src/server/open-host.ts'), ['app-0', 'app-1']],
 ])('the first member of %s says what it is waiting for, and outlasts the timeouts', async (file, names) => {
   const { start, output, processes, errors } = cluster(basename(file), join(project, dirname(file)), names)
   start(0)
