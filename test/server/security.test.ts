@@ -149,9 +149,9 @@ test('nodes join through a DNS name that also lists themselves, over TLS', async
   onTestFinished(() => spy.mockRestore())
   // Each poll makes a TLS handshake with every address, and all four nodes share this process.
   const timing = { electionTimeoutMs: 2000, heartbeatIntervalMs: 200, timeoutMs: 90_000 }
-  const open = async (name: string, listen: string, join = [`app.test:${port}`]) => {
+  const open = async (name: string, listen: string, seeds = [`app.test:${port}`]) => {
     const tls = writeFiles(await issue(name))
-    return (await Member.create(name, { listen, tls, join })).open(timing)
+    return (await Member.create(name, { listen, tls, join: seeds })).open(timing)
   }
   const node = await open('a', `127.0.0.1:${port}`, [])
   await open('b', `127.0.0.2:${port}`)

@@ -509,6 +509,13 @@ const tcpSuites = [
 
 export const fullStackMutants: readonly Mutant[] = [
   {
+    id: 'N723',
+    description: 'the entries that wait for the disk have no limit',
+    file: 'src/node/runtime/write-queue.ts',
+    find: 'this.#unwrittenBytes >= this.#options.limits.maxUnwrittenBytes',
+    replace: 'false',
+  },
+  {
     id: 'N65',
     description: 'a clone forgets at a restart that it was shut out',
     file: 'src/node/cluster/incarnations.ts',
@@ -1807,6 +1814,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/storage/wal/transient-errors.test.ts'],
   },
   {
+    id: 'N724',
+    description: 'a learner becomes a voter before it has applied its log',
+    file: 'src/node/operations/admin.ts',
+    find: 'if (confirmed < round.applied) {',
+    replace: 'if (false) {',
+    suites: ['test/node/admin.test.ts'],
+  },
+  {
     id: 'N720',
     description: 'the renewal of a lock waits behind an overload',
     file: 'src/machines/built-in/lease.ts',
@@ -1982,6 +1997,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     description: 'a record that ran out of space is left in the segment',
     file: `${wal}segment-writer.ts`,
     find: '        yield* erase(active, bytes.length)\n',
+    replace: '',
+    suites: walSuites,
+  },
+  {
+    id: 'W69',
+    description: 'the first record of a segment omits the state of the log',
+    file: `${wal}segment-writer.ts`,
+    find: '      pending.prepareForNewSegment()\n',
     replace: '',
     suites: walSuites,
   },

@@ -11,12 +11,12 @@
  *    a named node then draws a new one. A node with a numeric id stops with a `LogLostError` instead.
  *
  * ```text
- *           ┌────── the storage has a cluster ───────┐
- *           │                                        ▼
- * opening ──┼──► bootstrapping ─── agreement ───► loading ──► catching-up ──► awaiting-vote ──► started
- *           │         │ new id                       ▲             │                               ▲
- *           │         ▼                              │             └───────────────────────────────┘
- *           └────► joining ─────── admission ────────┘
+ *           ┌───── the storage has a cluster ──────┐
+ *           │                                      ▼
+ * opening ──┼──► bootstrapping ── agreement ──► loading ──► catching-up ──► awaiting-vote ──► started
+ *           │         │ new id                     ▲             │                               ▲
+ *           │         ▼                            │             └───────────────────────────────┘
+ *           └────► joining ────── admission ───────┘
  * ```
  *
  * `opening`: The node chooses its id (`operations/join.ts`) and opens its identity. A named node keeps the id in its storage.

@@ -26,7 +26,7 @@ import { WalError } from '../fs/wal-error.ts'
 
 export const recordHeaderSize = 32
 /** The unit that the disk is assumed to write atomically. */
-export const sectorSize = 512
+const sectorSize = 512
 export const maxPayloadSize: number = 2 ** 30
 
 const padding = 0xa5
