@@ -60,7 +60,7 @@ describe('changeMembership', () => {
 
   clusterTest('a learner is promoted only once it has restored its snapshot', async (cluster) => {
     const leader = await cluster.bootstrap(3, { autopilot: false })
-    await leader.changeMembership({ demote: 3 })
+    await leader.changeMembership({ replace: { voters: [1, 2], learners: [3] } })
     const finishRestore = await holdInRestore(cluster, 3)
     const change = track(leader.changeMembership({ promote: 3 }))
     await cluster.sleep(500)
