@@ -74,8 +74,8 @@ test('a member that was reverted rejoins by the advice of its log and the status
   for (const { address } of [c, a])
     await untilStatus(
       address,
-      'Next: Stop it. If the original directory exists, start c on that. Otherwise, once the other members have a leader, ' +
-        'start it with an empty directory, and with a running member in `join`, after which it rejoins.',
+      'Next: Stop it. If the original directory exists, start c on that. Otherwise, once the other members have a leader, start it ' +
+        'with an empty directory, and with a running member in `join`, after which it rejoins.',
     )
   expect(c.logs.error.join()).toContain('empty its directory and start it with a running member in `join`')
   await reverted.stop()

@@ -16,7 +16,7 @@ const shortTimeouts = 'timeoutMs: 3000, joinTimeoutMs: 3000,'
 
 const project = useProject((code) =>
   code
-    .replace(/open(Node|Host)\(\{/, `$& ${shortTimeouts}`)
+    .replace(/openNode\(\{/, `$& ${shortTimeouts}`)
     .replaceAll(/127\.0\.0\.1:710(\d)/g, (_, n: string) => `127.0.0.1:${ports[Number(n)]}`)
     // The doc comments show one of three machines, and print nothing.
     .replaceAll(/10\.0\.0\.(\d):7100/g, (_, n: string) => `127.0.0.1:${ports[Number(n) - 1]}`)

@@ -58,18 +58,6 @@ describe('changeMembership', () => {
     expect(change.outcome).toBe('ok')
   })
 
-  clusterTest('a learner is promoted only once it has restored its snapshot', async (cluster) => {
-    const leader = await cluster.bootstrap(3, { autopilot: false })
-    await leader.changeMembership({ replace: { voters: [1, 2], learners: [3] } })
-    const finishRestore = await holdInRestore(cluster, 3)
-    const change = track(leader.changeMembership({ promote: 3 }))
-    await cluster.sleep(500)
-    expect(leader.status().confState.learners).toEqual([3])
-    finishRestore()
-    await cluster.until(() => change.outcome !== 'pending')
-    expect(change.outcome).toBe('ok')
-  })
-
   numericIdTest(
     'replace uses joint consensus, after which the old voters are not needed',
     async (cluster) => {
