@@ -67,6 +67,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     if (view === undefined && copies.some(isInItsPlace))
       return { ...member, isAlive: false, health: 'shut-out' as const }
     if (view !== undefined && self !== undefined) return { ...self, role: member.role, health: view.health }
+    // The process runs on data from before the member was replaced, so starting it again would not help.
+    if (view?.health === 'removed' && !member.isAlive) return { ...member, health: view.health }
     // A process that is joining does not list itself yet. It may have lost this member's disk, so `isAlive` is left as it is.
     const isJoining = views.some(
       ({ name, clusterId, health }) =>

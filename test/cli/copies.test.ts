@@ -83,3 +83,20 @@ test('a member that was reverted rejoins by the advice of its log and the status
   expect(await (await c.open({ join: [a.address] })).read(null)).toBe(3)
   await untilStatus(c.address, 'HEALTHY')
 })
+
+test('a member that was reverted to before its replacement is not reported as down', async () => {
+  const { members, original, copy } = await withOldCopy()
+  const [a, , c] = members
+  await original.stop()
+  rmSync(c.directory, { recursive: true })
+  const replacement = await c.open({ join: [a.address] })
+  await untilStatus(a.address, 'HEALTHY: The cluster tolerates the failure of 1 voter')
+  await replacement.stop()
+  await c.open({ directory: copy })
+  await vi.waitFor(async () => {
+    const { out } = await run(a.address, 'status')
+    expect(out).toContain('c has been removed, but is still running.')
+    expect(out).toMatch(/^\s*c\s.*\sremoved\b/m)
+    expect(out).not.toContain('has been down')
+  }, 30_000)
+})
