@@ -42,8 +42,13 @@ const resolve = { tsconfigPaths: true }
 
 const setupFiles = ['test/support/vitest/seed.ts']
 
+// Node.js 20 parses all root certificates at every start if this variable names a file. The tests start hundreds of
+// processes, and none of them connects to another machine.
+const env = { NODE_EXTRA_CA_CERTS: '' }
+
 const common = {
   setupFiles,
+  env,
   pool: 'threads',
   // Tests keep no module state, so each worker can load a module once for all files.
   isolate: false,
@@ -94,6 +99,7 @@ const test: TestUserConfig = {
       test: {
         name: 'visualizer',
         setupFiles,
+        env,
         include: ['examples/visualizer/test/browser/*.spec.ts'],
         // One browser at a time. Vite, Playwright and the library are loaded once.
         fileParallelism: false,

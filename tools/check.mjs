@@ -15,9 +15,8 @@ import { fileURLToPath } from 'node:url'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const windows = process.platform === 'win32'
 
-// Both compilers install a `tsc` binary, so each is called by path.
-const tsc6 = 'node node_modules/typescript/bin/tsc --pretty false -p'
-const tsc7 = 'node node_modules/ts7/bin/tsc --pretty false -p'
+// TypeScript 6, which tsup and typedoc need, also installs a `tsc` binary, so version 7 is called by path.
+const tsc = 'node node_modules/ts7/bin/tsc --pretty false -p'
 
 /** Each step has a name and a list of commands. @type {[string, string[]][]} */
 const steps = [
@@ -30,10 +29,8 @@ const steps = [
     ],
   ],
   ['citations', ['node tools/citations.mjs']],
-  // tsup and typedoc compile src/ with TypeScript 6. Everything else needs only the much faster version 7.
-  ['types-6', [`${tsc6} src/tsconfig.json`]],
   [
-    'types-7',
+    'types',
     [
       'tsconfig.json',
       'src/tsconfig.json',
@@ -41,7 +38,7 @@ const steps = [
       'src/tsconfig.core.json',
       'test/support/browser/tsconfig.json',
       'examples/visualizer/tsconfig.json',
-    ].map((config) => `${tsc7} ${config}`),
+    ].map((config) => `${tsc} ${config}`),
   ],
   ['knip', ['knip --config tools/knip.json']],
 ]

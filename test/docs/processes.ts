@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { onTestFinished } from 'vitest'
-import { nodeArguments } from './project.ts'
+import { runnable } from './project.ts'
 
 /** Starts and kills the nodes of a program, whose argument is the number of the node, or its entry in `names`. */
 export function cluster(
@@ -15,7 +15,7 @@ export function cluster(
   const start = (...nodes: number[]): void => {
     for (const n of nodes) {
       const env = { ...process.env, ...variablesOf(n) }
-      const child = spawn(process.execPath, [...nodeArguments(file), names[n] ?? String(n)], { cwd, env })
+      const child = spawn(process.execPath, [runnable(cwd, file), names[n] ?? String(n)], { cwd, env })
       child.stdout.on('data', (text: Buffer) => output.set(n, `${output.get(n) ?? ''}${text.toString()}`))
       child.stderr.on('data', (text: Buffer) => (errors += text.toString()))
       processes.set(n, child)

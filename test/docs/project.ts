@@ -8,6 +8,14 @@ import { afterAll, beforeAll } from 'vitest'
 import { readSource, repository } from './repository.ts'
 import { snippets } from './snippets.ts'
 
+const buildOptions = {
+  bundle: true,
+  packages: 'external',
+  format: 'esm',
+  platform: 'node',
+  target: 'node20',
+} as const
+
 /** Creates the project for the tests of the current file, and returns its directory. */
 export function useProject(edit: (code: string) => string = (code) => code): string {
   const root = mkdtempSync(join(tmpdir(), 'quorate-docs-'))
@@ -25,21 +33,24 @@ export function useProject(edit: (code: string) => string = (code) => code): str
     const paths = [...readSource('tsconfig.json').matchAll(/"quorate(.*)": \["(.+)"\]/g)]
     const entryPoints = paths.map(([, path, source = '']) => ({ in: source, out: `.${path}/index` }))
     const outdir = join(project, 'node_modules/quorate')
-    const options = {
-      bundle: true,
-      splitting: true,
-      format: 'esm',
-      platform: 'node',
-      target: 'node20',
-    } as const
-    buildSync({ ...options, absWorkingDir: repository, entryPoints, outdir, packages: 'external' })
+    buildSync({ ...buildOptions, absWorkingDir: repository, entryPoints, outdir, splitting: true })
     const exports = { '.': './index.js', './*': './*/index.js' }
     write('node_modules/quorate/package.json', JSON.stringify({ type: 'module', exports }))
   })
   return project
 }
 
-/** Returns the arguments of `node` that run a snippet as the docs say: JavaScript directly, and TypeScript with tsx. */
-export function nodeArguments(file: string): string[] {
-  return file.endsWith('.ts') ? ['--import', 'tsx', file] : [file]
+const compiled = new Set<string>()
+
+/**
+ * Returns the absolute path of a snippet that Node.js can run. The docs run TypeScript with tsx, which takes longer to start
+ * than most snippets take to run, so this compiles it once, with the same compiler.
+ */
+export function runnable(directory: string, file: string): string {
+  const source = join(directory, file)
+  if (!file.endsWith('.ts')) return source
+  const outfile = `${source}.mjs`
+  if (!compiled.has(source)) buildSync({ ...buildOptions, entryPoints: [source], outfile, keepNames: true })
+  compiled.add(source)
+  return outfile
 }

@@ -9,7 +9,7 @@ import { expect, test, vi } from 'vitest'
 import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/tcp-network.ts'
 import { cluster } from './processes.ts'
-import { nodeArguments, useProject } from './project.ts'
+import { runnable, useProject } from './project.ts'
 
 const free = await freePorts(8)
 const raftPorts = free.slice(0, 4)
@@ -53,7 +53,7 @@ test('the script of the guide to clients prints its result and exits, also after
   const cwd = join(project, 'docs/guide')
   rmSync(join(cwd, 'data'), { recursive: true, force: true })
   const { start, kill, output } = cluster('app.ts', cwd, ['a', 'b', 'c'])
-  const run = () => promisify(execFile)(process.execPath, nodeArguments('maintenance.ts'), { cwd })
+  const run = () => promisify(execFile)(process.execPath, [runnable(cwd, 'maintenance.ts')], { cwd })
   start(0, 1, 2)
   await vi.waitFor(() => expect(output.size).toBe(3), 60_000)
   expect((await run()).stdout).toBe('read-only is true\n')

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { nodeArguments, useProject } from './project.ts'
+import { runnable, useProject } from './project.ts'
 import { readSource, repository, repositoryFiles } from './repository.ts'
 import { snippets } from './snippets.ts'
 
@@ -57,14 +57,19 @@ test.each(snippets.filter(({ file }) => file.endsWith('js')))('Node.js parses $l
 test.each(snippets.filter(({ output }) => output !== undefined))(
   '$location prints the output that follows it',
   ({ file, output }) => {
-    expect(runNode(nodeArguments(file), project)).toEqual({ status: 0, stdout: output, stderr: '' })
+    expect(runNode([runnable(project, file)], project)).toEqual({ status: 0, stdout: output, stderr: '' })
   },
 )
+
+test('tsx runs a TypeScript snippet, as the docs say', () => {
+  const { file, output } = snippets.find((one) => one.file.endsWith('.ts') && one.output !== undefined)!
+  expect(runNode(['--import', 'tsx', file], project)).toEqual({ status: 0, stdout: output, stderr: '' })
+})
 
 test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
   'the tests in $location pass',
   ({ file }) => {
-    const { status, stdout } = runNode(['--test-reporter=tap', ...nodeArguments(file)], project)
+    const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, file)], project)
     expect(stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m)
     expect(status).toBe(0)
   },
