@@ -1029,7 +1029,7 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/state/applier.ts',
     find: '          this.#observer?.executed(envelope, state)\n',
     replace:
-      '          this.#observer?.executed(envelope, state)\n          if (batch.operations > maxOperations) return batch\n',
+      '          this.#observer?.executed(envelope, state)\n          if (batch.operations > this.#limits.maxApplyBatchOperations) return batch\n',
   },
   // Machines.
   {
