@@ -1,5 +1,6 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
+import type { MachineStatus } from '../machines/status.ts'
 import type { Health } from '../node/api/health.ts'
 import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
@@ -103,12 +104,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
       nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
-  for (const problem of best.failedMigrations)
-    findings.push({
-      problem,
-      nextStep:
-        'The old data is unchanged and in service. Correct the migration, and restart the members one at a time.',
-    })
+  findings.push(...best.machines.flatMap(ofMachine))
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
   if (overloaded.length > 0)
     findings.push({
@@ -229,6 +225,22 @@ function ofMember(
     findings.push({
       problem: `The clock of ${name} is ${formatDuration(Math.abs(clockOffsetMs))} ${clockOffsetMs > 0 ? 'ahead of' : 'behind'} the others.`,
       nextStep: 'Correct it. The cluster follows the majority of the clocks.',
+    })
+  return findings
+}
+
+function ofMachine({ name, migration }: MachineStatus): Finding[] {
+  const findings: Finding[] = []
+  if (migration?.failure === null)
+    findings.push({
+      problem: `The migration ${JSON.stringify(migration.name)} is converting the data of ${name} to version ${migration.version}. Its commands and timers wait.`,
+      nextStep: 'Wait until that is complete.',
+    })
+  else if (migration !== null)
+    findings.push({
+      problem: migration.failure,
+      nextStep:
+        'The old data is unchanged and in service. Correct the migration, and restart the members one at a time.',
     })
   return findings
 }

@@ -6,7 +6,7 @@ import type { JobMetrics } from '../node/api/metrics.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import type { Instance } from './instance.ts'
-import { failureOf } from './migrations.ts'
+import { type MachineStatus, statusOf } from './status.ts'
 import type { Watcher, WatchOptions } from './watchers.ts'
 
 export interface MachineInfo {
@@ -48,9 +48,9 @@ export function findMigration(instances: Instances): string | null {
   return [...instances.values()].find(({ rows }) => rows.staged !== null)?.name ?? null
 }
 
-/** Returns why migrations have failed, as of the node's applied state. */
-export function failedMigrations(node: object): string[] {
-  return [...instancesOf(node).values()].flatMap(({ store }) => failureOf(store)?.message ?? [])
+/** @param version - the version in effect */
+export function machineStatuses(node: object, version: number): MachineStatus[] {
+  return Array.from(instancesOf(node).values(), (instance) => statusOf(instance, version))
 }
 
 /**

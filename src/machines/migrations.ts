@@ -35,11 +35,9 @@ type RowOf<State, Name> = State extends unknown
  * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command, it is synchronous,
  * has no side effects, and may run more than once.
  *
- * The `name` is stored with the data. A member whose code has another migration for the same version stops.
+ * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version stops.
  */
 export type Migration<State> =
-  /** Converts a small state in place, in one step. It may assign and delete fields. Its name is that of the function. */
-  | ((context: { readonly state: State }) => undefined | void)
   /** Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. */
   | {
       readonly name: string
@@ -51,7 +49,10 @@ export type Migration<State> =
         ) => RowOf<State, Name> | void
       }
     }
-  /** Converts a part of the state at each call. It returns the cursor for the next call, or nothing when it is done. */
+  /**
+   * Converts the state in place, and may assign and delete fields. It returns nothing when it is done. To convert a large state
+   * in parts, it returns the cursor for the next call.
+   */
   | {
       readonly name: string
       /** Converts the next part. `cursor` is `undefined` in the first call. */
@@ -64,7 +65,6 @@ export type Migration<State> =
 type RowConverters = Readonly<Record<string, (row: unknown, key: string) => unknown>>
 
 export type AnyMigration =
-  | ((context: { readonly state: unknown }) => unknown)
   | { readonly name: string; readonly rows: RowConverters }
   | {
       readonly name: string
@@ -99,15 +99,14 @@ type EntryContext = Pick<ApplyContext, 'version' | 'term'>
 
 const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
 
-/** Returns the functions of a migration. @throws OptionsError if it has none of the three forms */
+/** Returns the functions of a migration. @throws OptionsError if it has no name, or neither of the two forms */
 export function functionsOf(option: string, migration: unknown): unknown[] {
-  if (typeof migration === 'function') return [migration]
   const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}
-  if (typeof name === 'string' && Object.keys(rest).length === 0) {
+  if (typeof name === 'string' && name.trim() !== '' && Object.keys(rest).length === 0) {
     if (isObject(rows) && step === undefined) return Object.values(rows)
     if (rows === undefined && step !== undefined) return [step]
   }
-  throw new OptionsError(option, 'a function, { name, rows } or { name, step }', migration)
+  throw new OptionsError(option, '{ name, rows } or { name, step }, with a name that is not empty', migration)
 }
 
 /** Returns the latest version whose migration the data has had, or 0 if the machine has never been written to. */
@@ -238,21 +237,12 @@ export function runStep(
     next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
   else {
     const transaction = new Transaction(store, { onAccess: limits.onAccess })
-    const context = { state: transaction.state }
-    if (typeof migration === 'function') {
-      // A returned state would lack the fields that later releases add to `state()`, and a new cluster would lose them.
-      if (isObject(migration(context)))
-        throw new TypeError(
-          `${label}() must change \`state\` in place and return nothing, but it returned an object`,
-        )
-    } else {
-      next = migration.step(context, cursor as string | undefined)
-      // The machine would otherwise be unavailable forever.
-      if (next !== undefined && (typeof next !== 'string' || next === cursor))
-        throw new TypeError(
-          `${label}.step() must return a new string or undefined, got ${describeValue(next)}`,
-        )
-    }
+    next = migration.step({ state: transaction.state }, cursor as string | undefined)
+    // A repeated cursor would make the machine unavailable forever, and a returned state would be ignored.
+    if (next !== undefined && (typeof next !== 'string' || next === cursor))
+      throw new TypeError(
+        `${label}.step() must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(next)}`,
+      )
     writes = transaction.writes()
   }
   const isDone = next === undefined
@@ -321,7 +311,7 @@ export function assertSameMigrations(name: string, { migrations }: Shape, store:
     throw new Error(
       `the data of ${name} has reached version ${version} ${had}, but this release has the migration ` +
         `${JSON.stringify(migration.name)} for that version. The data is unchanged. ` +
-        'If the migration was only renamed, as by a minifier, restore its name. Give a new one the next unused version',
+        'If the migration was only renamed, restore its name. Give a new one the next unused version',
     )
   }
 }

@@ -54,7 +54,7 @@ const leader: Reached = {
   stateMismatches: 0,
   failingJobs: [],
   snapshotFailures: 0,
-  failedMigrations: [],
+  machines: [],
 }
 
 const format = (survey: Survey): string =>

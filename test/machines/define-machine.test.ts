@@ -108,7 +108,9 @@ test.each([
   ['queries', { commands: { a() {} }, queries: { a() {} } }],
   ['since.b', { commands: { a() {} }, since: { b: 2 } }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
-  ['migrations', { commands: {}, migrations: { 1() {} } }],
+  ['migrations', { commands: {}, migrations: { 1: { name: 'a', step() {} } } }],
+  ['migrations.2', { commands: {}, migrations: { 2() {} } }],
+  ['migrations.2', { commands: {}, migrations: { 2: { name: '', step() {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2: { rows: {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2: { name: 'a', step: async () => {} } } }],
 ])('refuses an invalid %s', (option, definition, advice = '') => {

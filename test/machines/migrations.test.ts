@@ -250,7 +250,11 @@ type Untyped = Record<string, unknown>
 for (const [mistake, migration, problem] of [
   ['deletes', { name: 'a', rows: { accounts: (row: Untyped) => delete row['euros'] } }, 'also returned true'],
   ['assigns', { name: 'a', rows: { accounts: (row: Untyped) => (row['tags'] = []) } }, 'also returned'],
-  ['assigns a field', ({ state }: { state: Untyped }) => (state['limits'] = {}), 'returned an object'],
+  [
+    'assigns a field',
+    { name: 'a', step: ({ state }: { state: Untyped }) => (state['limits'] = {}) },
+    'return nothing or a new cursor',
+  ],
 ] as const)
   clusterTest(`an arrow function that ${mistake} and returns the result changes no data`, async (cluster) => {
     const on = await startBank(cluster)
@@ -311,7 +315,11 @@ clusterTest(
   'a member stops if its migration has a version that another machine has used',
   async (cluster) => {
     await startBank(cluster)
-    const other = defineMachine({ state: () => ({}), commands: {}, migrations: { 2() {} } })
+    const other = defineMachine({
+      state: () => ({}),
+      commands: {},
+      migrations: { 2: { name: 'a', step() {} } },
+    })
     for (const id of cluster.ids) await cluster.restart(id, running({ ...release(), other }))
     await cluster.until(() => cluster.node(3).status().version === 2)
     await cluster.sleep(100)
@@ -343,9 +351,12 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
       migrations,
     }),
   })
-  const count: Migration<Tags> = ({ state }) => {
-    state.counts = table(state.names?.map((tag) => [tag, 1]))
-    delete state.names
+  const count: Migration<Tags> = {
+    name: 'count',
+    step({ state }) {
+      state.counts = table(state.names?.map((tag) => [tag, 1]))
+      delete state.names
+    },
   }
   await (await start(cluster, tags()))(1).tags.add('a')
   for (const id of cluster.ids) await cluster.restart(id, running(tags({ 2: count })))
@@ -357,7 +368,7 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
 
 clusterTest('a migration deletes a large table in one step', async (cluster) => {
   const on = await startBank(cluster)
-  await rollOut(cluster, ({ state }) => void (state.accounts = table()))
+  await rollOut(cluster, { name: 'drop', step: ({ state }) => void (state.accounts = table()) })
   await cluster.until(() => cluster.node(1).status().version === 2)
   await on(1).bank.audit()
   expect(await on(2).bank.shapes()).toEqual([2])
