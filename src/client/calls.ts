@@ -339,7 +339,7 @@ export class Calls {
     if (memberFailures.has(refusal)) this.#link.leave(error as Error)
   }
 
-  /** A refusal of this attempt does not show that an earlier one had no effect. */
+  /** A refusal or a `HandlerError` of this attempt does not show that an earlier one had no effect. */
   #fail(call: Call, error: RaftError): void {
     const isOutcome = ['ERR_COMMAND_REJECTED', 'ERR_RESULT_CODEC', 'ERR_OUTCOME_UNKNOWN'].includes(error.code)
     const problem = `The command was sent, but its outcome is unknown, and its retry has failed: ${withoutFix(error)}`

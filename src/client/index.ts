@@ -34,6 +34,7 @@ export { OptionsError, RaftError, UsageError } from '../core/errors.ts'
 export { LockLostError, PositionError } from '../machines/errors.ts'
 export {
   CommandRejectedError,
+  HandlerError,
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,

@@ -9,6 +9,7 @@ import type { Watched } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import {
   CommandRejectedError,
+  HandlerError,
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,
@@ -112,6 +113,7 @@ const errorClasses = [
   RefusedError,
   OutcomeUnknownError,
   CommandRejectedError,
+  HandlerError,
   ResultCodecError,
   PositionError,
   OptionsError,

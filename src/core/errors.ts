@@ -34,6 +34,7 @@ export type RaftErrorCode =
   | 'ERR_INITIAL_STATE'
   | 'ERR_APP_VERSION'
   | 'ERR_COMMAND_REJECTED'
+  | 'ERR_HANDLER_FAILED'
   | 'ERR_JOIN'
   | 'ERR_BACKUP'
   | 'ERR_CONFORMANCE'

@@ -58,8 +58,10 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
   readonly eventKey?: ((event: Event) => string) | undefined
   /**
-   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing, and fails for its
-   * caller with a `CommandRejectedError`. The leader runs them, possibly more than once, so they must have no side effects.
+   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing. Its caller
+   * receives a `CommandRejectedError` as it is, and a `HandlerError` for anything else.
+   *
+   * The leader runs them, possibly more than once, so they must have no side effects.
    */
   readonly commands: Commands & Handlers<CommandContext<State, Event>>
   /** Synchronous functions that read the state. The caller receives a copy of the result. */

@@ -1,7 +1,7 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
 import { describeCause } from '../core/errors.ts'
-import { CommandRejectedError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import { CommandRejectedError, HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
 import { timeSliceMs } from '../node/util/clock.ts'
@@ -13,6 +13,7 @@ import {
   encodeEffect,
   type MachineRows,
   type Outcome,
+  toFailure,
   toOutcome,
   toRejection,
 } from './effect.ts'
@@ -94,22 +95,24 @@ export class MachineDraft implements Draft {
     try {
       candidate = this.#run(instance, label, entry, (context) => command(context, ...args))
     } catch (error) {
-      // This is not logged as a rejection, which an idempotency key would keep although the cause may be a passing one.
+      // This has no effect in the log, so that the proposer can give the command a second attempt.
       if (this.#isLate()) throw this.#tooSlow(label)
-      return this.#reject(instance, label, error)
+      return this.#effectOfError(instance, label, error)
     }
     return this.#commit(instance, candidate)
   }
 
-  /** Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like any other. */
-  #reject(instance: Instance, label: string, error: unknown): Uint8Array {
-    const isRejection = error instanceof CommandRejectedError
-    const message = `${label} threw: ${describeCause(error)}`
-    if (!isRejection) instance.logError(message, error)
-    const rejection = isRejection ? error : new CommandRejectedError('command-threw', { message })
-    const effect = encodeEffect(toRejection(rejection as CommandRejectedError), [])
+  /**
+   * Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like any other.
+   * Otherwise a caller could get an error that is due to effects which never commit, or to the state of a deposed leader.
+   */
+  #effectOfError(instance: Instance, label: string, error: unknown): Uint8Array {
+    if (error instanceof HandlerError) return encodeEffect(toFailure(error), [])
+    if (!(error instanceof CommandRejectedError))
+      return encodeEffect(toFailure(instance.reportException(label, error)), [])
+    const effect = encodeEffect(toRejection(error as CommandRejectedError), [])
     if (effect.length <= this.#limits.maxEffectBytes) return effect
-    return encodeEffect(toRejection(this.#tooLarge(label, effect)), [])
+    return encodeEffect(toFailure(this.#tooLarge(label, effect)), [])
   }
 
   /** Runs the handlers of due timers, each as a transaction. The result is their number. */
@@ -219,7 +222,7 @@ export class MachineDraft implements Draft {
 
   /**
    * Runs a command or a timer handler without changing the draft.
-   * @throws whatever it throws, or CommandRejectedError if it exceeds a limit
+   * @throws whatever it throws, or HandlerError if it exceeds a limit
    */
   #run(
     instance: Instance,
@@ -306,16 +309,14 @@ export class MachineDraft implements Draft {
     if (this.#isLate()) throw this.#tooSlow('The code')
   }
 
-  #tooSlow(label: string): CommandRejectedError {
-    const message = `${label} ran for more than ${this.#limits.maxCommandMs} ms, and has changed nothing. Split its work`
-    return new CommandRejectedError('command-too-slow', { message })
+  #tooSlow(label: string): HandlerError {
+    const problem = `${label} ran for more than ${this.#limits.maxCommandMs} ms, and has changed nothing`
+    return new HandlerError('too-slow', problem)
   }
 
-  #tooLarge(label: string, effect: Uint8Array): CommandRejectedError {
-    const message =
-      `${label} produced ${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}. ` +
-      'It has changed nothing. Split its work, or raise `maxCommandBytes`'
-    return new CommandRejectedError('effect-too-large', { message })
+  #tooLarge(label: string, effect: Uint8Array): HandlerError {
+    const size = `${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}`
+    return new HandlerError('too-large', `${label} produced ${size}. It has changed nothing`)
   }
 }
 

@@ -6,7 +6,7 @@
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import { describeCause, describeValue, unsupportedFormatError } from '../core/errors.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import { CommandRejectedError } from '../node/api/errors.ts'
+import { CommandRejectedError, HandlerError, withoutFix } from '../node/api/errors.ts'
 import { createAllocator } from '../node/util/slab.ts'
 import type { EncodedEvent } from './history.ts'
 import type { Store, Write } from './store.ts'
@@ -33,8 +33,13 @@ export type Change = readonly [
   events: readonly EncodedEvent[],
 ]
 
-/** The encoded result, or the encoded reason, message and details of a rejection. */
-export type Outcome = string | readonly [rejection: string]
+/** The encoded result, the encoded reason, message and details of a rejection, or a failure of the command. */
+export type Outcome = string | readonly [rejection: string] | Failure
+
+interface Failure {
+  readonly reason: HandlerError['reason']
+  readonly problem: string
+}
 
 /** The draft of a leader and the state of every replica change only through this function, so they cannot differ. */
 export function applyChange(rows: MachineRows, [, type, writes]: Change): void {
@@ -59,9 +64,14 @@ export function toRejection({ reason, message, details }: CommandRejectedError):
   }
 }
 
-/** @throws CommandRejectedError if that is the outcome */
+export function toFailure(error: HandlerError): Outcome {
+  return { reason: error.reason, problem: withoutFix(error) }
+}
+
+/** @throws CommandRejectedError or HandlerError if that is the outcome */
 export function resultOf(outcome: Outcome): unknown {
   if (typeof outcome === 'string') return outcome === '' ? undefined : parseValue(outcome)
+  if ('problem' in outcome) throw new HandlerError(outcome.reason, outcome.problem)
   const [reason, message, details] = parseValue(outcome[0]) as [string, string, unknown]
   throw new CommandRejectedError(reason, { message, details })
 }

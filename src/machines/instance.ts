@@ -1,7 +1,9 @@
 /** One machine on one replica: its applied rows and events, and the queries that read them. */
 
+import { describeCause } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { HandlerError } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
@@ -30,6 +32,7 @@ export interface InstanceOwner {
 }
 
 const noWrites: readonly Write[] = []
+const maxProblemLength = 500
 
 export class Instance {
   readonly name: string
@@ -147,6 +150,13 @@ export class Instance {
     assertSameMigrations(this.name, this.machine, this.store)
     this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? [])
     this.waiting.restored(next)
+  }
+
+  /** Logs an unexpected exception of the application's code with its stack trace, and returns the error for the caller. */
+  reportException(label: string, error: unknown): HandlerError {
+    const problem = `${label} threw: ${describeCause(error).slice(0, maxProblemLength)}`
+    this.logError(problem, error)
+    return new HandlerError('exception', problem)
   }
 
   logError(message: string, err: unknown): void {

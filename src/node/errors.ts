@@ -13,6 +13,7 @@ export {
 export {
   BackupError,
   CommandRejectedError,
+  HandlerError,
   IncompleteChangeError,
   JoinError,
   OutcomeUnknownError,

@@ -95,7 +95,7 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   await expect(cluster.node(2).read(5)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
   expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
   await expect(on(2).bank.close()).rejects.toMatchObject({ reason: 'open' })
-  await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'command-threw' })
+  await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'exception' })
   for (const id of cluster.ids) {
     expect(await on(id).bank.account('a')).toBeUndefined()
     expect(cluster.host(id).warnings).toEqual(id === 1 ? ['The command bank.deposit threw: unlucky'] : [])

@@ -173,7 +173,7 @@ clusterTest('a command whose effect is too large is rejected, and changes nothin
   })
   const on = await start(cluster, { rows, values: map<string>() }, { maxCommandBytes: 1000 })
   for (const call of [on(2).rows.fill(7), on(2).rows.echo(7000), on(2).rows.fail(7000)])
-    await expect(call).rejects.toMatchObject({ code: 'ERR_COMMAND_REJECTED', reason: 'effect-too-large' })
+    await expect(call).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED', reason: 'too-large' })
   expect(await on(2).rows.size()).toBe(0)
   await on(2).rows.fill(5)
   // The largest command that a map accepts, with the characters that an effect escapes.
@@ -224,19 +224,16 @@ function slow(cluster: TestCluster) {
 }
 
 for (const caller of [1, 2])
-  clusterTest(
-    `a command of node ${caller} that is too slow is rejected, and changes nothing`,
-    async (cluster) => {
-      const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
-      const { term } = cluster.node(1).status()
-      const tooSlow = { code: 'ERR_COMMAND_REJECTED', reason: 'command-too-slow' }
-      await expect(on(caller).slow.loop()).rejects.toMatchObject(tooSlow)
-      expect(cluster.node(1).status().term).toBe(term)
-      // This one deposes each leader that runs it.
-      await expect(on(caller).slow.with({ timeoutMs: 60_000 }).add(4000)).rejects.toMatchObject(tooSlow)
-      expect(await on(caller).slow.get()).toBe(0)
-    },
-  )
+  clusterTest(`a command of node ${caller} that is too slow fails, and changes nothing`, async (cluster) => {
+    const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
+    const { term } = cluster.node(1).status()
+    const tooSlow = { code: 'ERR_HANDLER_FAILED', reason: 'too-slow' }
+    await expect(on(caller).slow.loop()).rejects.toMatchObject(tooSlow)
+    expect(cluster.node(1).status().term).toBe(term)
+    // This one deposes each leader that runs it.
+    await expect(on(caller).slow.with({ timeoutMs: 60_000 }).add(4000)).rejects.toMatchObject(tooSlow)
+    expect(await on(caller).slow.get()).toBe(0)
+  })
 
 clusterTest('a timer handler that deposes each leader is dropped, and later timers fire', async (cluster) => {
   const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)

@@ -284,7 +284,7 @@ clusterTest('a command or a timer handler that throws changes no row, timer or e
     on(2).bank.fees(),
   ]
   expect(await Promise.allSettled(calls)).toMatchObject([
-    { reason: { reason: 'command-threw' } },
+    { reason: { reason: 'exception' } },
     { reason: { reason: 'insufficient' } },
     { value: 0 },
   ])

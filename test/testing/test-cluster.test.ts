@@ -121,5 +121,5 @@ test('gives a command of machines as much time as a node with the default option
   onTestFinished(() => cluster.stop())
   const { machines } = await cluster.leader()
   await machines.slow.run(150)
-  await expect(machines.slow.run(600)).rejects.toMatchObject({ reason: 'command-too-slow' })
+  await expect(machines.slow.run(600)).rejects.toMatchObject({ reason: 'too-slow' })
 })

@@ -1238,8 +1238,9 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N323',
     description: 'the leader returns a rejection without the log',
     file: 'src/machines/draft.ts',
-    find: '    if (!isRejection) instance.logError(message, error)',
-    replace: "    if (isRejection) throw new CommandRejectedError('command-too-slow', error)",
+    find: '    const effect = encodeEffect(toRejection(error as CommandRejectedError), [])',
+    replace:
+      "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', describeCause(error)) })()",
   },
   {
     id: 'N324',

@@ -2,7 +2,7 @@
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
 import type { RaftError } from 'quorate'
-import { CommandRejectedError, OutcomeUnknownError, type RefusalReason, RefusedError } from 'quorate/cluster'
+import { HandlerError, OutcomeUnknownError, type RefusalReason, RefusedError } from 'quorate/cluster'
 import type { KvNode } from './store.ts'
 
 export class HttpError extends Error {
@@ -62,12 +62,9 @@ function toHttpError(error: unknown): HttpError {
     return fromRaftError(504, error, { fix, applied: 'unknown' })
   }
   // The range of a prefix may have more keys than one command can delete.
-  if (
-    error instanceof CommandRejectedError &&
-    ['effect-too-large', 'command-too-slow'].includes(error.reason as string)
-  ) {
+  if (error instanceof HandlerError && error.reason !== 'exception') {
     const details = {
-      reason: error.reason as string,
+      reason: error.reason,
       applied: 'no',
       fix: 'Delete the range in parts, with longer prefixes',
     }

@@ -214,6 +214,33 @@ export class CommandRejectedError<Reason extends string = string, Details = unkn
   }
 }
 
+/**
+ * A command, a query or a schema of a machine has failed (`ERR_HANDLER_FAILED`). That is usually a bug in the application.
+ * An idempotency key does not store it, so a retry with the same key runs the command again.
+ */
+export class HandlerError extends RaftError {
+  static override readonly name = 'HandlerError'
+  /**
+   * - `exception`: it threw something other than a {@link CommandRejectedError}, or produced a value that cannot be encoded.
+   *   The member that ran it has logged the stack trace.
+   * - `too-slow`: it exceeded the time limit.
+   * - `too-large`: the rows, events and result of a command exceeded the size limit.
+   */
+  readonly reason: 'exception' | 'too-slow' | 'too-large'
+  /** The call has changed nothing, and never will. */
+  readonly applied = 'no'
+
+  constructor(reason: HandlerError['reason'], problem: string, cause?: unknown) {
+    const advice = {
+      exception: '',
+      'too-slow': 'Split its work',
+      'too-large': 'Split its work, or raise `maxCommandBytes`',
+    }
+    super('ERR_HANDLER_FAILED', problem, advice[reason], reason, cause)
+    this.reason = reason
+  }
+}
+
 /** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
 export class ResultCodecError extends RaftError {
   static override readonly name = 'ResultCodecError'

@@ -9,7 +9,7 @@
 import { crc32 } from '../../codec/crc32.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { CommandRejectedError, overloadedError, RefusedError } from '../api/errors.ts'
+import { HandlerError, overloadedError, RefusedError } from '../api/errors.ts'
 import type { ClusterTime, Revision } from '../api/state-machine.ts'
 import { addRefusal, type CommandRefusal, type ProposeResponse } from '../cluster/rpc.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
@@ -233,7 +233,7 @@ export class Evaluator {
         singles.push(data)
         bytes += data.length
       } catch (error) {
-        if (!(error instanceof RefusedError || error instanceof CommandRejectedError)) throw error
+        if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
         addRefusal(batch.refusals, batch.position, error)
       }
       batch.position++

@@ -17,7 +17,7 @@ export interface Effects {
   draft(limits: EvaluationLimits): Draft
   /**
    * Applies an effect, and returns the result of its command.
-   * @throws CommandRejectedError if that is the result
+   * @throws CommandRejectedError or HandlerError if that is the result
    */
   apply(effect: Uint8Array, context: ApplyContext): unknown
   /** Returns the name of the machine whose migration is in progress, as of the applied state. */
@@ -29,7 +29,7 @@ export interface Draft {
   /**
    * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is unchanged.
    * @throws RefusedError if this leader cannot run the command now
-   * @throws CommandRejectedError if the command has exceeded `maxCommandMs`
+   * @throws HandlerError if the command has exceeded `maxCommandMs`
    */
   evaluate(command: unknown, context: ApplyContext): Uint8Array
 }
