@@ -229,7 +229,7 @@ function ofMember(
   return findings
 }
 
-function ofMachine({ name, migration }: MachineStatus): Finding[] {
+function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[] {
   const findings: Finding[] = []
   if (migration?.failure === null)
     findings.push({
@@ -241,6 +241,12 @@ function ofMachine({ name, migration }: MachineStatus): Finding[] {
       problem: migration.failure,
       nextStep:
         'The old data is unchanged and in service. Correct the migration, and restart the members one at a time.',
+    })
+  if (failingTimers !== null)
+    findings.push({
+      problem: `The handler of ${plural(failingTimers.count, 'timer')} of ${name} has failed, as for the key ${JSON.stringify(failingTimers.key)}: ${failingTimers.error}`,
+      nextStep:
+        'Correct `onTimer`, and restart the members one at a time. Each timer is retried until it succeeds, or a command clears it.',
     })
   return findings
 }

@@ -4,10 +4,10 @@ import { OptionsError } from '../core/errors.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
-import { asyncAdvice } from './errors.ts'
 import type { HistoryOptions } from './history.ts'
 import { type AnyMigration, functionsOf, type Migration } from './migrations.ts'
 import type { StandardSchema } from './schema.ts'
+import { assertSynchronous } from './synchronous.ts'
 import type { TimerOptions } from './timers.ts'
 
 /** The first argument of a command and of a timer handler. */
@@ -66,7 +66,10 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
   readonly commands: Commands & Handlers<CommandContext<State, Event>>
   /** Synchronous functions that read the state. The caller receives a copy of the result. */
   readonly queries?: (Queries & Handlers<QueryContext<State>>) | undefined
-  /** Called through the log when a timer is due. An exception is logged and discards the changes, but the timer is not repeated. */
+  /**
+   * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is retried with backoff,
+   * and is reported by `quorate status`.
+   */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
   /** Validates the arguments of commands and queries on the member that receives the call. They receive the schemas' output. */
   readonly schemas?:
@@ -241,12 +244,6 @@ function toHandlers(option: string, handlers: unknown): Map<string, Handler<unkn
   if (!isObject(handlers)) throw new OptionsError(option, 'an object of functions', handlers)
   for (const [name, handler] of Object.entries(handlers)) assertSynchronous(`${option}.${name}`, handler)
   return new Map(Object.entries(handlers as Record<string, Handler<unknown>>))
-}
-
-function assertSynchronous(option: string, value: unknown): void {
-  if (typeof value !== 'function') throw new OptionsError(option, 'a function', value)
-  if (Symbol.toStringTag in value)
-    throw new OptionsError(option, 'a function that is neither async nor a generator', value, asyncAdvice)
 }
 
 /**

@@ -30,7 +30,8 @@ import {
   versionWrites,
   visibleVersion,
 } from './migrations.ts'
-import { clearTimer, type DueTimer, dueTimer } from './timers.ts'
+import { refusePromise } from './synchronous.ts'
+import { type DueTimer, dueTimer, retryTimer } from './timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
 type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
@@ -118,19 +119,21 @@ export class MachineDraft implements Draft {
   /** Runs the handlers of due timers, each as a transaction. The result is their number. */
   #fireTimers(entry: ApplyContext): Uint8Array {
     const { clock, maxEffectBytes } = this.#limits
-    const endsAt = clock.now() + timeSliceMs
+    const startedAt = clock.now()
     const changes: Change[] = []
+    const failed = new Set<Instance>()
     let bytes = 0
     while (changes.length < maxTimersPerEffect) {
       const due = this.#dueTimer(entry)
       if (due === null) break
-      const candidate = this.#runTimer(...due, entry)
+      const candidate = this.#runTimer(...due, entry, failed)
       bytes += candidate.effect.length
       if (changes.length > 0 && bytes > maxEffectBytes) break
       this.#commit(due[0], candidate)
       changes.push(candidate.change)
-      if (clock.now() >= endsAt) break
+      if (clock.now() >= startedAt + timeSliceMs) break
     }
+    for (const { retries } of failed) retries.pause(entry.elapsed, clock.now() - startedAt)
     return encodeEffect(toOutcome(changes.length), changes)
   }
 
@@ -139,17 +142,23 @@ export class MachineDraft implements Draft {
     let first: [Instance, DueTimer] | null = null
     for (const instance of this.#instances.values()) {
       if (instance.machine.onTimer === undefined || this.#isMigrating(instance, entry)) continue
-      const timer = dueTimer(this.#current(instance).store, entry)
-      if (timer !== undefined && timer.lateMs > (first?.[1].lateMs ?? -1)) first = [instance, timer]
+      const timer = dueTimer(this.#current(instance).store, entry, instance.retries.resumesAt)
+      if (timer !== undefined && timer.lateMs > (first?.[1].lateMs ?? -Infinity)) first = [instance, timer]
     }
     return first
   }
 
-  #runTimer(instance: Instance, { key, dueAt }: DueTimer, entry: ApplyContext): Candidate {
+  /** If the handler fails, this adds the instance to `failed`, and returns an effect that only schedules the retry. */
+  #runTimer(
+    instance: Instance,
+    { key, dueAt }: DueTimer,
+    entry: ApplyContext,
+    failed: Set<Instance>,
+  ): Candidate {
     const label = `The timer handler of ${instance.name}`
     const handler = (context: CommandContext<unknown>): number => {
       context.clearTimer(key)
-      instance.machine.onTimer?.(context, key)
+      refusePromise(instance.machine.onTimer?.(context, key))
       // The size of this effect is then that of one which fires only this timer.
       return maxTimersPerEffect
     }
@@ -158,10 +167,12 @@ export class MachineDraft implements Draft {
         this.#run(instance, label, entry, handler),
       )
     } catch (error) {
-      instance.logError(`${label} threw for the key ${JSON.stringify(key)}: ${describeCause(error)}`, error)
-      // If the timer were rolled back too, it would fire forever.
+      failed.add(instance)
+      const problem = withoutFix(error)
+      const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, 100))}, and will be retried: ${problem}`
+      instance.retries.log(entry.elapsed, () => instance.logError(message, error))
       const transaction = instance.begin(this.#current(instance).store)
-      clearTimer(transaction, key)
+      retryTimer(transaction, key, problem, entry)
       return toCandidate('', [instance.name, 'write', transaction.writes(), []])
     }
   }
@@ -235,14 +246,15 @@ export class MachineDraft implements Draft {
     const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
     const version = visibleVersion(machine, store, entry.version)
     const context = version === entry.version ? entry : { ...entry, version }
-    const { result, writes, events } = runHandler(
+    const { outcome, writes, events } = runHandler(
       name,
       machine,
       instance.begin(store, this.#assertInTime),
       context,
       handler,
+      this.#limits.maxEffectBytes,
     )
-    return this.#check(label, toOutcome(result), [
+    return this.#check(label, outcome, [
       name,
       'write',
       initial.length > 0 ? [...initial, ...writes] : writes,

@@ -2,10 +2,6 @@
 
 import { RaftError } from '../core/errors.ts'
 
-export const asyncAdvice: string =
-  'Code after an `await` would run after its transaction has ended. Do asynchronous work before ' +
-  'the call and pass its result as an argument, or afterwards in a watcher or a scheduled job'
-
 /** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
 export class PositionError extends RaftError {
   static override readonly name = 'PositionError'

@@ -2,16 +2,16 @@
 
 import { argumentError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
-import { isThenable } from '../node/util/async.ts'
 import type { CommandContext, ResolvedMachine } from './definition.ts'
-import { asyncAdvice } from './errors.ts'
+import { type Outcome, toOutcome } from './effect.ts'
 import { type EncodedEvent, encodeEvent } from './history.ts'
 import type { Write } from './store.ts'
-import { clearTimer, setTimer } from './timers.ts'
+import { refusePromise } from './synchronous.ts'
+import { assertRetryFits, clearTimer, setTimer } from './timers.ts'
 import type { Transaction } from './transaction.ts'
 
 export interface HandlerOutput {
-  readonly result: unknown
+  readonly outcome: Outcome
   readonly writes: readonly Write[]
   readonly events: readonly EncodedEvent[]
 }
@@ -23,19 +23,20 @@ export function runHandler(
   transaction: Transaction,
   entry: ApplyContext,
   handler: (context: CommandContext<unknown>) => unknown,
+  maxEffectBytes: number,
 ): HandlerOutput {
   const { term, revision, timestamp, elapsed, version } = entry
   const events: EncodedEvent[] = []
   let isRunning = true
   const assertRunning = (method: string): void => {
     if (!isRunning)
-      throw argumentError(`Cannot call ${method}() after a command of ${name} has returned`, '', undefined)
+      throw argumentError(`Cannot call ${method}() after a handler of ${name} has returned`, '', undefined)
   }
   const context: CommandContext<unknown> = {
     state: transaction.state,
     emit(event) {
       assertRunning('emit')
-      const key = machine.eventKey === undefined ? '' : machine.eventKey(event)
+      const key = machine.eventKey === undefined ? '' : refusePromise(machine.eventKey(event), 'eventKey()')
       if (typeof key !== 'string') throw unexpectedArgumentError('eventKey()', 'a string', '', key)
       events.push(encodeEvent(key, event))
     },
@@ -43,6 +44,7 @@ export function runHandler(
       assertRunning('setTimer')
       if (machine.onTimer === undefined)
         throw argumentError(`Cannot set a timer, because ${name} has no \`onTimer\``, 'Define it', key)
+      assertRetryFits(key, maxEffectBytes)
       setTimer(transaction, key, when, entry)
     },
     clearTimer(key) {
@@ -56,10 +58,10 @@ export function runHandler(
     version,
   }
   try {
-    const result = handler(context)
-    if (isThenable(result)) throw new TypeError(`it returned a promise. ${asyncAdvice}`)
-    return { result, writes: transaction.writes(), events }
+    const outcome = toOutcome(refusePromise(handler(context)))
+    return { outcome, writes: transaction.writes(), events }
   } finally {
     isRunning = false
+    transaction.close()
   }
 }

@@ -18,8 +18,10 @@ import {
   visibleVersion,
   withInitialFields,
 } from './migrations.ts'
+import { RetryLimiter } from './retry-limiter.ts'
 import type { StoredMachine } from './snapshot.ts'
 import { Store, type Write } from './store.ts'
+import { refusePromise } from './synchronous.ts'
 import { Transaction } from './transaction.ts'
 import { WaitingWatchers } from './watchers.ts'
 
@@ -43,6 +45,7 @@ export class Instance {
   failedAtVersion = 0
   /** Identifies the latest timer or migration that was too slow in this process. */
   tooSlow: string | null = null
+  readonly retries: RetryLimiter = new RetryLimiter()
   readonly #owner: InstanceOwner
   readonly #initialFields: readonly string[]
   #rows: MachineRows = { store: new Store(), staged: null }
@@ -105,13 +108,18 @@ export class Instance {
   query(method: string, args: readonly unknown[], version: number): unknown {
     const query = this.machine.queries.get(method) as (...args: unknown[]) => unknown
     const store = this.view(version)
+    const transaction = this.begin(store)
     const context = new LazyQueryContext(
-      this.begin(store).state,
+      transaction.state,
       visibleVersion(this.machine, store, version),
       this.history,
     )
-    const result = query(context, ...args)
-    return isObject(result) || typeof result === 'function' ? parseValue(stringifyValue(result)) : result
+    try {
+      const result = refusePromise(query(context, ...args), 'The query')
+      return isObject(result) || typeof result === 'function' ? parseValue(stringifyValue(result)) : result
+    } finally {
+      transaction.close()
+    }
   }
 
   /** Returns the store as queries see it. Until a leader has written an initial field, they see this member's value. */

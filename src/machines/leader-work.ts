@@ -7,8 +7,8 @@ import { OutcomeUnknownError, RefusedError } from '../node/api/errors.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { NodeEnvironment } from '../node/raft-node.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from './call.ts'
-import type { Store } from './store.ts'
-import { clocks, firstTimer } from './timers.ts'
+import type { Instance } from './instance.ts'
+import { clocks, firstDueAt } from './timers.ts'
 
 /** The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall clocks. */
 const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }
@@ -16,8 +16,8 @@ const retryMs = 100
 
 /** The applied state, as far as it concerns the task. */
 export interface DueWork {
-  /** Returns the stores whose timers this release can fire now. */
-  timers(): readonly Store[]
+  /** Returns the machines whose timers this release can fire now. */
+  timers(): readonly Instance[]
   /** Returns the name of a machine whose data is behind the version in effect. */
   migration(): string | undefined
 }
@@ -70,7 +70,9 @@ export class LeaderWork {
   }
 
   #firstDueAt(clock: keyof ClusterTime): number {
-    return Math.min(...this.#work.timers().map((store) => firstTimer(store, clock)?.dueAt ?? Infinity))
+    return Math.min(
+      ...this.#work.timers().map(({ store, retries }) => firstDueAt(store, clock, retries.resumesAt)),
+    )
   }
 
   #propose(call: MachineCall, signal: AbortSignal): Promise<unknown> {

@@ -19,7 +19,6 @@ import { LeaderWork } from './leader-work.ts'
 import { createMember } from './member.ts'
 import { storedVersion } from './migrations.ts'
 import { readSnapshot, writeSnapshot } from './snapshot.ts'
-import type { Store } from './store.ts'
 import { TimeSlice } from './time-slice.ts'
 import { Watcher } from './watchers.ts'
 
@@ -86,7 +85,7 @@ export class MachineSet
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
     const leaderWork = new LeaderWork(node, environment, {
-      timers: () => this.timerStores(),
+      timers: () => this.timerInstances(),
       migration: () => instances.find((one) => one.isBehind(one.rows, this.activeVersion))?.name,
     })
     this.#slice.clock = clock
@@ -153,11 +152,11 @@ export class MachineSet
     return crc32(encodeText(JSON.stringify(summary))).toString(16)
   }
 
-  /** Returns the stores whose timers this member would fire now as the leader. */
-  protected timerStores(): Store[] {
-    return [...this.instances.values()]
-      .filter((one) => one.machine.onTimer !== undefined && !one.isMigrating(one.rows, this.activeVersion))
-      .map(({ store }) => store)
+  /** Returns the machines whose timers this member would fire now as the leader. */
+  protected timerInstances(): Instance[] {
+    return [...this.instances.values()].filter(
+      (one) => one.machine.onTimer !== undefined && !one.isMigrating(one.rows, this.activeVersion),
+    )
   }
 
   #applyEffect(effect: Uint8Array, context: ApplyContext): unknown {

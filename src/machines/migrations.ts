@@ -14,7 +14,9 @@ import { isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
+import { callRowFunction, type RowFunction } from './row-function.ts'
 import { Store, type Write } from './store.ts'
+import { refusePromise } from './synchronous.ts'
 import type { Table } from './table.ts'
 import { isTable, Transaction } from './transaction.ts'
 
@@ -38,7 +40,10 @@ type RowOf<State, Name> = State extends unknown
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version stops.
  */
 export type Migration<State> =
-  /** Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. */
+  /**
+   * Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. A result that
+   * is probably a mistake, such as `null`, a part of the row, or a number for an object, fails the migration.
+   */
   | {
       readonly name: string
       /** A function for each table to convert, by the name of the table. */
@@ -62,7 +67,7 @@ export type Migration<State> =
       ) => string | undefined | void
     }
 
-type RowConverters = Readonly<Record<string, (row: unknown, key: string) => unknown>>
+type RowConverters = Readonly<Record<string, RowFunction>>
 
 export type AnyMigration =
   | { readonly name: string; readonly rows: RowConverters }
@@ -152,7 +157,7 @@ export function versionWrites(version: number): Write[] {
 export function initialStore(name: string, shape: Shape): Store {
   const store = new Store()
   const transaction = new Transaction(store)
-  transaction.initialize(`${name}.state()`, shape.state())
+  transaction.initialize(`${name}.state()`, refusePromise(shape.state(), `${name}.state()`))
   store.apply(transaction.writes())
   return store
 }
@@ -237,13 +242,18 @@ export function runStep(
     next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
   else {
     const transaction = new Transaction(store, { onAccess: limits.onAccess })
-    next = migration.step({ state: transaction.state }, cursor as string | undefined)
+    try {
+      const context = { state: transaction.state }
+      next = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
+      writes = transaction.writes()
+    } finally {
+      transaction.close()
+    }
     // A repeated cursor would make the machine unavailable forever, and a returned state would be ignored.
     if (next !== undefined && (typeof next !== 'string' || next === cursor))
       throw new TypeError(
         `${label}.step() must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(next)}`,
       )
-    writes = transaction.writes()
   }
   const isDone = next === undefined
   writes.push(
@@ -253,13 +263,13 @@ export function runStep(
   return { writes, isDone }
 }
 
-type RowCursor = readonly [field: string, key: string]
+type RowCursor = readonly [field: string, key: string, hasConverted?: boolean]
 
 /** Adds converted rows to `writes`, and returns the position of the next row if there is one. */
 function convertRows(
   store: Store,
   converters: RowConverters,
-  [firstField, firstKey]: RowCursor | undefined = ['', ''],
+  [firstField, firstKey, hasConvertedFirst = false]: RowCursor | undefined = ['', ''],
   { isFull }: StepLimits,
   writes: Write[],
 ): RowCursor | undefined {
@@ -268,11 +278,17 @@ function convertRows(
     if (!isTable(store, field)) throw new TypeError(`the state has no table ${field}`)
     if (field < firstField) continue
     const table = `state.${field}`
-    for (const [key, text] of store.rows(table).entries(field === firstField ? firstKey : '')) {
-      if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
+    const rows = store.rows(table)
+    let hasConverted = field === firstField && hasConvertedFirst
+    for (const [key, text] of rows.entries(field === firstField ? firstKey : '')) {
+      if (writes.length > 0 && isFull(characters + key.length + text.length))
+        return [field, key, hasConverted]
       let converted: string
       try {
-        converted = convertRow(convert, key, text)
+        const row = parseValue(text)
+        const result = callRowFunction(convert, row, key)
+        converted = stringifyValue(result ?? row)
+        hasConverted ||= result !== undefined || converted !== text
       } catch (cause) {
         const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${field}`
         throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
@@ -280,21 +296,12 @@ function convertRows(
       writes.push([table, key, converted])
       characters += table.length + key.length + converted.length
     }
+    if (rows.size > 0 && !hasConverted)
+      throw new TypeError(
+        `the function for ${field} has neither changed nor returned any row, so it probably lacks a \`return\`. Return the row even if it needs no change`,
+      )
   }
   return undefined
-}
-
-function convertRow(convert: RowConverters[string], key: string, text: string): string {
-  const row = parseValue(text)
-  const result = convert(row, key)
-  if (result === undefined) return stringifyValue(row)
-  // `(row) => delete row.legacy` returns true, and `(row) => (row.tags = [])` returns the array. Either would replace the row.
-  const mayBeUnintended = isObject(row) && (!isObject(result) || Object.values(row).includes(result))
-  if (mayBeUnintended && stringifyValue(row) !== text)
-    throw new TypeError(
-      `the function has changed the row in place, and has also returned ${describeValue(result)}. Return the row, or nothing`,
-    )
-  return stringifyValue(result)
 }
 
 /**

@@ -2,12 +2,14 @@
 
 import type { Instance } from './instance.ts'
 import { failureOf, nextMigration, progressOf, storedVersion } from './migrations.ts'
+import { type FailingTimers, failingTimers } from './timers.ts'
 
 /** The state of one machine, as far as a member has applied it. */
 export interface MachineStatus {
   readonly name: string
   /** The migration that is due, is running or has failed. */
   readonly migration: MigrationStatus | null
+  readonly failingTimers: FailingTimers | null
 }
 
 export interface MigrationStatus {
@@ -19,7 +21,11 @@ export interface MigrationStatus {
 
 /** @param version - the version in effect */
 export function statusOf(instance: Instance, version: number): MachineStatus {
-  return { name: instance.name, migration: migrationOf(instance, version) }
+  return {
+    name: instance.name,
+    migration: migrationOf(instance, version),
+    failingTimers: failingTimers(instance.store),
+  }
 }
 
 function migrationOf({ machine, rows }: Instance, version: number): MigrationStatus | null {

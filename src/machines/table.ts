@@ -87,7 +87,7 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
   readonly #name: string
   readonly #stored: ReadonlyTree
   readonly #codec: RowCodec
-  readonly #onAccess: (() => void) | undefined
+  #onAccess: (() => void) | undefined
   /** The rows that were written, and the objects that were read, which the caller may change in place. */
   readonly #rows = new Map<string, Row<Value>>()
   /** A clone of the stored tree with the written keys. It is created only for a range or a count that follows a write. */
@@ -182,6 +182,11 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
     return changes
   }
 
+  /** Makes every later use of a row throw. A read throws too, because its caller may change the value in place. */
+  close(): void {
+    this.#onAccess = refuseLateAccess
+  }
+
   #write(key: string, value: Value | undefined, text: string | undefined): void {
     this.#rows.set(key, { value, text, isWritten: true })
     this.#unindexed.push(key)
@@ -208,6 +213,11 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
       throw argumentError(summary, 'Store plain data, and large collections in top-level tables', value)
     }
   }
+}
+
+function refuseLateAccess(): never {
+  const fix = 'Do not keep the state for a callback or a promise, because its transaction has ended by then'
+  throw argumentError('Cannot use the state of a machine after its handler has returned', fix, undefined)
 }
 
 function checkKey(name: string, key: string): string {

@@ -89,6 +89,12 @@ export class Transaction {
       for (const [key, text] of table.changes()) writes.push([name, key, text])
     return writes
   }
+
+  /** Makes every later use of the state throw. A write would otherwise be lost without an error. */
+  close(): void {
+    this.#fields.close()
+    for (const table of this.#tables.values()) table.close()
+  }
 }
 
 /** `console.log` bypasses the traps of a proxy, and would show an empty object. */

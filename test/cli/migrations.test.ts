@@ -19,14 +19,15 @@ async function open<M extends Machines>(member: Member, machines: M): Promise<Ma
   return (await member.open({ stateMachine: undefined, machines } as never)) as unknown as MachineNode<M>
 }
 
+function expectStatus(member: Member, ...texts: string[]): Promise<void> {
+  return vi.waitFor(async () => {
+    const out = (await quorate('status', '--endpoints', member.address)).out.replaceAll(/\s+/g, ' ')
+    for (const text of texts) expect(out).toContain(text)
+  }, 30_000)
+}
+
 test('the status names a failed migration until a corrected one has run', async () => {
   const member = await Member.create('a')
-  const expectStatus = (...texts: string[]) =>
-    vi.waitFor(async () => {
-      const out = (await quorate('status', '--endpoints', member.address)).out.replaceAll(/\s+/g, ' ')
-      for (const text of texts) expect(out).toContain(text)
-    }, 30_000)
-
   await using first = await open(member, release())
   await first.machines.prices.set('tea', 3)
   await first.stop()
@@ -37,6 +38,7 @@ test('the status names a failed migration until a corrected one has run', async 
     }),
   )
   await expectStatus(
+    member,
     'DEGRADED',
     'The migration of prices to version 2 has failed: invalid price',
     'The old data is unchanged and in service.',
@@ -48,27 +50,61 @@ test('the status names a failed migration until a corrected one has run', async 
     member,
     release((euros) => 100 * euros),
   )
-  await expectStatus('HEALTHY')
+  await expectStatus(member, 'HEALTHY')
   expect(await corrected.machines.prices.get('tea')).toBe(300)
 })
 
 test('the status names a running migration, and is healthy only after it', async () => {
   const member = await Member.create('a')
-  const status = async () =>
-    (await quorate('status', '--endpoints', member.address)).out.replaceAll(/\s+/g, ' ')
   await using first = await open(member, release())
   await first.machines.prices.set('tea', 3)
   await first.stop()
   let mayEnd = false
   let steps = 0
   const step = () => (mayEnd ? undefined : String(++steps))
-  const prices = defineMachine({ state: () => ({}), commands: {}, migrations: { 2: { name: 'long', step } } })
+  const prices = defineMachine({
+    state: () => ({ prices: table() }),
+    commands: {},
+    migrations: { 2: { name: 'long', step } },
+  })
   await using _second = await open(member, { prices })
-  await vi.waitFor(() => expect(steps).toBeGreaterThan(0), 30_000)
-  const running = await status()
-  expect(running).toContain('DEGRADED')
-  expect(running).toContain('The migration "long" is converting the data of prices to version 2.')
-  expect(running).toContain('Wait until that is complete.')
+  await expectStatus(
+    member,
+    'DEGRADED',
+    'The migration "long" is converting the data of prices to version 2.',
+    'Wait until that is complete.',
+  )
   mayEnd = true
-  await vi.waitFor(async () => expect(await status()).not.toContain('"long"'), 30_000)
+  await expectStatus(member, 'HEALTHY')
+})
+
+test('the status names a failing timer until a corrected handler has run', async () => {
+  const member = await Member.create('a')
+  const seats = (onTimer: () => void) => ({
+    seats: defineMachine({
+      state: () => ({}),
+      commands: { hold: ({ setTimer }, seat: string) => setTimer(seat, { afterMs: 0 }) },
+      onTimer,
+    }),
+  })
+  await using faulty = await open(
+    member,
+    seats(() => {
+      throw new Error('no such table')
+    }),
+  )
+  await faulty.machines.seats.hold('A1')
+  await expectStatus(
+    member,
+    'DEGRADED',
+    'The handler of 1 timer of seats has failed, as for the key "A1": no such table',
+    'Correct `onTimer`, and restart the members one at a time.',
+    'Each timer is retried until it succeeds, or a command clears it.',
+  )
+  await faulty.stop()
+  await using _corrected = await open(
+    member,
+    seats(() => {}),
+  )
+  await expectStatus(member, 'HEALTHY')
 })

@@ -235,13 +235,16 @@ for (const caller of [1, 2])
     expect(await on(caller).slow.get()).toBe(0)
   })
 
-clusterTest('a timer handler that deposes each leader is dropped, and later timers fire', async (cluster) => {
-  const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
-  await on(1).slow.addLater(4000)
-  await on(1).slow.addLater(5)
-  await cluster.sleep(45_000)
-  expect(await on(1).slow.get()).toBe(1)
-})
+clusterTest(
+  'a timer handler that deposes each leader is postponed, and later timers fire',
+  async (cluster) => {
+    const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)
+    await on(1).slow.addLater(4000)
+    await on(1).slow.addLater(5)
+    await cluster.sleep(45_000)
+    expect(await on(1).slow.get()).toBe(1)
+  },
+)
 
 clusterTest('a command succeeds if the leader was paused while it ran', async (cluster) => {
   const on = await start(cluster, { slow: slow(cluster) }, shortTimeouts)

@@ -248,8 +248,8 @@ clusterTest('a correction under the next version runs once all members have it',
 type Untyped = Record<string, unknown>
 
 for (const [mistake, migration, problem] of [
-  ['deletes', { name: 'a', rows: { accounts: (row: Untyped) => delete row['euros'] } }, 'also returned true'],
-  ['assigns', { name: 'a', rows: { accounts: (row: Untyped) => (row['tags'] = []) } }, 'also returned'],
+  ['deletes', { name: 'a', rows: { accounts: (row: Untyped) => delete row['euros'] } }, 'returned a boolean'],
+  ['assigns', { name: 'a', rows: { accounts: (row: Untyped) => (row['tags'] = []) } }, 'returned an array'],
   [
     'assigns a field',
     { name: 'a', step: ({ state }: { state: Untyped }) => (state['limits'] = {}) },
@@ -261,6 +261,27 @@ for (const [mistake, migration, problem] of [
     expect(await failMigration(cluster, migration as never)).toContain(problem)
     expect(await on(1).bank.shapes()).toEqual(before)
   })
+
+clusterTest('a row function that lacks its `return` changes no data', async (cluster) => {
+  const on = await startBank(cluster)
+  const migration = { name: 'cents', rows: { accounts: (row: Account) => void toCents(row) } }
+  expect(await failMigration(cluster, migration)).toContain('has neither changed nor returned any row')
+  expect(await on(1).bank.shapes()).toEqual(before)
+})
+
+clusterTest(
+  'a row function may change a single row in place, in the first of many steps',
+  async (cluster) => {
+    const on = await startBank(cluster)
+    const accounts = (row: Account, key: string): void => {
+      if (key === '0') Object.assign(row, { euros: 2 })
+    }
+    await rollOut(cluster, { name: 'gift', rows: { accounts } })
+    await cluster.until(() => cluster.node(1).status().version === 2)
+    await on(1).bank.audit()
+    expect(await on(1).bank.shapes()).toEqual([2, '{"euros":2}', '{"euros":1}'])
+  },
+)
 
 clusterTest(
   'a machine with the highest version cannot be omitted, but a migration deletes its rows',

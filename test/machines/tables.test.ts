@@ -294,7 +294,7 @@ clusterTest('a command or a timer handler that throws changes no row, timer or e
   }
   expect(cluster.host(1).warnings).toEqual([
     expect.stringContaining('The command bank.transfer threw'),
-    'The timer handler of bank threw for the key "fail": failed',
+    'The timer handler of bank has failed for the key "fail", and will be retried: failed',
   ])
 })
 

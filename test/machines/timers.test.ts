@@ -1,8 +1,9 @@
 import fc from 'fast-check'
-import { combineMachines, defineMachine, type TimerOptions } from 'quorate/machines'
+import { combineMachines, defineMachine, table, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
-import { clusterTest } from '../support/driver-cluster.ts'
-import { start, take } from './cluster.ts'
+import { machineStatuses } from '../../src/machines/admin.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { running, start, take } from './cluster.ts'
 import { overload, startSlow } from './overload.ts'
 
 const alarms = defineMachine({
@@ -87,4 +88,101 @@ clusterTest('a timer fires on time while the leader is overloaded', async (clust
   const fired = take(on(1).alarms.watch(), 1)
   await overload(cluster, on(1).slow)
   expect((await fired)[0]?.event.elapsed).toBeLessThan(setAt + 2500)
+})
+
+/** Returns a release whose timer handler first calls `before`, and then emits the key. */
+function holds(before: (key: string, elapsed: number) => void) {
+  const seats = defineMachine({
+    state: () => ({ holders: table<string>() }),
+    eventKey: (event: { seat: string; elapsed: number }) => event.seat,
+    commands: {
+      hold({ state, setTimer, elapsed }, names: string[], afterMs: number) {
+        for (const seat of names) {
+          state.holders.set(seat, 'ann')
+          setTimer(seat, { afterMs })
+        }
+        return elapsed
+      },
+      holdLong: ({ setTimer }, length: number) => setTimer('a'.repeat(length), { afterMs: 0 }),
+      keep: ({ clearTimer }, seat: string) => clearTimer(seat),
+    },
+    queries: { held: ({ state }) => state.holders.size },
+    onTimer({ state, emit, elapsed }, seat) {
+      state.holders.delete(seat)
+      before(seat, elapsed)
+      emit({ seat, elapsed })
+    },
+  })
+  return { seats }
+}
+
+function fail(): never {
+  throw new Error('no such table')
+}
+
+const failing = (cluster: TestCluster, id: number) => machineStatuses(cluster.node(id), 1)[0]?.failingTimers
+
+clusterTest('timers whose handler fails are reported, and fire after a correction', async (cluster) => {
+  const on = await start(cluster, holds(fail))
+  await on(1).seats.hold(['a', 'b', 'c'], 100)
+  await cluster.sleep(500)
+  expect(failing(cluster, 2)).toEqual({ count: 3, key: 'a', error: 'no such table' })
+  await on(1).seats.keep('a')
+  await on(1).seats.hold(['b'], 3_600_000)
+  await cluster.node(1).snapshot()
+  await cluster.restart(1, running(holds(fail)))
+  expect(await on(1).seats.held()).toBe(3)
+  expect(failing(cluster, 1)).toMatchObject({ count: 1, key: 'c' })
+  for (const id of cluster.ids) await cluster.restart(id, running(holds(() => {})))
+  await cluster.sleep(17_000)
+  expect([await on(2).seats.held(), failing(cluster, 2)]).toEqual([2, null])
+})
+
+clusterTest('the delay of a retry doubles up to 16 seconds', async (cluster) => {
+  const times: number[] = []
+  const on = await start(
+    cluster,
+    holds((_, elapsed) => {
+      times.push(elapsed)
+      fail()
+    }),
+  )
+  await on(1).seats.hold(['a'], 0)
+  await cluster.sleep(48_000)
+  expect(times.slice(1).map((time, i) => Math.floor((time - times[i]!) / 1000))).toEqual([1, 2, 4, 8, 16, 16])
+})
+
+clusterTest('thousands of failing timers neither delay another nor flood the log', async (cluster) => {
+  let failures = 0
+  const on = await start(
+    cluster,
+    holds((seat) => {
+      if (seat === 'good') return
+      failures++
+      cluster.host(1).clock.advance(0.25)
+      fail()
+    }),
+  )
+  await on(1).seats.hold(
+    Array.from({ length: 2000 }, (_, i) => String(i)),
+    0,
+  )
+  await cluster.until(() => failures >= 2000)
+  await cluster.sleep(3000)
+  const fired = take(on(1).seats.watch(), 1)
+  const setAt = await on(1).seats.hold(['good'], 100)
+  expect((await fired)[0]?.event.elapsed).toBeLessThan(setAt + 150)
+  await cluster.sleep(2000)
+  // Retries take about 2% of these five seconds.
+  expect(failures - 2000).toSatisfy((retries: number) => retries > 100 && retries < 500)
+  expect(failing(cluster, 1)?.count).toBe(2000)
+  expect(cluster.host(1).warnings).toHaveLength(1)
+})
+
+clusterTest('a timer is refused if the effect of its retry might not fit', async (cluster) => {
+  const on = await start(cluster, holds(fail), { maxCommandBytes: 10_000 })
+  await expect(on(1).seats.holdLong(15_000)).rejects.toThrow('Cannot set a timer whose key has more than')
+  await on(1).seats.holdLong(9900)
+  await cluster.sleep(100)
+  expect(failing(cluster, 2)?.count).toBe(1)
 })

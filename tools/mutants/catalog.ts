@@ -1115,8 +1115,7 @@ export const fullStackMutants: readonly Mutant[] = [
     description: 'a command that throws still has its writes and events in its effect',
     file: 'src/machines/handler.ts',
     find: '  } finally {\n',
-    replace:
-      '  } catch {\n return { result: undefined, writes: transaction.writes(), events }\n } finally {\n',
+    replace: '  } catch {\n return { outcome: `null`, writes: transaction.writes(), events }\n } finally {\n',
   },
   {
     id: 'N304',
@@ -1174,8 +1173,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N314',
     description: 'timers are read from the applied state instead of the draft',
     file: 'src/machines/draft.ts',
-    find: 'dueTimer(this.#current(instance).store, entry)',
-    replace: 'dueTimer(instance.store, entry)',
+    find: 'dueTimer(this.#current(instance).store, entry,',
+    replace: 'dueTimer(instance.store, entry,',
   },
   {
     id: 'N315',

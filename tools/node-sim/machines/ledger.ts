@@ -65,8 +65,11 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
 
 /** One migration of each form, and one that fails after it has converted some rows. */
 export const ledgerMigrations: readonly Migration<State>[] = [
-  ({ state }) => {
-    state.accounts = table([...state.accounts].filter((_, i) => i % 2 === 1))
+  {
+    name: 'halve',
+    step({ state }) {
+      state.accounts = table([...state.accounts].filter((_, i) => i % 2 === 1))
+    },
   },
   { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
   { name: 'bonus', step: ({ state }, cursor) => addBonus(state, cursor) },

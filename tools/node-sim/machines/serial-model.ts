@@ -23,7 +23,7 @@ export interface MachineData {
 /** The events of one command, by machine. */
 export type EmittedEvents = ReadonlyMap<string, readonly (readonly [key: string, event: unknown])[]>
 
-export type Timer = readonly [clock: 'elapsed' | 'timestamp', dueAt: number]
+export type Timer = readonly [index: 'elapsed' | 'timestamp' | 'retries', dueAt: number, failures: number]
 
 interface Stored {
   /** The output of `encodeState`. */
@@ -99,20 +99,27 @@ export class SerialModel {
     }
   }
 
-  /** Fires the timer that has been due for the longest time. Returns false if none is due. */
+  /** Fires the timer that has been due for the longest time, where retries come last. Returns false if none is due. */
   #fireTimer(name: string, machine: ResolvedMachine, entry: ApplyContext): boolean {
     const stored = this.#stored.get(name) as Stored
-    const lateMs = ([clock, dueAt]: Timer): number => entry[clock] - dueAt
-    const [key] =
-      [...stored.timers]
-        .filter(([, timer]) => lateMs(timer) >= 0)
-        .sort(([a, x], [b, y]) => lateMs(y) - lateMs(x) || compare(x[0], y[0]) || compare(a, b))[0] ?? []
-    if (key === undefined) return false
-    this.#stored.set(name, { ...stored, timers: new Map([...stored.timers].filter(([one]) => one !== key)) })
+    const lateMs = ([index, dueAt]: Timer): number => entry[index === 'retries' ? 'elapsed' : index] - dueAt
+    const rank = ([index]: Timer): number => Number(index === 'retries')
+    const [due] = [...stored.timers]
+      .filter(([, timer]) => lateMs(timer) >= 0)
+      .sort(
+        ([a, x], [b, y]) =>
+          rank(x) - rank(y) || lateMs(y) - lateMs(x) || compare(x[0], y[0]) || compare(a, b),
+      )
+    if (due === undefined) return false
+    const [key, [, , failures]] = due
     try {
-      this.#run(name, machine, entry, (context) => machine.onTimer?.(context, key))
+      this.#run(name, machine, entry, (context) => {
+        context.clearTimer(key)
+        machine.onTimer?.(context, key)
+      })
     } catch {
-      // A handler that throws changes nothing.
+      const retry: Timer = ['retries', entry.elapsed + 1000 * 2 ** Math.min(failures, 4), failures + 1]
+      this.#stored.set(name, { ...stored, timers: new Map(stored.timers).set(key, retry) })
     }
     return true
   }
@@ -162,7 +169,7 @@ export class SerialModel {
       setTimer: (key, { afterMs, at }) =>
         void timers.set(
           key,
-          afterMs === undefined ? ['timestamp', at] : ['elapsed', entry.elapsed + afterMs],
+          afterMs === undefined ? ['timestamp', at, 0] : ['elapsed', entry.elapsed + afterMs, 0],
         ),
       clearTimer: (key) => void timers.delete(key),
     })
@@ -214,8 +221,7 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
   const migration = machine.migrations.get(version) as AnyMigration
   const state = open(stored)
   try {
-    if (typeof migration === 'function') migration({ state })
-    else if ('step' in migration)
+    if ('step' in migration)
       for (let cursor = migration.step({ state }); cursor !== undefined;)
         cursor = migration.step({ state }, cursor as string)
     else

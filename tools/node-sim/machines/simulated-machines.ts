@@ -7,8 +7,8 @@ import { type ClientContext, createClient } from '../../../src/machines/client.t
 import type { MachineClients, Machines } from '../../../src/machines/definition.ts'
 import { LockLostError, PositionError } from '../../../src/machines/errors.ts'
 import { eventOf } from '../../../src/machines/history.ts'
+import type { Instance } from '../../../src/machines/instance.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
-import type { Store } from '../../../src/machines/store.ts'
 import { BufferedTable } from '../../../src/machines/table.ts'
 import { jsonCodec } from '../../../src/node/api/codecs.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../../src/node/api/errors.ts'
@@ -118,7 +118,12 @@ export class SimulatedMachines extends MachineSet {
       const fields = Object.entries(transaction.state).map(
         ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
       )
-      const timers = new Map(transaction.table<Timer>('timers'))
+      const timers = new Map(
+        Array.from(transaction.table<Timer>('timers'), ([key, [index, dueAt, failures = 0]]) => [
+          key,
+          [index, dueAt, failures] as const,
+        ]),
+      )
       data.set(name, { state: Object.fromEntries(fields), timers, lastEvent: instance.history.last })
     }
     return data
@@ -147,8 +152,8 @@ export class SimulatedMachines extends MachineSet {
     return super.commandVersion(call)
   }
 
-  protected override timerStores(): Store[] {
-    return this.#isAtRest ? [] : super.timerStores()
+  protected override timerInstances(): Instance[] {
+    return this.#isAtRest ? [] : super.timerInstances()
   }
 
   started(

@@ -1,0 +1,33 @@
+/**
+ * Limits the time and the log lines that one process spends on the failing timers of one machine. The backoff of each timer
+ * does not suffice: a million such timers, or a few whose handler is too slow, would still occupy the leader all the time.
+ */
+
+/** Retries take at most about a fiftieth of the leader's time. */
+const pauseFactor = 50
+/** Lets the retries that fall due at nearly the same time share an entry. */
+const minPauseMs = 100
+const logIntervalMs = 10_000
+
+/** All times are in the cluster's `elapsed` time. */
+export class RetryLimiter {
+  #resumesAt = 0
+  #nextLogAt = 0
+
+  /** No timer is retried before this time. */
+  get resumesAt(): number {
+    return this.#resumesAt
+  }
+
+  /** Starts a pause after a batch of timers in which one has failed. A pause is never extended, so retries cannot starve. */
+  pause(now: number, batchMs: number): void {
+    if (now >= this.#resumesAt) this.#resumesAt = now + Math.max(minPauseMs, pauseFactor * batchMs)
+  }
+
+  /** Calls `write`, unless another failure was logged recently. */
+  log(now: number, write: () => void): void {
+    if (now < this.#nextLogAt) return
+    this.#nextLogAt = now + logIntervalMs
+    write()
+  }
+}
