@@ -2,7 +2,12 @@
 
 import { describeCause } from '../../src/core/errors.ts'
 import type { RequestId } from '../../src/node/state/envelope.ts'
-import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../src/node/api/errors.ts'
+import {
+  CommandRejectedError,
+  HandlerError,
+  OutcomeUnknownError,
+  RefusedError,
+} from '../../src/node/api/errors.ts'
 import type { CallOptions } from '../../src/node/api/options.ts'
 import type { ProposeOptions, ReadOptions } from '../../src/node/raft-node.ts'
 import { inSession } from '../../src/node/operations/sessions.ts'
@@ -105,7 +110,8 @@ export class Clients {
       this.#turns++
       const count = (error?: unknown): void => {
         this.#turns--
-        if (error instanceof CommandRejectedError) this.#world.calls.rejected++
+        if (error instanceof CommandRejectedError || error instanceof HandlerError)
+          this.#world.calls.rejected++
         else if (error instanceof RefusedError) this.#world.calls.refused++
         else if (error instanceof OutcomeUnknownError) this.#world.calls.unknown++
         else if (error === undefined) this.#world.calls.succeeded++
@@ -147,7 +153,7 @@ export class Clients {
       else if (choice === 3 || choice === 4) outcome = await this.#proposeWithKey(proposal, target)
       else outcome = await this.#attempt(proposal, target, (options) => target.node.propose(command, options))
     } catch (error) {
-      if (error instanceof RefusedError) this.#refused(target, command, error)
+      if (isNotApplied(error)) this.#refused(target, command, error)
       throw error
     }
     if (outcome instanceof CommandRejectedError) throw outcome
@@ -233,7 +239,10 @@ export class Clients {
     const { rng } = turn.client
     let success: { readonly outcome: unknown } | null = null
     let unknown: OutcomeUnknownError | null = null
-    let refusal = new RefusedError('stopped', 'No node of the cluster is running')
+    let refusal: RefusedError | HandlerError = new RefusedError(
+      'stopped',
+      'No node of the cluster is running',
+    )
     const attempts = rng.pick([1, 4])
     for (let attempt = 0; attempt < attempts && (success === null || rng.below(4) === 0); attempt++) {
       if (attempt > 0) await this.#world.sleep(rng.exponential(rng.pick([50, 50, 500])))
@@ -248,7 +257,7 @@ export class Clients {
           this.#world.cover('rejection repeated for a retry')
         success = { outcome }
       } catch (error) {
-        if (error instanceof RefusedError) refusal = error
+        if (isNotApplied(error)) refusal = error
         else if (error instanceof OutcomeUnknownError) unknown = error
         else throw error
         if (error.reason === 'idempotency-key-reused')
@@ -341,7 +350,7 @@ export class Clients {
     return this.#world.config.node.leases === true && this.#world.clocks.areLeasesSafe
   }
 
-  #refused({ history }: RunningProcess, { id }: TaggedCommand, { message }: RefusedError): void {
+  #refused({ history }: RunningProcess, { id }: TaggedCommand, { message }: Error): void {
     // A node that has no cluster yet may join any of them.
     for (const { commands } of history === null ? this.#deployment.histories : [history])
       commands.refused(id, message)
@@ -411,5 +420,10 @@ async function firstSuccess(attempts: readonly Promise<unknown>[]): Promise<unkn
 
 /** Returns whether the error is a regular outcome of a call during faults. */
 export function isCallFailure(error: unknown): boolean {
-  return error instanceof RefusedError || error instanceof OutcomeUnknownError
+  return isNotApplied(error) || error instanceof OutcomeUnknownError
+}
+
+/** Returns whether the error promises that the call has changed nothing, and never will. */
+function isNotApplied(error: unknown): error is RefusedError | HandlerError {
+  return error instanceof RefusedError || error instanceof HandlerError
 }

@@ -9,7 +9,7 @@ import type { EntryId, LogIndex } from '../../src/core/types.ts'
 import type { MachineCall } from '../../src/machines/call.ts'
 import { decodeEffect } from '../../src/machines/effect.ts'
 import type { Machines } from '../../src/machines/definition.ts'
-import { CommandRejectedError } from '../../src/node/api/errors.ts'
+import { CommandRejectedError, HandlerError } from '../../src/node/api/errors.ts'
 import {
   type AnyDurableStateMachine,
   type ApplyContext,
@@ -54,6 +54,8 @@ export type EntryContext = ApplyContext & EntryId
 
 interface AppliedCommand extends ExecutedCommand, EntryContext {
   readonly result: Observation
+  /** Whether the result is a `HandlerError`. Such an attempt counts as not applied, so it may be repeated. */
+  readonly hasFailed: boolean
   /** The events of machines, on the replica that applied the command first. */
   readonly events: EmittedEvents | undefined
 }
@@ -80,6 +82,7 @@ export class CommandLog {
   /** The commands with an idempotency key. `Deduplication` decides whether one of them may be executed again. */
   readonly keyed: Set<number> = new Set()
   readonly #refused = new Map<number, string>()
+  readonly #failed = new Set<number>()
   /** The states of the previous release are kept apart, because its state machine may have other fields. */
   readonly #states = new Map<number, Observation>()
   readonly #previousStates = new Map<number, Observation>()
@@ -103,11 +106,15 @@ export class CommandLog {
     return this.#commands.at(-1)?.revision ?? 0
   }
 
+  get hasLastFailed(): boolean {
+    return this.#commands.at(-1)?.hasFailed ?? false
+  }
+
   /** Starts this log with the commands of `parent` whose entries it contains. */
   inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
     this.#commands = parent.#commands.filter(contains)
-    for (const [i, { id }] of this.#commands.entries())
-      if (!this.#positions.has(id)) this.#positions.set(id, i + 1)
+    for (const [i, { id, hasFailed }] of this.#commands.entries())
+      if (!hasFailed && !this.#positions.has(id)) this.#positions.set(id, i + 1)
     for (const id of parent.keyed) this.keyed.add(id)
     for (const [position, state] of parent.#states)
       if (position <= this.#commands.length) this.#states.set(position, state)
@@ -154,25 +161,21 @@ export class CommandLog {
         'AtMostOnce',
         `command #${id} was applied at index ${earlier.index} and again at ${index}`,
       )
-    const refusal = this.#refused.get(id)
-    if (refusal !== undefined) this.#refusedButApplied(id, index, refusal)
   }
 
   /** Records or compares the result of a command and the state after it. `position` includes the command. */
   applied(
     source: Source,
     position: number,
-    command: Omit<AppliedCommand, 'result'>,
+    command: Omit<AppliedCommand, 'result' | 'hasFailed'>,
     result: unknown,
     machine: Machine,
   ): void {
     const observation = { ...source, text: describe(result) }
     const known = this.#commands[position - 1]
-    if (known === undefined) {
-      this.#commands.push({ ...command, result: observation })
-      if (this.#positions.has(command.id)) this.#world.cover('retry applied after the eviction of its key')
-      else this.#positions.set(command.id, position)
-    } else if (known.result.text !== observation.text) {
+    if (known === undefined)
+      this.#append({ ...command, result: observation, hasFailed: result instanceof HandlerError })
+    else if (known.result.text !== observation.text) {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
       this.#diverged(problem, known.result, observation, () => this.#replay(position, (_, last) => last))
     }
@@ -182,6 +185,17 @@ export class CommandLog {
     )
       this.compareState(source, position, machine)
     if (position > this.#checkedPosition && source.release === this.#app) this.#runCheck(position, machine)
+  }
+
+  #append(command: AppliedCommand): void {
+    const { id, index, hasFailed } = command
+    const position = this.#commands.push(command)
+    if (hasFailed) return void this.#failed.add(id)
+    const refusal = this.#refused.get(id)
+    if (refusal !== undefined) this.#refusedButApplied(id, index, refusal)
+    if (this.#failed.has(id)) this.#world.cover('retry applied after an exception')
+    if (this.#positions.has(id)) this.#world.cover('retry applied after the eviction of its key')
+    else this.#positions.set(id, position)
   }
 
   /** Records the state at `position`, or compares it with the recorded one. */
@@ -446,7 +460,7 @@ export class CommandLog {
         { revision, term, timestamp, elapsed, version },
       )
     } catch (error) {
-      if (!(error instanceof CommandRejectedError)) throw error
+      if (!(error instanceof CommandRejectedError || error instanceof HandlerError)) throw error
       result = error
     }
     await durable?.commit(new Map(), index)

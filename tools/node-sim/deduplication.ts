@@ -12,6 +12,8 @@ export interface Step extends Envelope {
   /** The id of the client's command, if the entry has one. */
   readonly commandId: number
   readonly wasExecuted: boolean
+  /** Whether the result is a `HandlerError`, which neither a session nor a key may store. */
+  readonly hasFailed: boolean
   /** Whether the replicas may skip a new command, because its entry has no valid effect. */
   readonly mayBeStale: boolean
   /** The replicated time by which keys expire. */
@@ -77,6 +79,7 @@ export class Deduplication {
     if (!wasExecuted && skipReason === null && !step.mayBeStale)
       this.#world.violated('AtMostOnce', `${problem} was skipped, although it is not a known duplicate`)
     if (!wasExecuted) return skipReason === closed || skipReason === acknowledgedBefore
+    if (step.hasFailed) return false
     // The eviction of a key excuses a retry of the client, but not one that the node makes by itself.
     const proposal = `${step.incarnation}/${step.proposal}`
     if (this.#executedProposals.has(proposal))
@@ -95,7 +98,7 @@ export class Deduplication {
   /** Returns why the command must be skipped, or `null`. */
   #useSession(
     { session: id, sequence, acknowledged }: RequestId,
-    { commandId, wasExecuted }: Step,
+    { commandId, wasExecuted, hasFailed }: Step,
   ): string | null {
     const session = this.#sessions.get(String(id))
     if (session === undefined) {
@@ -109,7 +112,7 @@ export class Deduplication {
     if (sequence <= session.discarded) this.expired.set(commandId, 'result')
     if (sequence <= session.acknowledged) return acknowledgedBefore
     if (session.results.includes(sequence)) return 'its session has its result'
-    if (!wasExecuted) return null
+    if (!wasExecuted || hasFailed) return null
     session.results = [...session.results, sequence].sort((a, b) => a - b)
     if (session.results.length > this.#world.config.limits.maxResultsPerSession) {
       session.discarded = session.results.shift() as number
@@ -120,12 +123,16 @@ export class Deduplication {
   }
 
   /** Returns why the command must be skipped, or `null`. */
-  #useKey(key: string, command: Uint8Array, { time, keyBytes: bytes, wasExecuted }: Step): string | null {
+  #useKey(
+    key: string,
+    command: Uint8Array,
+    { time, keyBytes: bytes, wasExecuted, hasFailed }: Step,
+  ): string | null {
     this.#evictKeys(time)
     const known = this.#keys.get(key)
     if (known !== undefined)
       return `its key belongs to ${Buffer.compare(known.command, command) === 0 ? 'an earlier attempt' : 'another command'}`
-    if (!wasExecuted) return null
+    if (!wasExecuted || hasFailed) return null
     this.#keys.set(key, { command, time, bytes })
     this.#keyBytes += bytes
     this.#evictKeys(time)

@@ -9,7 +9,7 @@ import type { NodeEnvironment } from '../../src/node/raft-node.ts'
 import type { Effects } from '../../src/node/state/effects.ts'
 import { isThenable } from '../../src/node/util/async.ts'
 import { timeSliceMs } from '../../src/node/util/clock.ts'
-import { CommandRejectedError } from '../../src/node/api/errors.ts'
+import { CommandRejectedError, HandlerError } from '../../src/node/api/errors.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import {
   type AnyDurableStateMachine,
@@ -230,7 +230,7 @@ export class ObservedMachine {
     }
     const threw = (error: unknown): never => {
       if (isMigration) this.#threw('migrate', error)
-      if (error instanceof CommandRejectedError) {
+      if (error instanceof CommandRejectedError || (error instanceof HandlerError && this.hasEffects)) {
         applied(error)
         throw error
       }

@@ -131,6 +131,7 @@ export class SystemLog {
       revision,
       commandId: isCommand ? taggedCodec.decode(operation.command).id : 0,
       wasExecuted: this.#commands.lastRevision === revision,
+      hasFailed: this.#commands.lastRevision === revision && this.#commands.hasLastFailed,
       mayBeStale: hasEffects,
       time: state.elapsed,
       keyBytes: keySizes.at(-1) ?? 0,

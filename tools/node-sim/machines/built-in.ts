@@ -20,6 +20,7 @@ import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
   'effect of another release applied',
+  'retry applied after an exception',
   'job followed wrong clocks and their correction',
   ...lockCoverage,
   'schedule changed',

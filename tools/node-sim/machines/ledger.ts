@@ -36,7 +36,8 @@ const commandsWith = (fee: number): Commands => ({
     setTimer(from, amount % 2 === 0 ? { afterMs: 20 * amount } : { at: timestamp + 20 * amount })
     if (balance < -30) throw new CommandRejectedError('insufficient', { details: balance })
     credit(context, to, amount)
-    if (amount % 7 === 0) throw expectedFailure
+    // It depends on the revision, so that a retry of a failed command can succeed.
+    if ((amount + context.revision) % 4 === 0) throw expectedFailure
     // oxlint-disable-next-line no-restricted-globals, no-restricted-properties -- the simulator replaces both in a command
     return [++state.transfers, context.revision, context.version, Math.random(), Date.now()]
   },

@@ -10,7 +10,7 @@ import type { CommandContext, Machines, ResolvedMachine } from '../../../src/mac
 import type { AnyMigration } from '../../../src/machines/migrations.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../src/machines/table.ts'
 import { jsonCodec } from '../../../src/node/api/codecs.ts'
-import { CommandRejectedError } from '../../../src/node/api/errors.ts'
+import { CommandRejectedError, HandlerError } from '../../../src/node/api/errors.ts'
 import type { ApplyContext } from '../../../src/node/api/state-machine.ts'
 
 /** The replicated data of one machine. A table is a `Map`. */
@@ -93,9 +93,7 @@ export class SerialModel {
       return this.#run(name, machine, entry, (context) => machine.commands.get(method)?.(context, ...args))
     } catch (error) {
       const message = `The command ${name}.${method} threw: ${describeCause(error)}`
-      return error instanceof CommandRejectedError
-        ? error
-        : new CommandRejectedError('command-threw', { message })
+      return error instanceof CommandRejectedError ? error : new HandlerError('exception', message)
     }
   }
 

@@ -11,7 +11,12 @@ import type { Instance } from '../../../src/machines/instance.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
 import { BufferedTable } from '../../../src/machines/table.ts'
 import { jsonCodec } from '../../../src/node/api/codecs.ts'
-import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../../src/node/api/errors.ts'
+import {
+  CommandRejectedError,
+  HandlerError,
+  OutcomeUnknownError,
+  RefusedError,
+} from '../../../src/node/api/errors.ts'
 import type { Log } from '../../../src/node/api/logger.ts'
 import type { NodeEnvironment } from '../../../src/node/raft-node.ts'
 import { promiseTry } from '../../../src/node/util/async.ts'
@@ -80,6 +85,7 @@ export const expectedFailure: Error = new Error('expected failure')
 
 const failuresOfCalls = [
   CommandRejectedError,
+  HandlerError,
   RefusedError,
   OutcomeUnknownError,
   LockLostError,
