@@ -17,7 +17,8 @@ const counter = defineMachine({
   commands: { add: ({ state }) => ++state.count },
 })
 const machines = { values: map(), counter }
-const value = 'x'.repeat(100)
+/** A store skips a write that changes nothing, so each write has another value. */
+let written = 0
 const keys = 1_000_000
 
 function open(name: string, options: { members?: Record<string, string>; snapshots?: false }) {
@@ -46,7 +47,7 @@ async function startWrites(): Promise<Record<string, () => Promise<number>>> {
   }
   const setRate = async (isLeader: boolean): Promise<number> => {
     const { values } = await on(isLeader)
-    return rateOf((count) => values.set(`key-${count % 10_000}`, value))
+    return rateOf((count) => values.set(`key-${count % 10_000}`, String(written++).padStart(100, 'x')))
   }
   return {
     leader: () => setRate(true),
@@ -72,7 +73,7 @@ async function startLarge(): Promise<Record<string, () => Promise<number>>> {
       let longestMs = 0
       while (!progress.isDone) {
         const startedAt = performance.now()
-        await values.with({ timeoutMs: 120_000 }).set('key-0', { count: 0 })
+        await values.with({ timeoutMs: 120_000 }).set('key-0', { count: written++ })
         longestMs = Math.max(longestMs, performance.now() - startedAt)
       }
       await snapshot

@@ -12,7 +12,10 @@ import {
 import { readSnapshot, type StoredMachine } from '../machines/snapshot.ts'
 import type { TableRange } from '../machines/table.ts'
 import { TimeSlice } from '../machines/time-slice.ts'
+import { tableMarker } from '../machines/transaction.ts'
 import { isRaftError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { parseValue } from '../node/api/codecs.ts'
 import { decodeBackup } from '../node/snapshots/backup-format.ts'
 import { initialMembership } from '../node/state/membership.ts'
 import { readHeader } from '../node/state/snapshot-format.ts'
@@ -37,7 +40,7 @@ export const machineCommands: Commands = {
     options: sourceOptions,
     summary: 'List the machines and their tables',
     details:
-      'A table in the state of a machine is named state.NAME, and its plain fields are the rows of `fields`. Empty tables are omitted.',
+      'A table in the state of a machine is named state.NAME, and its plain fields are the rows of `fields`.',
     example: 'machine list --backup app.backup',
     async run(invocation) {
       const machines = await (await openSource(invocation)).machines()
@@ -61,7 +64,7 @@ export const machineCommands: Commands = {
     options: ['prefix', 'after', 'limit', ...sourceOptions],
     summary: "Print the rows of a machine's table",
     details:
-      'The rows are in the order of their keys. A page ends at --limit or after about 1 MiB, and a longer value is truncated. Values are JSON; one that starts with ! has types that JSON lacks, such as a Date.',
+      'The rows are in the order of their keys. A page ends at --limit or after about 1 MiB, and a longer value is truncated. Values are JSON: a Date or a BigInt is a string, bytes are in base64, a Set is an array, and a Map is an array of pairs.',
     example: 'machine rows flags state.values --prefix beta-',
     async run(invocation) {
       const [machine, table] = invocation.args
@@ -73,12 +76,13 @@ export const machineCommands: Commands = {
         await openSource(invocation)
       ).rows(machine, table, { prefix, after, limit })
       const next = more ? (rows.at(-1) as StoredRow).key : null
-      const cells = rows.map(({ key, text, isTruncated }) => [
+      const readable = rows.map(toReadableRow)
+      const cells = readable.map(({ key, value, text = JSON.stringify(value), isTruncated }) => [
         printable(key),
-        escapeControls(text) + (isTruncated ? ' (truncated)' : ''),
+        escapeControls(text) + (isTruncated === true ? ' (truncated)' : ''),
       ])
       return {
-        json: { rows: rows.map(toJson), next },
+        json: { rows: readable, next },
         lines: [
           ...formatTable([['KEY', 'VALUE'], ...cells]),
           ...(next === null ? [] : ['', `There are more rows. Continue with --after ${printable(next)}`]),
@@ -88,13 +92,29 @@ export const machineCommands: Commands = {
   },
 }
 
-function toJson({ key, text, isTruncated }: StoredRow): object {
-  try {
-    if (!isTruncated) return { key, value: JSON.parse(text) as unknown }
-  } catch {
-    // The value has types that JSON lacks.
-  }
-  return { key, text, isTruncated }
+/** The field of a table, and the beginning of a long value, cannot be decoded. They are printed as they are stored. */
+function toReadableRow({ key, text, isTruncated }: StoredRow): {
+  key: string
+  value?: unknown
+  text?: string
+  isTruncated?: boolean
+} {
+  return isTruncated || text === tableMarker
+    ? { key, text, isTruncated }
+    : { key, value: toJson(parseValue(text)) }
+}
+
+/** Replaces the values that JSON lacks with readable ones. */
+function toJson(value: unknown): unknown {
+  if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))
+    return String(value)
+  if (!isObject(value)) return value ?? null
+  if (value instanceof Date) return value.toJSON()
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
+  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, toJson)
+  const properties =
+    value instanceof Error ? [['message', value.message], ...Object.entries(value)] : Object.entries(value)
+  return Object.fromEntries(properties.map(([name, item]) => [name, toJson(item)]))
 }
 
 async function openSource(invocation: Invocation): Promise<Source> {

@@ -124,9 +124,8 @@ const errorClasses = [
 export function encodeError(thrown: unknown): string {
   // Any other error comes from a query or a schema of the application.
   const error = isRaftError(thrown) ? thrown : new RaftError('ERR_STATE_MACHINE', describeCause(thrown), '')
-  const fields = Object.entries(error).filter(([name]) => name !== 'value')
   const name = errorClasses.find((errorClass) => error instanceof errorClass)?.name ?? RaftError.name
-  const all = { ...Object.fromEntries(fields), name, message: error.message }
+  const all = { ...Object.fromEntries(Object.entries(error)), name, message: error.message }
   try {
     return stringifyValue(all)
   } catch {

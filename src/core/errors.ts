@@ -86,7 +86,7 @@ export class RaftError extends Error {
   declare readonly code: RaftErrorCode
   /** The suggested remedy, which is also the last sentence of `message`. Empty if there is none. */
   declare readonly fix: string
-  /** The rejected value, if any. */
+  /** The rejected value, if any. It is not enumerable, so that loggers do not print it. */
   declare readonly value: unknown
 
   constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown) {
@@ -94,7 +94,7 @@ export class RaftError extends Error {
     this.name = new.target.name
     this.code = code
     this.fix = fix
-    this.value = value === redacted ? undefined : value
+    Object.defineProperty(this, 'value', { value: value === redacted ? undefined : value, writable: true })
   }
 }
 

@@ -4,6 +4,13 @@ import { OptionsError } from '../core/errors.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
+import type {
+  CallerSignatures,
+  DeepReadonly,
+  SchemasFor,
+  HandlersFor,
+  SynchronousHandlers,
+} from './handler-types.ts'
 import type { HistoryOptions } from './history.ts'
 import { type AnyMigration, functionsOf, type Migration } from './migrations.ts'
 import type { StandardSchema } from './schema.ts'
@@ -24,8 +31,8 @@ export interface CommandContext<State, Event = unknown> extends ApplyContext {
 
 /** The first argument of a query. */
 export interface QueryContext<State> {
-  /** Changes to it are discarded. */
-  readonly state: State
+  /** Changes to it do not compile, and are discarded. */
+  readonly state: DeepReadonly<State>
   /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
   readonly position: string
   /** The version in effect, or the one before a migration that this machine has yet to complete. */
@@ -38,16 +45,17 @@ export type Uninferred<T> = [T][T extends unknown ? 0 : never]
 /** Commands or queries by name. */
 export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
 
-/** The arguments that a caller passes to a command or a query. */
-type ArgumentsOf<Method> = Method extends (context: never, ...args: infer Args) => unknown ? Args : never
+/** A return type of `void` alone would accept an asynchronous function. */
+type NotPromise = void | null | boolean | number | string | (object & { readonly then?: never })
 
-/** A schema for each argument. An argument without one is not checked. */
-type ArgumentSchemas<Args> = {
-  readonly [Index in keyof Args]?: StandardSchema<Args[Index]> | undefined
-}
+/** The commands or the queries of a definition. */
+type Checked<Own, Context, Schemas> = Own &
+  Handlers<Context> &
+  Uninferred<HandlersFor<Schemas, Context>> &
+  Uninferred<SynchronousHandlers<Own>>
 
 /** The argument of {@link defineMachine}. */
-export interface MachineDefinition<State, Event, Commands, Queries, Client> {
+export interface MachineDefinition<State, Event, Commands, Queries, Client, Schemas = unknown> {
   /**
    * Returns a new initial state: a plain object, each of whose fields is a {@link table} or a value that the default codec
    * supports. A release may add fields. A field that is stored already keeps its value, and only a migration changes its shape.
@@ -63,22 +71,16 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
    *
    * The leader runs them, possibly more than once, so they must have no side effects.
    */
-  readonly commands: Commands & Handlers<CommandContext<State, Event>>
+  readonly commands: Checked<Commands, CommandContext<State, Event>, Schemas>
   /** Synchronous functions that read the state. The caller receives a copy of the result. */
-  readonly queries?: (Queries & Handlers<QueryContext<State>>) | undefined
+  readonly queries?: Checked<Queries, QueryContext<State>, Schemas> | undefined
   /**
    * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is retried with backoff,
    * and is reported by `quorate status`.
    */
-  readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => void) | undefined
-  /** Validates the arguments of commands and queries on the member that receives the call. They receive the schemas' output. */
-  readonly schemas?:
-    | Uninferred<{
-        readonly [Name in keyof (Commands & Queries)]?: ArgumentSchemas<
-          ArgumentsOf<(Commands & Queries)[Name]>
-        >
-      }>
-    | undefined
+  readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
+  /** Validates the arguments of commands and queries on the member that receives the call. Callers pass the input of a schema, and handlers receive its output. */
+  readonly schemas?: (Schemas & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
   /** The version whose data a command needs. Until the machine has it, the command is refused with `version-not-active`. */
   readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
@@ -93,7 +95,10 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client> {
    * calls or that run the caller's code. It is called once on each member, at the first use.
    */
   readonly client?:
-    | ((machine: MachineClient<Commands & Queries, Event>, context: ClientContext) => Client)
+    | ((
+        machine: MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
+        context: ClientContext,
+      ) => Client)
     | undefined
 }
 
@@ -166,9 +171,10 @@ export function defineMachine<
   Commands,
   Queries = unknown,
   Event = unknown,
-  Client = MachineClient<Commands & Queries, Event>,
+  const Schemas = unknown,
+  Client = MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
 >(
-  definition: MachineDefinition<State, Event, Commands, Queries, Client>,
+  definition: MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,
 ): Machine<Uninferred<Client>, Uninferred<State>> {
   return { resolved: resolveDefinition(definition as never) }
 }

@@ -1,6 +1,5 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
-import { describeCause } from '../core/errors.ts'
 import { CommandRejectedError, HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { Draft, EvaluationLimits } from '../node/state/effects.ts'

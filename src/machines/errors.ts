@@ -1,6 +1,14 @@
 /** The errors of machines. */
 
-import { RaftError } from '../core/errors.ts'
+import { describeCause, RaftError } from '../core/errors.ts'
+
+/** Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a caller's arguments. */
+export function withoutProperties(thrown: unknown, depth = 0): Error | undefined {
+  if (thrown === undefined || depth > 4) return undefined
+  const { name = 'Error', stack, cause } = Object(thrown) as Partial<Error>
+  const copy = new Error(describeCause(thrown), { cause: withoutProperties(cause, depth + 1) })
+  return Object.assign(copy, { name, stack: typeof stack === 'string' ? stack : copy.message })
+}
 
 /** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
 export class PositionError extends RaftError {

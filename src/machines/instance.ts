@@ -7,6 +7,7 @@ import { HandlerError } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
+import { withoutProperties } from './errors.ts'
 import { History } from './history.ts'
 import {
   assertSameMigrations,
@@ -168,7 +169,7 @@ export class Instance {
   }
 
   logError(message: string, err: unknown): void {
-    this.#owner.log('error', message, { machine: this.name, err })
+    this.#owner.log('error', message, { machine: this.name, err: withoutProperties(err) })
   }
 
   #isComplete(store: Store): boolean {

@@ -3,6 +3,7 @@
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
+import { isTable } from './transaction.ts'
 
 export interface TableInfo {
   readonly name: string
@@ -28,18 +29,26 @@ export const maxPageRows = 10_000
 const maxPageLength = 2 ** 20
 
 export function listTables(store: Store): TableInfo[] {
-  return store.tables.map((name) => ({ name, rows: store.rows(name).size }))
+  return tableNames(store).map((name) => ({ name, rows: store.rows(name).size }))
 }
 
-/** @throws UsageError or OptionsError if the table has no rows, or the range is invalid */
+/** A store omits empty tables, but its fields still declare them. */
+function tableNames(store: Store): string[] {
+  const fields = Array.from(store.rows('fields').entries(), ([field]) => field)
+  const declared = fields.filter((field) => isTable(store, field)).map((field) => `state.${field}`)
+  return [...new Set([...store.tables, ...declared])].sort()
+}
+
+/** @throws UsageError or OptionsError if there is no such table, or the range is invalid */
 export function readRows(store: Store, table: string, { limit = 0, ...bounds }: TableRange): RowPage {
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageRows)
     throw new OptionsError('limit', `an integer from 1 to ${maxPageRows}`, limit)
-  if (!store.tables.includes(table)) {
+  const tables = tableNames(store)
+  if (!tables.includes(table)) {
     const summary =
-      store.tables.length === 0
+      tables.length === 0
         ? 'The machine has no tables, because it stores nothing until its first command'
-        : `No table with rows is named ${JSON.stringify(table)}. The tables are ${store.tables.join(', ')}`
+        : `No table is named ${JSON.stringify(table)}. The tables are ${tables.join(', ')}`
     throw argumentError(summary, '', table)
   }
   const stored = store.rows(table)

@@ -6,11 +6,13 @@ import { withoutFix } from '../node/api/errors.ts'
 import { isThenable } from '../node/util/async.ts'
 
 /** A schema of Zod, Valibot, ArkType or another library that implements Standard Schema, version 1. */
-export interface StandardSchema<Output = unknown> {
+export interface StandardSchema<Output = unknown, Input = Output> {
   /** The part of the standard that quorate uses. */
   readonly '~standard': {
     /** Returns the valid value, or the issues. */
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
+    /** Exists only for type inference. */
+    readonly types?: { readonly input: Input } | object | undefined
   }
 }
 
@@ -24,9 +26,11 @@ export type SchemaResult<Output> =
       }[]
     }
 
+type Issue = NonNullable<SchemaResult<unknown>['issues']>[number]
+
 /**
  * Returns the output of the schemas. It returns a promise only if a schema does, so that calls keep their order.
- * @throws UsageError, whose `cause` is the list of issues
+ * @throws UsageError, whose `cause` has the `message` and the `path` of each issue
  */
 export function validateArguments(
   method: string,
@@ -46,14 +50,27 @@ function collect(
 ): unknown[] {
   const output = results.map((result, i) => {
     if (result.issues === undefined) return result.value
-    const problems = result.issues.map(({ message, path = [] }) => {
-      const keys = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment))
-      return keys.length === 0 ? message : `${keys.join('.')}: ${message}`
-    })
+    const issues = result.issues.map((issue) => withoutInput(issue, args[i]))
+    const problems = issues.map(({ message, path }) =>
+      path.length === 0 ? message : `${path.join('.')}: ${message}`,
+    )
     const summary = `Cannot call ${method}, because argument ${i + 1} is invalid: ${problems.join('; ')}`
-    throw argumentError(summary, '', args[i], result.issues)
+    throw argumentError(summary, '', args[i], issues)
   })
   return args.length > output.length ? [...output, ...args.slice(output.length)] : output
+}
+
+/** The issues of some libraries refer to the whole argument, and their messages quote the invalid part. A logger would print both. */
+function withoutInput({ message, path = [] }: Issue, argument: unknown): { message: string; path: string[] } {
+  const keys = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment))
+  const part = keys.reduce((parent, key) => (parent as Record<string, unknown> | null)?.[key], argument)
+  const text = typeof part === 'string' || typeof part === 'number' ? String(part) : ''
+  // A shorter text would match ordinary words and limits.
+  if (text.length < 4) return { message, path: keys }
+  return {
+    message: message.replaceAll(text, '…').replaceAll(JSON.stringify(text).slice(1, -1), '…'),
+    path: keys,
+  }
 }
 
 /**

@@ -6,6 +6,8 @@ export interface ReadonlyTree {
   readonly size: number
   get(key: string): string | undefined
   getPairOrNextHigher(key: string): [key: string, text: string] | undefined
+  /** Returns the last row if `key` is `undefined`. */
+  nextLowerPair(key: string | undefined): [key: string, text: string] | undefined
   /** Starts at the first key that is at least `from`. */
   entries(from?: string): Iterable<[key: string, text: string]>
   clone(): Tree

@@ -1,7 +1,7 @@
 /** Tables, as commands and queries see them. */
 
-import { argumentError, unexpectedArgumentError } from '../core/errors.ts'
-import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
+import { argumentError } from '../core/errors.ts'
+import { assertInteger, assertKnownOptions, checkBoolean, isObject } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import { noRows, type ReadonlyTree, type Tree } from './store.ts'
@@ -12,21 +12,35 @@ export interface TableRange {
   readonly prefix?: string | undefined
   /** Selects the keys that are greater than this one, such as the last key of the previous page. */
   readonly after?: string | undefined
+  /** Selects the keys that are less than this one, such as the last key of the previous page with `reverse`. */
+  readonly before?: string | undefined
+  /** Starts at the greatest key of the range. It does not change the meaning of `after` and `before`. */
+  readonly reverse?: boolean | undefined
   /** The maximum number of rows. */
   readonly limit?: number | undefined
 }
 
-/**
- * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost of a call grows
- * only with the logarithm of the number of rows.
- */
-export interface Table<Value> extends Iterable<[key: string, value: Value]> {
+/** A {@link Table} as a query sees it. */
+export interface ReadonlyTable<Value> extends Iterable<[key: string, value: Value]> {
   /** The number of rows. */
   readonly size: number
   /** Returns the value, or `undefined` if the key is missing. A command may change the value in place. */
   get(key: string): Value | undefined
   /** Returns whether the key exists, without decoding its value. */
   has(key: string): boolean
+  /** Yields keys in order. The table may change meanwhile: each step continues from the previous key. */
+  keys(range?: TableRange): IterableIterator<string>
+  /** Yields the values in the order of `keys`. */
+  values(range?: TableRange): IterableIterator<Value>
+  /** Like `keys`, with the values. */
+  entries(range?: TableRange): IterableIterator<[key: string, value: Value]>
+}
+
+/**
+ * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost of a call grows
+ * only with the logarithm of the number of rows.
+ */
+export interface Table<Value> extends ReadonlyTable<Value> {
   /**
    * Adds or replaces a row.
    * @throws UsageError if the value is not plain data, or if the encoded row has more than 2^26 characters
@@ -34,10 +48,8 @@ export interface Table<Value> extends Iterable<[key: string, value: Value]> {
   set(key: string, value: Value): void
   /** Returns whether the key existed. */
   delete(key: string): boolean
-  /** Yields keys in order. The table may change meanwhile: each step continues after the previous key. */
-  keys(range?: TableRange): IterableIterator<string>
-  /** Like `keys`, with the values. */
-  entries(range?: TableRange): IterableIterator<[key: string, value: Value]>
+  /** Deletes all rows. Neither its time nor the size of its log entry depends on their number. */
+  clear(): void
 }
 
 /**
@@ -85,7 +97,8 @@ interface Row<Value> {
 /** Reads stored rows, and keeps its changes to itself. */
 export class BufferedTable<Value = unknown> implements Table<Value> {
   readonly #name: string
-  readonly #stored: ReadonlyTree
+  #stored: ReadonlyTree
+  #isCleared = false
   readonly #codec: RowCodec
   #onAccess: (() => void) | undefined
   /** The rows that were written, and the objects that were read, which the caller may change in place. */
@@ -107,6 +120,11 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
 
   get size(): number {
     return this.#currentKeys().size
+  }
+
+  /** Whether the stored rows must be deleted before the `changes` are applied. */
+  get isCleared(): boolean {
+    return this.#isCleared
   }
 
   get(key: string): Value | undefined {
@@ -137,20 +155,34 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
     return existed
   }
 
+  clear(): void {
+    this.#onAccess?.()
+    this.#isCleared = true
+    this.#stored = noRows
+    this.#rows.clear()
+    this.#index = null
+    this.#unindexed = []
+  }
+
   *keys(range: TableRange = {}): IterableIterator<string> {
-    assertKnownOptions('range', range, ['prefix', 'after', 'limit'])
-    const { prefix = '', after, limit = Infinity } = range
+    assertKnownOptions('range', range, ['prefix', 'after', 'before', 'reverse', 'limit'])
+    const { reverse = false, limit = Infinity } = range
+    checkBoolean('reverse', reverse)
     if (limit !== Infinity) assertInteger('limit', limit, 0)
-    checkKey('prefix', prefix)
-    // The least string that is greater than a key is that key followed by U+0000.
-    let from = after !== undefined && checkKey('after', after) >= prefix ? `${after}\0` : prefix
+    let [start, end] = boundsOf(range)
     for (let count = 0; count < limit; count++) {
       this.#onAccess?.()
-      const key = this.#currentKeys().getPairOrNextHigher(from)?.[0]
-      if (key?.startsWith(prefix) !== true) return
+      const keys = this.#currentKeys()
+      const key = (reverse ? keys.nextLowerPair(end) : keys.getPairOrNextHigher(start))?.[0]
+      if (key === undefined || key < start || (end !== undefined && key >= end)) return
       yield key
-      from = `${key}\0`
+      if (reverse) end = key
+      else start = `${key}\0`
     }
+  }
+
+  *values(range?: TableRange): IterableIterator<Value> {
+    for (const key of this.keys(range)) yield this.get(key) as Value
   }
 
   *entries(range?: TableRange): IterableIterator<[string, Value]> {
@@ -159,6 +191,11 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
 
   [Symbol.iterator](): IterableIterator<[string, Value]> {
     return this.entries()
+  }
+
+  /** Makes `console.log` show the first rows. */
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return { size: this.size, rows: new Map(this.entries({ limit: 100 })) }
   }
 
   /**
@@ -171,7 +208,7 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
     const [property] = Object.keys(this)
     if (property !== undefined)
       throw argumentError(
-        `Cannot store the property ${JSON.stringify(property.slice(0, 100))} of ${this.#name}, which is a table`,
+        `Cannot store a property of ${this.#name}, which is a table`,
         'Write its rows with set()',
         property,
       )
@@ -209,7 +246,9 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
       if (key.length + text.length <= maxRowLength) return text
       throw new RangeError(`It has ${key.length + text.length} characters, and the limit is ${maxRowLength}`)
     } catch (cause) {
-      const summary = `Cannot store ${JSON.stringify(key.slice(0, 100))} in ${this.#name}. ${withoutFix(cause)}`
+      // The key of a row is the user's data, whereas that of a field is a name in the code.
+      const what = this.#codec === defaultCodec ? 'a row' : JSON.stringify(key.slice(0, 100))
+      const summary = `Cannot store ${what} in ${this.#name}. ${withoutFix(cause)}`
       throw argumentError(summary, 'Store plain data, and large collections in top-level tables', value)
     }
   }
@@ -220,7 +259,21 @@ function refuseLateAccess(): never {
   throw argumentError('Cannot use the state of a machine after its handler has returned', fix, undefined)
 }
 
+/** Returns the least key that a range can contain, and the least key above it, if there is one. */
+function boundsOf({ prefix = '', after, before }: TableRange): [start: string, end: string | undefined] {
+  checkKey('prefix', prefix)
+  // The least string that is greater than a key is that key followed by U+0000.
+  const start = after !== undefined && checkKey('after', after) >= prefix ? `${after}\0` : prefix
+  let last = prefix.length - 1
+  while (prefix[last] === '\uffff') last--
+  const end = last < 0 ? undefined : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1)
+  if (before === undefined) return [start, end]
+  checkKey('before', before)
+  return [start, end !== undefined && end < before ? end : before]
+}
+
 function checkKey(name: string, key: string): string {
-  if (typeof key !== 'string') throw unexpectedArgumentError(name, 'a string', '', key)
+  if (typeof key !== 'string')
+    throw argumentError(`Expected \`${name}\` to be a string, but its type is ${typeof key}`, '', key)
   return key
 }

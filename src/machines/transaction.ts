@@ -11,7 +11,7 @@ import { classNameOf, parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { noRows, type Store, type Write } from './store.ts'
 import { BufferedTable, type Table } from './table.ts'
 
-const tableMarker = 'table'
+export const tableMarker = 'table'
 
 /** A plain field of this many characters adds up to a millisecond to each command that uses it. */
 const largeFieldLength = 32 * 1024
@@ -85,8 +85,10 @@ export class Transaction {
       tables = new Map(tables).set(name, replacement)
       writes.push([name])
     }
-    for (const [name, table] of tables)
+    for (const [name, table] of tables) {
+      if (table.isCleared) writes.push([name])
       for (const [key, text] of table.changes()) writes.push([name, key, text])
+    }
     return writes
   }
 

@@ -10,10 +10,11 @@ import { temporaryDirectory } from '../support/temporary.ts'
 
 const machines = {
   bank: defineMachine({
-    state: () => ({ accounts: table([['savings', 5]]), opened: new Date(0) }),
+    state: () => ({ accounts: table([['savings', 5]]), closed: table(), opened: new Date(0) }),
     commands: { open() {} },
   }),
   flags: map<unknown>(),
+  rich: map<unknown>(),
   mutexes: locks(),
 }
 const options = { stateMachine: undefined, machines } as never
@@ -72,10 +73,24 @@ test('lists locks, and takes one from its holders after a confirmation', async (
 })
 
 test('prints the same tables and rows from a running cluster and from its backup', async () => {
-  const { bank, flags, run, json } = await openOne()
+  const { bank, flags, rich, run, json } = await openOne()
   expect((await run('machine rows bank state.accounts')).error).toContain('nothing until its first command')
   await bank.open()
   await flags.update(['a', 'b1', 'b2', 'b3'].map((key, i) => ({ key, value: { i } })))
+  await rich.set('a', {
+    at: new Date(0),
+    big: 2n ** 64n,
+    map: new Map([[1, new Set(['x'])]]),
+    bytes: Uint8Array.of(1, 2, 3),
+    max: Infinity,
+  })
+  const readable = {
+    at: '1970-01-01T00:00:00.000Z',
+    big: '18446744073709551616',
+    map: [[1, ['x']]],
+    bytes: 'AQID',
+    max: 'Infinity',
+  }
   const file = join(temporaryDirectory(), 'app.backup')
   await run(`backup ${file}`)
   for (const source of ['', ' --local', ` --backup ${file}`]) {
@@ -92,15 +107,20 @@ test('prints the same tables and rows from a running cluster and from its backup
     expect(await json(`machine rows bank fields${source}`)).toMatchObject({
       rows: [
         { key: 'accounts', text: 'table' },
-        { key: 'opened', text: expect.stringMatching(/^!/) as unknown },
+        { key: 'closed', text: 'table' },
+        { key: 'opened', value: '1970-01-01T00:00:00.000Z' },
       ],
     })
+    expect((await run(`machine list${source}`)).out).toMatch(/^bank +state.closed +0$/m)
+    expect(await json(`machine rows bank state.closed${source}`)).toEqual({ rows: [], next: null })
+    expect(await json(`machine rows rich state.values${source}`)).toEqual({
+      rows: [{ key: 'a', value: readable }],
+      next: null,
+    })
+    expect((await run(`machine rows rich state.values${source}`)).out).toContain(JSON.stringify(readable))
     for (const [args, problem] of [
       ['none fields', 'the machines are bank, flags'],
-      [
-        'bank accounts',
-        'No table with rows is named "accounts". The tables are fields, meta, state.accounts',
-      ],
+      ['bank accounts', 'No table is named "accounts". The tables are fields, meta, state.accounts'],
       ['bank fields --limit 10001', '--limit'],
     ])
       expect(await json(`machine rows ${args}${source}`)).toEqual({

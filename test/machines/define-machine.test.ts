@@ -50,8 +50,8 @@ test('the test cluster runs machines, whose types are inferred', async () => {
   )
   defineMachine({
     state: () => ({}),
-    commands: { add: (_context, amount: number) => amount },
     // @ts-expect-error -- the output of the schema must fit the argument
+    commands: { add: (_context, amount: number) => amount },
     schemas: { add: [z.string()] },
   })
 })

@@ -33,7 +33,7 @@ function open<State extends object>(state: () => State) {
   const machine = defineMachine({
     state,
     commands: { run: (context, body: Body) => body(context) },
-    queries: { read: (context, body: (state: State) => unknown) => body(context.state) },
+    queries: { read: (context, body: (state: State) => unknown) => body(context.state as State) },
   })
   const set = combineMachines({ machine })
   return {
@@ -55,10 +55,12 @@ async function restore(set: MachineSet, bytes: Uint8Array): Promise<void> {
   await set.restoreFrom?.(chunks(), entry)
 }
 
-function select<Value>(rows: Map<string, Value>, { prefix = '', after, limit }: TableRange) {
+function select<Value>(rows: Map<string, Value>, range: TableRange) {
+  const { prefix = '', after, before, reverse = false, limit } = range
   return [...rows]
     .filter(([key]) => key.startsWith(prefix) && (after === undefined || key > after))
-    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .filter(([key]) => before === undefined || key < before)
+    .sort(([a], [b]) => (a < b === reverse ? 1 : -1))
     .slice(0, limit)
 }
 
@@ -66,7 +68,10 @@ test('a table behaves like a sorted Map, through rollbacks and snapshots', async
   type Row = { count: number }
   type Step = (rows: Table<Row>, model: Map<string, Row>) => void
   const key = fc.string({ unit: fc.constantFrom('a', '1', '\0', '\ud800', '\uffff'), maxLength: 3 })
-  const range = fc.record({ prefix: key, after: key, limit: fc.nat(50) }, { requiredKeys: [] })
+  const range = fc.record(
+    { prefix: key, after: key, before: key, reverse: fc.boolean(), limit: fc.nat(50) },
+    { requiredKeys: [] },
+  )
   const step = fc.oneof(
     fc.tuple(key, fc.nat(3)).map<Step>(([name, count]) => (rows, model) => {
       for (const target of [rows, model]) target.set(name, { count })
@@ -86,6 +91,12 @@ test('a table behaves like a sorted Map, through rollbacks and snapshots', async
       for (const row of [rows.get(name), model.get(name)]) if (row !== undefined) row.count++
     }),
     range.map<Step>((one) => (rows, model) => expect([...rows.entries(one)]).toEqual(select(model, one))),
+    range.map<Step>((one) => (rows, model) => {
+      expect([...rows.values(one)]).toEqual(select(model, one).map(([, row]) => row))
+    }),
+    fc.constant<Step>((rows, model) => {
+      for (const target of [rows, model]) target.clear()
+    }),
     range.map<Step>((one) => (rows, model) => {
       for (const name of rows.keys(one)) rows.delete(name)
       for (const [name] of select(model, one)) model.delete(name)
@@ -164,7 +175,7 @@ test('the state is like an object, whose tables can be added, swapped, replaced 
     false,
     undefined,
   ])
-  expect(read((state) => inspect(state))).toContain('b: 5')
+  expect(read((state) => inspect(state, { depth: 3 }))).toMatch(/b: 5[^]*'z' => 3/)
   // No row of a former table remains.
   const fresh = open((): State => ({
     a: table(),
@@ -190,15 +201,15 @@ type Loose = { count: number; field: Record<string, unknown>; rows: Table<Record
 
 test.each<[string, (state: Loose) => unknown]>([
   [
-    '"b" in state.rows. The default codec cannot encode an instance of URL at `home`',
+    'a row in state.rows. The default codec cannot encode an instance of URL at `home`',
     ({ rows }) => rows.set('b', { home: new URL('http://a') }),
   ],
   [
-    '"b" in state.rows. The default codec cannot encode an iterator at `names`',
+    'a row in state.rows. The default codec cannot encode an iterator at `names`',
     ({ rows }) => rows.set('b', { names: rows.keys() }),
   ],
   [
-    '"a" in state.rows. The default codec cannot encode a function',
+    'a row in state.rows. The default codec cannot encode a function',
     ({ rows }) => Object.assign(rows.get('a') ?? {}, { call() {} }),
   ],
   [
@@ -206,7 +217,7 @@ test.each<[string, (state: Loose) => unknown]>([
     ({ field }) => (field['self'] = field),
   ],
   ['large collections in top-level tables', ({ field }) => (field['nested'] = table())],
-  ['property "b" of state.rows, which is a table', ({ rows }) => Object.assign(rows, { b: {} })],
+  ['a property of state.rows, which is a table', ({ rows }) => Object.assign(rows, { b: {} })],
   ['the limit is 67108864', ({ rows }) => rows.set('b', { text: 'x'.repeat(2 ** 26) })],
   ['Expected `key` to be a string', ({ rows }) => rows.set(1 as never, {})],
   ['Unknown option `range.start`', ({ rows }) => [...rows.keys({ start: 'a' } as never)]],
@@ -340,4 +351,38 @@ clusterTest('a large plain field logs one warning, and a large table none', asyn
     await cluster.sleep(name === 'b' ? 61_000 : 0)
   }
   expect(cluster.host(1).warnings).toEqual([expect.stringMatching(/field plain of users .* table\(\)/)])
+})
+
+clusterTest('one command clears a table that is larger than an effect may be', async (cluster) => {
+  const logs = defineMachine({
+    state: () => ({ lines: table<string>() }),
+    commands: {
+      add({ state }, batch: number) {
+        for (let i = 0; i < 50; i++) state.lines.set(`${batch}/${i}`, '')
+      },
+      restart({ state }) {
+        state.lines.clear()
+        state.lines.set('first', 'line')
+      },
+    },
+    queries: { all: ({ state }) => [...state.lines] },
+  })
+  const on = await start(cluster, { logs }, { maxCommandBytes: 1000 })
+  for (let batch = 0; batch < 20; batch++) await on(1).logs.add(batch)
+  await on(2).logs.restart()
+  for (const id of cluster.ids) expect(await on(id).logs.all()).toEqual([['first', 'line']])
+})
+
+clusterTest('a map is listed backwards in pages', async (cluster) => {
+  const { values } = (await start(cluster, { values: map<number>() }))(1)
+  await values.update(['a', 'b1', 'b2', 'b3', 'c'].map((key, value) => ({ key, value })))
+  const range = { prefix: 'b', reverse: true, limit: 2 }
+  expect(await values.list(range)).toMatchObject({
+    entries: [
+      ['b3', 3],
+      ['b2', 2],
+    ],
+    more: true,
+  })
+  expect(await values.list({ ...range, before: 'b2' })).toMatchObject({ entries: [['b1', 1]], more: false })
 })

@@ -99,7 +99,10 @@ const defaultSteps: Record<string, () => unknown> = {
       declare('declarations-of-node.ts'),
       declare('esm/declarations-of-node.ts'),
       // Without the types of Node.js.
-      compile('typescript-oldest', '--module commonjs --target es2015 --typeRoots none portable.ts'),
+      compile(
+        'typescript-oldest',
+        '--module commonjs --target es2015 --typeRoots none portable.ts machine-types.ts',
+      ),
     ])
   },
   jest: () => node('node_modules/jest/bin/jest.js'),

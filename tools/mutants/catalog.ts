@@ -1128,8 +1128,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N305',
     description: 'a range does not see the writes of its own command',
     file: 'src/machines/table.ts',
-    find: 'this.#currentKeys().getPairOrNextHigher(from)',
-    replace: '(this.#stored.size > 0 ? this.#stored : this.#currentKeys()).getPairOrNextHigher(from)',
+    find: 'const keys = this.#currentKeys()',
+    replace: 'const keys = this.#stored.size > 0 ? this.#stored : this.#currentKeys()',
   },
   {
     id: 'N306',
@@ -1238,8 +1238,7 @@ export const fullStackMutants: readonly Mutant[] = [
     description: 'the leader returns a rejection without the log',
     file: 'src/machines/draft.ts',
     find: '    const effect = encodeEffect(toRejection(error as CommandRejectedError), [])',
-    replace:
-      "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', describeCause(error)) })()",
+    replace: "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', error.message) })()",
   },
   {
     id: 'N324',
@@ -2336,6 +2335,32 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/machines/store.ts',
     find: 'tree: tree.clone()',
     replace: 'tree',
+    suites: ['test/machines/tables.test.ts'],
+  },
+  {
+    id: 'N760',
+    description: 'an idempotency key stores the exception of a command',
+    file: 'src/node/state/applier.ts',
+    find: '    if (error instanceof HandlerError && this.#effects !== undefined) {',
+    replace:
+      "    if (error instanceof HandlerError && this.#effects !== undefined) {\n this.#complete(encodeRejection(new CommandRejectedError('exception')), operation, null, batch)",
+    suites: ['test/machines/errors.test.ts'],
+  },
+  {
+    id: 'N761',
+    description:
+      'a member reports that a command has changed nothing, although another copy of it is in doubt',
+    file: 'src/node/requests/proposals.ts',
+    find: 'outcome instanceof RefusedError || outcome instanceof HandlerError',
+    replace: 'outcome instanceof RefusedError',
+    suites: ['test/machines/errors.test.ts'],
+  },
+  {
+    id: 'N762',
+    description: 'the effect of a command omits that it has cleared a table',
+    file: 'src/machines/transaction.ts',
+    find: '      if (table.isCleared) writes.push([name])\n',
+    replace: '',
     suites: ['test/machines/tables.test.ts'],
   },
 ]

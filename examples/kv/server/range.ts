@@ -1,6 +1,6 @@
 /** Ordered reads of the keys with a prefix. */
 
-import type { Table } from 'quorate/machines'
+import type { ReadonlyTable } from 'quorate/machines'
 
 export interface Range {
   readonly prefix: string
@@ -19,7 +19,7 @@ interface Page<Item> {
 
 /** Returns the first page of a range. */
 export function readRange<Item extends { readonly base64: string }>(
-  items: Table<Item>,
+  items: ReadonlyTable<Item>,
   { prefix, after, limit, maxBytes }: Range,
 ): Page<Item> {
   const entries: [string, Item][] = []

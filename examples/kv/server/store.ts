@@ -24,8 +24,8 @@ export type Condition =
   | { readonly type: 'version'; readonly version: number }
   | { readonly type: 'value'; readonly base64: string }
 
-/** A rejected write. The details are the key's current version. */
-export type Rejection = CommandRejectedError<'not-found' | 'precondition-failed', number | null>
+/** A write that was rejected with `not-found` or `precondition-failed`. The details are the key's current version. */
+export type Rejection = CommandRejectedError<number | null>
 
 interface Item {
   readonly base64: string

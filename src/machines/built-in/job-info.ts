@@ -1,6 +1,7 @@
 /** What the application and its operators see of a job. */
 
 import type { JobMetrics } from '../../node/api/metrics.ts'
+import type { DeepReadonly } from '../handler-types.ts'
 import type { Job, SlotRecord } from './job-table.ts'
 
 /** A job, as {@link SchedulerClient.list} returns it. Times are in milliseconds since the epoch. */
@@ -26,7 +27,7 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
 /** A takeover with the default lease is over well within this time. */
 export const overdueMs = 30_000
 
-export function jobMetrics(name: string, job: Job, now: number): Omit<JobMetrics, 'machine'> {
+export function jobMetrics(name: string, job: DeepReadonly<Job>, now: number): Omit<JobMetrics, 'machine'> {
   const { schedule, triggeredAt, pending, lease, completed, failed } = job
   const last = job.history.findLast(({ outcome }) => outcome !== 'skipped')
   const error = last?.reason ?? null
@@ -37,7 +38,7 @@ export function jobMetrics(name: string, job: Job, now: number): Omit<JobMetrics
   return { name, completed, failed, problem: job.isPaused ? null : problem, error }
 }
 
-export function jobInfo(name: string, job: Job, now: number): JobInfo {
+export function jobInfo(name: string, job: DeepReadonly<Job>, now: number): JobInfo {
   const { schedule, isPaused, pending, lease, history } = job
   return {
     ...jobMetrics(name, job, now),

@@ -11,7 +11,8 @@ export function isJobName(value: unknown): boolean {
   return typeof value === 'string' && value.length > 0 && value.length <= 256
 }
 
-export function jobSchemas(): Record<keyof JobCommands, never> {
+/** The result hides the schemas from the compiler, so that the arguments keep the types of the commands. */
+export function jobSchemas(): Record<keyof JobCommands, []> {
   const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
   const isText: Check = (value) => typeof value === 'string' && value.length <= maxErrorLength
   const isBoolean: Check = (value) => typeof value === 'boolean'
@@ -35,12 +36,12 @@ export function jobSchemas(): Record<keyof JobCommands, never> {
   }
 }
 
-function afterName(...checks: Check[]): never {
+function afterName(...checks: Check[]): [] {
   const schemas: StandardSchema[] = [
     schema('the name of a job', isJobName),
     ...checks.map((check) => schema("a value from the scheduler's client", check)),
   ]
-  return schemas as never
+  return schemas as []
 }
 
 function shape(fields: Readonly<Record<string, Check>>): Check {

@@ -6,6 +6,7 @@
 
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import type { CommandContext } from '../definition.ts'
+import type { DeepReadonly } from '../handler-types.ts'
 import { type Table, table } from '../table.ts'
 
 /** Any number of `shared` requests may hold a lock together. An `exclusive` one holds it alone. */
@@ -195,7 +196,7 @@ export interface RequestPage {
 const pageSize = 1000
 
 /** Returns requests for one lock or for all, grouped by lock, and in the order of each queue. */
-export function listRequests(state: LockTable, only?: string, after?: string): RequestPage {
+export function listRequests(state: DeepReadonly<LockTable>, only?: string, after?: string): RequestPage {
   const prefix = only === undefined ? '' : JSON.stringify(only)
   const rows = [...state.queues.entries({ prefix, after, limit: pageSize })]
   const requests = rows.map(([key, id]) => {

@@ -6,15 +6,24 @@ import type { CommonMethods } from '../client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../definition.ts'
 import type { HistoryOptions } from '../history.ts'
 import type { SchemaResult, StandardSchema } from '../schema.ts'
-import { type Table, table, type TableRange } from '../table.ts'
+import { type ReadonlyTable, type Table, table, type TableRange } from '../table.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
 import type { MapChange, MapPage } from './map-types.ts'
-import { checkOptions, optional, optionsSchema, positiveInteger, schema, string, text } from './schemas.ts'
+import {
+  boolean,
+  checkOptions,
+  optional,
+  optionsSchema,
+  positiveInteger,
+  schema,
+  string,
+  text,
+} from './schemas.ts'
 
 /** Options of {@link map}. */
-export interface MapOptions<Value> {
-  /** Validates each value that is written. */
-  readonly schema?: StandardSchema<Value> | undefined
+export interface MapOptions<Value, Input = Value> {
+  /** Validates each value that is written. Writers pass its input, and the map stores its output. */
+  readonly schema?: StandardSchema<Value, Input> | undefined
   /** Limits the changes that are retained for watchers. */
   readonly history?: HistoryOptions | undefined
 }
@@ -26,31 +35,31 @@ export interface SetOptions {
 }
 
 /** One key of {@link MapMethods.update}. */
-export interface MapUpdate<Value> extends SetOptions {
+export interface MapUpdate<Value, Input = Value> extends SetOptions {
   readonly key: string
   /** The new value. `undefined` deletes the key. Without this property, the key is only compared. */
-  readonly value?: Value | undefined
+  readonly value?: Input | undefined
   /** The value that the key must have. `undefined` requires it to be missing. Without this property, any value will do. */
   readonly expected?: Value | undefined
 }
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */
-export interface MapMethods<Value> {
+export interface MapMethods<Value, Input = Value> {
   /** Returns the value, or `undefined` if the key is missing. */
   readonly get: (key: string) => Promise<Value | undefined>
   /** Sets a key to any value but `undefined`. */
-  readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
+  readonly set: (key: string, value: Input, options?: SetOptions) => Promise<void>
   /** Returns whether the key existed. */
   readonly delete: (key: string) => Promise<boolean>
   /** Sets a key if it has the expected value, and returns whether it did. `undefined` stands for a missing key. */
   readonly compareAndSet: (
     key: string,
     expected: Value | undefined,
-    value: Value | undefined,
+    value: Input | undefined,
     options?: SetOptions,
   ) => Promise<boolean>
   /** Makes up to 1,000 changes atomically if every key has its expected value, and returns whether it did. */
-  readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
+  readonly update: (updates: readonly MapUpdate<Value, Input>[]) => Promise<boolean>
   /**
    * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1 MiB.
    * @throws UsageError if there is no `limit`, and the range does not fit into one page
@@ -59,8 +68,8 @@ export interface MapMethods<Value> {
 }
 
 /** A map as `node.machines` exposes it. */
-export interface MapClient<Value>
-  extends MapMethods<Value>, CommonMethods<MapMethods<Value>, MapChange<Value>> {
+export interface MapClient<Value, Input = Value>
+  extends MapMethods<Value, Input>, CommonMethods<MapMethods<Value, Input>, MapChange<Value>> {
   /**
    * Streams the present contents of the map, and then its contents after each change. It reads a map of any size in pages,
    * waits through outages, and reads the map again if it falls behind the history. The stream ends and fails like that of `watch`.
@@ -104,9 +113,9 @@ const maxPageBytes = 2 ** 20
  * ```
  * @experimental
  */
-export function map<Value>(
-  options: MapOptions<Value> = {},
-): Machine<MapClient<Value>, { values: Table<Value> }> {
+export function map<Value, Input = Value>(
+  options: MapOptions<Value, Input> = {},
+): Machine<MapClient<Value, Input>, { values: Table<Value> }> {
   checkOptions(options, {
     schema: ['a Standard Schema', (value) => '~standard' in Object(value)],
     history: ['an object', (value) => typeof value === 'object'],
@@ -157,12 +166,21 @@ export function map<Value>(
       compareAndSet: [text, undefined, optional(valueSchema), setOptions],
       update: [updatesSchema(optional(valueSchema))],
       get: [text],
-      list: [optionsSchema<TableRange>({ prefix: string, after: string, limit: positiveInteger })],
+      list: [
+        optionsSchema<TableRange>({
+          prefix: string,
+          after: string,
+          before: string,
+          reverse: boolean,
+          limit: positiveInteger,
+        }),
+      ],
     },
-    client: (machine, context): MapClient<Value> => ({
-      ...machine,
-      follow: (followOptions) => follow(machine, context, followOptions),
-    }),
+    client(machine, context): MapClient<Value, Input> {
+      // The compiler cannot resolve the types of the methods for a generic value.
+      const methods = machine as unknown as Omit<MapClient<Value, Input>, 'follow'>
+      return { ...methods, follow: (followOptions) => follow(methods, context, followOptions) }
+    },
   })
 }
 
@@ -183,7 +201,7 @@ function write<Value>(
   else setTimer(key, { afterMs: ttlMs })
 }
 
-function readPage<Value>(values: Table<Value>, range: TableRange): Omit<MapPage<Value>, 'position'> {
+function readPage<Value>(values: ReadonlyTable<Value>, range: TableRange): Omit<MapPage<Value>, 'position'> {
   const { limit, ...bounds } = range
   const codec = jsonCodec()
   const entries: [string, Value][] = []
@@ -193,7 +211,8 @@ function readPage<Value>(values: Table<Value>, range: TableRange): Omit<MapPage<
       if (limit !== undefined) return { entries, more: true }
       // A caller that expects all entries would take a page for the whole range.
       const summary = `Cannot list the range in one call, because a page ends after ${entries.length} of its entries`
-      const fix = 'Pass `limit`, and while the result has `more`, continue with its last key as `after`'
+      const fix =
+        'Pass `limit`, and while the result has `more`, continue with its last key as `after`, or as `before` with `reverse`'
       throw new UsageError('ERR_INVALID_ARGUMENT', summary, fix, range)
     }
     const entry: [string, Value] = [key, values.get(key) as Value]

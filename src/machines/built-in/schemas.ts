@@ -1,6 +1,6 @@
 /** Validation for the built-in machines, which cannot depend on a schema library. */
 
-import { OptionsError } from '../../core/errors.ts'
+import { OptionsError, redacted } from '../../core/errors.ts'
 import type { StandardSchema } from '../schema.ts'
 
 /** Returns a schema that accepts the values for which `isValid` returns true. */
@@ -19,11 +19,13 @@ type Rules = Readonly<Record<string, Rule>>
 
 /** @throws OptionsError if an option is unknown, or is set and breaks its rule */
 export function checkOptions(options: unknown, rules: Rules): void {
-  if (typeof options !== 'object' || options === null) throw new OptionsError('options', 'an object', options)
+  // A misplaced or misspelled argument may be the user's data.
+  if (typeof options !== 'object' || options === null)
+    throw new OptionsError('options', 'an object', redacted)
   for (const [name, value] of Object.entries(options)) {
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (rule === undefined)
-      throw new OptionsError(name, null, value, `The valid options are ${Object.keys(rules).join(', ')}`)
+      throw new OptionsError(name, null, redacted, `The valid options are ${Object.keys(rules).join(', ')}`)
     if (value !== undefined && !rule[1](value)) throw new OptionsError(name, rule[0], value)
   }
 }

@@ -195,16 +195,16 @@ export class OutcomeUnknownError extends RaftError {
  * }
  * ```
  */
-export class CommandRejectedError<Reason extends string = string, Details = unknown> extends RaftError {
+export class CommandRejectedError<Details = unknown> extends RaftError {
   static override readonly name = 'CommandRejectedError'
   /** The application's code for the rejection. */
-  readonly reason: Reason
+  readonly reason: string
   /** `undefined` if the state machine passed none. */
   readonly details: Details
 
   /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
   constructor(
-    reason: Reason,
+    reason: string,
     options: { readonly message?: string | undefined; readonly details?: Details | undefined } = {},
   ) {
     super('ERR_COMMAND_REJECTED', '', '', reason)

@@ -51,7 +51,9 @@ const commandsWith = (fee: number): Commands => ({
       accounts.delete(account)
       context.clearTimer(account)
     }
-    if (accounts.size % 2 === 0) throw new CommandRejectedError('even', { details: closed })
+    if (closed.length === 3) accounts.clear()
+    if (accounts.size % 2 === 0 && context.revision % 2 === 0)
+      throw new CommandRejectedError('even', { details: closed })
     return [closed, accounts.size]
   },
 })
@@ -118,6 +120,8 @@ export function callLedger(client: Client, random: WorkloadRandom): Promise<unkn
   const range = {
     prefix: random.pick(['', 'a', 'b']),
     after: random.pick([undefined, account()]),
+    before: random.pick([undefined, account()]),
+    reverse: random.pick([false, true]),
     limit: random.between(0, 3),
   }
   return client.close(account(), range)

@@ -297,20 +297,33 @@ class ModelTable implements Table<unknown> {
     return this.#rows.delete(key)
   }
 
-  *keys({ prefix = '', after, limit = Infinity }: TableRange = {}): IterableIterator<string> {
-    let last = after
+  clear(): void {
+    this.#rows.clear()
+  }
+
+  *keys({
+    prefix = '',
+    after,
+    before,
+    reverse = false,
+    limit = Infinity,
+  }: TableRange = {}): IterableIterator<string> {
+    const isSelected = (key: string): boolean =>
+      key.startsWith(prefix) && (after === undefined || key > after) && (before === undefined || key < before)
+    const precedes = (a: string | undefined, b: string | undefined): boolean =>
+      a === undefined || b === undefined || (reverse ? a > b : a < b)
+    let last: string | undefined
     for (let count = 0; count < limit; count++) {
       let next: string | undefined
       for (const key of this.#rows.keys())
-        if (
-          key.startsWith(prefix) &&
-          (last === undefined || key > last) &&
-          (next === undefined || key < next)
-        )
-          next = key
+        if (isSelected(key) && precedes(last, key) && precedes(key, next)) next = key
       if (next === undefined) return
       yield (last = next)
     }
+  }
+
+  *values(range?: TableRange): IterableIterator<unknown> {
+    for (const key of this.keys(range)) yield this.get(key)
   }
 
   *entries(range?: TableRange): IterableIterator<[string, unknown]> {

@@ -1,7 +1,7 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
 import type { ServingMember } from '../../../src/server/client-service.ts'
-import { argumentError } from '../../../src/core/errors.ts'
+import { argumentError, describeCause } from '../../../src/core/errors.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../../../src/machines/call.ts'
 import { type ClientContext, createClient } from '../../../src/machines/client.ts'
 import type { MachineClients, Machines } from '../../../src/machines/definition.ts'
@@ -182,7 +182,11 @@ export class SimulatedMachines extends MachineSet {
     }
     poll()
     const log: Log = (level, message, fields) => {
-      if (level === 'error' && fields?.['machine'] !== undefined && fields['err'] !== expectedFailure)
+      if (
+        level === 'error' &&
+        fields?.['machine'] !== undefined &&
+        describeCause(fields['err']) !== expectedFailure.message
+      )
         world.violated('UnexpectedError', message, fields['err'])
       return config.log(level, message, fields)
     }
