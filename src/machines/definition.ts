@@ -48,6 +48,9 @@ export type Handlers<Context> = Record<string, (context: Context, ...args: never
 /** A return type of `void` alone would accept an asynchronous function. */
 type NotPromise = void | null | boolean | number | string | (object & { readonly then?: never })
 
+/** Makes the compiler infer each list as a tuple. In TypeScript 5.2, a `const` type parameter does not suffice. */
+type Tuples = Readonly<Record<string, readonly [] | readonly unknown[] | undefined>>
+
 /** The commands or the queries of a definition. */
 type Checked<Own, Context, Schemas> = Own &
   Handlers<Context> &
@@ -80,7 +83,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
    */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
   /** Validates the arguments of commands and queries on the member that receives the call. Callers pass the input of a schema, and handlers receive its output. */
-  readonly schemas?: (Schemas & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
+  readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
   /** The version whose data a command needs. Until the machine has it, the command is refused with `version-not-active`. */
   readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
@@ -171,7 +174,7 @@ export function defineMachine<
   Commands,
   Queries = unknown,
   Event = unknown,
-  const Schemas = unknown,
+  Schemas = unknown,
   Client = MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
 >(
   definition: MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,

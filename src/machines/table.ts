@@ -94,8 +94,15 @@ interface Row<Value> {
   readonly isWritten: boolean
 }
 
+/** Makes `console.log` show the first rows. An exported class cannot have this key under `isolatedDeclarations`. */
+const Inspectable: new () => object = class {
+  [Symbol.for('nodejs.util.inspect.custom')](this: ReadonlyTable<unknown>): object {
+    return { size: this.size, rows: new Map(this.entries({ limit: 100 })) }
+  }
+}
+
 /** Reads stored rows, and keeps its changes to itself. */
-export class BufferedTable<Value = unknown> implements Table<Value> {
+export class BufferedTable<Value = unknown> extends Inspectable implements Table<Value> {
   readonly #name: string
   #stored: ReadonlyTree
   #isCleared = false
@@ -112,6 +119,7 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
    * @param onAccess - is called for each row that is read or written, and may throw
    */
   constructor(name: string, stored: ReadonlyTree, onAccess?: () => void, codec: RowCodec = defaultCodec) {
+    super()
     this.#onAccess = onAccess
     this.#name = name
     this.#stored = stored
@@ -191,11 +199,6 @@ export class BufferedTable<Value = unknown> implements Table<Value> {
 
   [Symbol.iterator](): IterableIterator<[string, Value]> {
     return this.entries()
-  }
-
-  /** Makes `console.log` show the first rows. */
-  [Symbol.for('nodejs.util.inspect.custom')](): object {
-    return { size: this.size, rows: new Map(this.entries({ limit: 100 })) }
   }
 
   /**

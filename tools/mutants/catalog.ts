@@ -1135,7 +1135,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N306',
     description: 'a table that a migration replaces keeps its old rows',
     file: 'src/machines/transaction.ts',
-    find: 'writes.push([name])',
+    find: '      writes.push([name])',
     replace: '',
   },
   // The evaluation of commands on the leader, in the order of the rules in ADR 0033, and migrations.
