@@ -1,6 +1,6 @@
 /// <reference types="node" />
 import { rmSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { copyFile, writeFile } from 'node:fs/promises'
 import { defineConfig, type Options } from 'tsup'
 
 const entryPoints = {
@@ -71,7 +71,11 @@ export default defineConfig([
         renderChunk: (code) => ({ code: code.replaceAll(/^ +\/\*\*[^]*?\*\/\n/gm, '') }),
       },
     ],
-    onSuccess: writeDeclarations,
+    async onSuccess() {
+      await writeDeclarations()
+      // devalue is bundled, because it has no CommonJS build.
+      await copyFile('node_modules/devalue/LICENSE', 'dist/devalue.LICENSE')
+    },
   },
   {
     ...common,

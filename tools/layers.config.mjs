@@ -7,7 +7,7 @@ const interfaces = '(storage/storage|storage/snapshot-store|transport/(cluster-)
 
 /** The modules of `core/` and `node/` that a client loads. */
 const shared =
-  'core/(errors|validate|entry-size)\\.ts|node/(util/|shared/|api/(errors|codecs|health|logger)\\.ts)'
+  'core/(errors|validate|entry-size)\\.ts|node/(util/|shared/|api/(errors|codecs|plain-data|health|logger)\\.ts)'
 
 /** The parts of the simulators' shared code that need Node.js. */
 const nodeOnlyEnv = '^tools/sim-common/env/(virtual-clock|file-system)\\.ts'
@@ -86,12 +86,17 @@ const rules = [
   {
     name: 'only-the-declared-dependencies',
     from: { path: '^src/' },
-    to: { pathNot: '^src/|/(eventemitter3|sorted-btree)/', dependencyTypesNot: ['core'] },
+    to: { pathNot: '^src/|/(devalue|eventemitter3|sorted-btree)/', dependencyTypesNot: ['core'] },
   },
   {
     name: 'one-module-imports-sorted-btree',
     from: { path: '^src/', pathNot: '^src/machines/store\\.ts' },
     to: { path: '/sorted-btree/' },
+  },
+  {
+    name: 'one-module-imports-devalue',
+    from: { path: '^src/', pathNot: '^src/node/api/codecs\\.ts' },
+    to: { path: '/devalue/' },
   },
   {
     name: 'node-builtins-only-for-io',

@@ -27,6 +27,7 @@ import {
   type MemberStatus,
   type Outcome,
   type Request,
+  resultError,
   type RequestKind,
 } from './protocol.ts'
 
@@ -310,8 +311,13 @@ export class Calls {
   }
 
   #responded(call: Call, outcome: Outcome, text: string): void {
-    const result = outcome === 'result' ? parseValue(text) : null
-    const error = outcome === 'error' ? decodeError(text) : null
+    let result: unknown
+    let error = outcome === 'error' ? decodeError(text) : null
+    try {
+      if (outcome === 'result') result = parseValue(text)
+    } catch (cause) {
+      error = resultError(call.request.type, cause)
+    }
     const { request, context, place } = call
     call.attempt = null
     const isUnknown = error instanceof OutcomeUnknownError && error.reason === null

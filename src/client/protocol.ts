@@ -3,7 +3,14 @@
  * encoding of the default codec. Every request except `cancel` gets one response.
  */
 
-import { describeCause, isRaftError, OptionsError, RaftError, UsageError } from '../core/errors.ts'
+import {
+  argumentError,
+  describeCause,
+  isRaftError,
+  OptionsError,
+  RaftError,
+  UsageError,
+} from '../core/errors.ts'
 import { PositionError } from '../machines/errors.ts'
 import type { Watched } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
@@ -119,6 +126,13 @@ const errorClasses = [
   OptionsError,
   UsageError,
 ]
+
+/** Returns the error for a result that cannot be encoded or decoded. */
+export function resultError(type: Request['type'], cause: unknown): RaftError {
+  const problem = describeCause(cause)
+  if (type === 'command') return new ResultCodecError(problem)
+  return argumentError(`Cannot send the result: ${problem}`, 'Read less at a time', undefined)
+}
 
 /** Omits `value` and `cause`, which the codec may not support. */
 export function encodeError(thrown: unknown): string {

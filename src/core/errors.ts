@@ -261,14 +261,20 @@ export function describeValue(value: unknown): string {
   if (value === null || value === undefined) return String(value)
   if (type === 'object') return Array.isArray(value) ? `an array of length ${value.length}` : 'an object'
   if (type === 'function' || type === 'symbol') return `a ${type}`
+  // The conversion of a million digits would take seconds.
+  if (typeof value === 'bigint' && BigInt.asIntN(256, value) !== value) return 'a large bigint'
   const text = truncate(value as string | number | bigint | boolean)
   return `${type === 'string' ? JSON.stringify(text) : text} (${type})`
 }
 
-/** Returns the message of a thrown value, which may be a non-Error or an Error from another realm. */
+/** Returns the message of any thrown value, such as an Error from another realm or a Proxy. It never throws. */
 export function describeCause(cause: unknown): string {
-  const message = (cause as { readonly message?: unknown } | null | undefined)?.message
-  return typeof message === 'string' ? message : describeValue(cause)
+  try {
+    const message = (cause as { readonly message?: unknown } | null | undefined)?.message
+    return typeof message === 'string' ? message.slice(0, 10_000) : describeValue(cause)
+  } catch {
+    return 'a value that throws when it is read'
+  }
 }
 
 /** Returns whether `value` is one of this library's errors. */

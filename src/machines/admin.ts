@@ -64,13 +64,13 @@ export async function callMachine(
   options: MachineCallOptions,
   caller: Pick<MachineHandle, 'propose' | 'read'> = node as MachineHandle,
 ): Promise<unknown> {
-  const { machine } = findInstance(node, name)
+  const { machine, signatures } = findInstance(node, name)
   if (!machine[type].has(method as string)) {
     const known = [...machine[type].keys()].join(', ') || 'none'
     const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
     throw argumentError(summary, '', method)
   }
-  const methods = createMethods(name as string, machine, caller, options)
+  const methods = createMethods(name as string, signatures, caller, options)
   return methods[method as string]?.(...args)
 }
 

@@ -14,6 +14,14 @@ export type MachineCall =
 /** The command that fires the due timers of all machines. */
 export const fireTimers: MachineCall = []
 
+/** A command from another member may be any value. */
+export function isCall(value: unknown): value is MachineCall {
+  if (!Array.isArray(value)) return false
+  return (
+    (value.length < 1 || typeof value[0] === 'string') && (value.length < 2 || typeof value[1] === 'string')
+  )
+}
+
 /** The methods of the node that machines use. */
 export type MachineHandle = Pick<
   RaftNode<MachineCall, unknown, MachineCall, unknown>,

@@ -9,7 +9,7 @@ import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { MachineCall } from './call.ts'
-import { assertEncodable, type StandardSchema, validateArguments } from './schema.ts'
+import { copyArguments } from './schema.ts'
 import type { Watched, WatchOptions } from './watchers.ts'
 
 /** Options of the commands and queries of a machine. */
@@ -84,10 +84,11 @@ export interface ClientContext {
 }
 
 /** The parts of a definition that a client uses. */
-interface Signatures {
+export interface Signatures {
   readonly commands: ReadonlyMap<string, unknown>
   readonly queries: ReadonlyMap<string, unknown>
-  readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
+  /** Returns the arguments with which to call a method. */
+  validate(method: string, args: unknown[]): unknown[] | Promise<unknown[]>
 }
 
 /** The methods of a node that a client uses. */
@@ -118,20 +119,21 @@ export function createMethods(
 ): Record<string, Method> {
   function createMethod(method: string, options: MachineCallOptions): Method {
     const isCommand = machine.commands.has(method)
-    const schemas = machine.schemas.get(method)
     const label = `${name}.${method}`
     return async (...input: unknown[]): Promise<unknown> => {
-      const valid = schemas === undefined ? input : validateArguments(label, schemas, input)
+      const valid = machine.validate(method, input)
       // An unconditional `await` would let the caller change an argument before it is encoded.
       const args = Array.isArray(valid) ? valid : await valid
       // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
       while (args.length > 0 && args.at(-1) === undefined) args.pop()
+      // A query may wait for the leader, and the caller may change an argument meanwhile.
+      if (!isCommand) return node.read([name, method, ...copyArguments(label, args)], options)
       const call: MachineCall = [name, method, ...args]
-      if (!isCommand) return node.read(call, options)
       try {
         return (await node.propose(call, options)).result
       } catch (error) {
-        if (error instanceof UsageError) assertEncodable(label, args)
+        // The node's own error has a path within the whole call, and does not name the argument.
+        if (error instanceof UsageError) copyArguments(label, args)
         throw error
       }
     }

@@ -1,10 +1,10 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
-import { CommandRejectedError, HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
+import { HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
 import { timeSliceMs } from '../node/util/clock.ts'
-import type { MachineCall } from './call.ts'
+import { isCall, type MachineCall } from './call.ts'
 import type { CommandContext } from './definition.ts'
 import {
   applyChange,
@@ -16,6 +16,7 @@ import {
   toOutcome,
   toRejection,
 } from './effect.ts'
+import { copyRejection, tooSlowError } from './errors.ts'
 import { runHandler } from './handler.ts'
 import type { Instance } from './instance.ts'
 import {
@@ -52,6 +53,8 @@ export class MachineDraft implements Draft {
   /** A machine is copied at its first use. Until then no effect in flight has changed it, so its applied rows are current. */
   readonly #rows = new Map<Instance, MachineRows>()
   #deadline = 0
+  /** The latest error of `#tooLarge`. Its class cannot identify it, because the application may throw any class. */
+  #sizeError: HandlerError | null = null
 
   constructor(instances: ReadonlyMap<string, Instance>, limits: EvaluationLimits) {
     this.#instances = instances
@@ -59,6 +62,7 @@ export class MachineDraft implements Draft {
   }
 
   evaluate(call: MachineCall, entry: ApplyContext): Uint8Array {
+    if (!isCall(call)) throw new RefusedError('undecodable-command', 'The command is not a call of a machine')
     if (call.length === 0) return this.#fireTimers(entry)
     const instance = this.#instances.get(call[0] as string)
     if (instance !== undefined && call.length === 1) return this.#migrate(instance, entry)
@@ -107,10 +111,11 @@ export class MachineDraft implements Draft {
    * Otherwise a caller could get an error that is due to effects which never commit, or to the state of a deposed leader.
    */
   #effectOfError(instance: Instance, label: string, error: unknown): Uint8Array {
-    if (error instanceof HandlerError) return encodeEffect(toFailure(error), [])
-    if (!(error instanceof CommandRejectedError))
-      return encodeEffect(toFailure(instance.reportException(label, error)), [])
-    const effect = encodeEffect(toRejection(error as CommandRejectedError), [])
+    if (error === this.#sizeError && this.#sizeError !== null)
+      return encodeEffect(toFailure(this.#sizeError), [])
+    const rejection = copyRejection(error)
+    if (rejection === null) return encodeEffect(toFailure(instance.reportException(label, error)), [])
+    const effect = encodeEffect(toRejection(rejection), [])
     if (effect.length <= this.#limits.maxEffectBytes) return effect
     return encodeEffect(toFailure(this.#tooLarge(label, effect)), [])
   }
@@ -321,13 +326,13 @@ export class MachineDraft implements Draft {
   }
 
   #tooSlow(label: string): HandlerError {
-    const problem = `${label} ran for more than ${this.#limits.maxCommandMs} ms, and has changed nothing`
-    return new HandlerError('too-slow', problem)
+    return tooSlowError(label, this.#limits.maxCommandMs)
   }
 
   #tooLarge(label: string, effect: Uint8Array): HandlerError {
     const size = `${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}`
-    return new HandlerError('too-large', `${label} produced ${size}. It has changed nothing`)
+    this.#sizeError = new HandlerError('too-large', `${label} produced ${size}. It has changed nothing`)
+    return this.#sizeError
   }
 }
 

@@ -1,15 +1,19 @@
 /**
- * The effect of a command, as the log stores it: a JSON array of the outcome, followed by the changes to machines. Rows and
- * results are in the encoding of the default codec, so a replica needs none of the application's code to apply them.
+ * The effect of a command, as the log stores it: a JSON array of the format, the outcome and the changes to machines. Rows,
+ * events and results are strings in the encoding of the default codec. A replica stores them without decoding them, so it
+ * needs none of the application's code, and no value can make it fail.
  */
 
-import { decodeText, encodeText } from '../codec/bytes.ts'
-import { describeCause, describeValue, unsupportedFormatError } from '../core/errors.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { decodeText } from '../codec/bytes.ts'
+import { describeValue, unsupportedFormatError } from '../core/errors.ts'
+import { parseValue, stringifyValue, textToBytes } from '../node/api/codecs.ts'
 import { CommandRejectedError, HandlerError, withoutFix } from '../node/api/errors.ts'
-import { createAllocator } from '../node/util/slab.ts'
+import type { EffectResult } from '../node/state/effects.ts'
 import type { EncodedEvent } from './history.ts'
 import type { Store, Write } from './store.ts'
+
+/** The version of the format of effects and snapshots. */
+export const format = 3
 
 /** The replicated rows of one machine. */
 export interface MachineRows {
@@ -33,8 +37,7 @@ export type Change = readonly [
   events: readonly EncodedEvent[],
 ]
 
-/** The encoded result, the encoded reason, message and details of a rejection, or a failure of the command. */
-export type Outcome = string | readonly [rejection: string] | Failure
+export type Outcome = EffectResult | Failure
 
 interface Failure {
   readonly reason: HandlerError['reason']
@@ -56,36 +59,44 @@ export function toOutcome(result: unknown): Outcome {
   return result === undefined ? '' : stringifyValue(result)
 }
 
+/** @param rejection - from `copyRejection` */
 export function toRejection({ reason, message, details }: CommandRejectedError): Outcome {
-  try {
-    return [stringifyValue([reason, message, details])]
-  } catch (error) {
-    return [stringifyValue([reason, `${message} (the details were dropped: ${describeCause(error)})`])]
-  }
+  return [stringifyValue(details === undefined ? [reason, message] : [reason, message, details])]
 }
 
 export function toFailure(error: HandlerError): Outcome {
   return { reason: error.reason, problem: withoutFix(error) }
 }
 
-/** @throws CommandRejectedError or HandlerError if that is the outcome */
-export function resultOf(outcome: Outcome): unknown {
-  if (typeof outcome === 'string') return outcome === '' ? undefined : parseValue(outcome)
-  if ('problem' in outcome) throw new HandlerError(outcome.reason, outcome.problem)
-  const [reason, message, details] = parseValue(outcome[0]) as [string, string, unknown]
+/** @throws HandlerError if that is the outcome */
+export function assertSucceeded(outcome: Outcome): asserts outcome is EffectResult {
+  if (typeof outcome !== 'string' && 'problem' in outcome)
+    throw new HandlerError(outcome.reason, outcome.problem)
+}
+
+/** Decodes a result where there is no node to do so. @throws CommandRejectedError if that is the result */
+export function resultOf(result: EffectResult): unknown {
+  if (typeof result === 'string') return result === '' ? undefined : parseValue(result)
+  const [reason, message, details] = parseValue(result[0]) as [string, string, unknown]
   throw new CommandRejectedError(reason, { message, details })
 }
 
-const allocate = /* @__PURE__ */ createAllocator()
-const textEncoder = /* @__PURE__ */ new TextEncoder()
-
 export function encodeEffect(outcome: Outcome, changes: readonly Change[]): Uint8Array {
-  const text = JSON.stringify([outcome, ...changes])
-  // Only ASCII text fits. It takes a part of a slab, whereas `encodeText` allocates a buffer each time.
-  const bytes = allocate(text.length)
-  return textEncoder.encodeInto(text, bytes).read === text.length ? bytes : encodeText(text)
+  return textToBytes(JSON.stringify([format, outcome, ...changes]))
 }
 
 export function decodeEffect(bytes: Uint8Array): [outcome: Outcome, ...changes: Change[]] {
-  return JSON.parse(decodeText(bytes)) as [Outcome, ...Change[]]
+  const items = JSON.parse(decodeText(bytes)) as unknown[]
+  const version = items.shift()
+  // The effects of format 2 start with the outcome.
+  assertFormat('log', typeof version === 'number' ? version : 2)
+  return items as [Outcome, ...Change[]]
+}
+
+export function assertFormat(source: 'log' | 'snapshot', version: number): void {
+  if (version === format) return
+  throw unsupportedFormatError(
+    `Cannot restore the machines: their ${source} has format version ${version}, and this release reads version ${format}`,
+    version > format ? 'later' : 'earlier',
+  )
 }

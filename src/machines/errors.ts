@@ -1,13 +1,25 @@
 /** The errors of machines. */
 
 import { describeCause, RaftError } from '../core/errors.ts'
+import { CommandRejectedError, HandlerError, withoutFix } from '../node/api/errors.ts'
+import { copyValue } from '../node/api/plain-data.ts'
 
-/** Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a caller's arguments. */
+/**
+ * Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a caller's arguments.
+ * It never throws.
+ */
 export function withoutProperties(thrown: unknown, depth = 0): Error | undefined {
   if (thrown === undefined || depth > 4) return undefined
-  const { name = 'Error', stack, cause } = Object(thrown) as Partial<Error>
-  const copy = new Error(describeCause(thrown), { cause: withoutProperties(cause, depth + 1) })
-  return Object.assign(copy, { name, stack: typeof stack === 'string' ? stack : copy.message })
+  const message = describeCause(thrown)
+  try {
+    const { name, stack, cause } = Object(thrown) as Partial<Error>
+    return Object.assign(new Error(message, { cause: withoutProperties(cause, depth + 1) }), {
+      name: typeof name === 'string' ? name.slice(0, 100) : 'Error',
+      stack: typeof stack === 'string' ? stack.slice(0, 20_000) : message,
+    })
+  } catch {
+    return new Error(message)
+  }
 }
 
 /** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
@@ -33,5 +45,28 @@ export class LockLostError extends RaftError {
 
   constructor(name: string, problem: string, cause?: unknown) {
     super('ERR_LOCK_LOST', `Lost the lock ${JSON.stringify(name)}: ${problem}`, '', name, cause)
+  }
+}
+
+export function tooSlowError(label: string, limitMs: number): HandlerError {
+  return new HandlerError('too-slow', `${label} ran for more than ${limitMs} ms, and has changed nothing`)
+}
+
+/** Returns a copy that can be encoded, or `null` unless the application has thrown a valid rejection. It never throws. */
+export function copyRejection(thrown: unknown): CommandRejectedError | null {
+  try {
+    if (!(thrown instanceof CommandRejectedError)) return null
+    const { reason, message, details } = thrown as { reason: unknown; message: unknown; details: unknown }
+    if (typeof reason !== 'string' || typeof message !== 'string') return null
+    try {
+      const [, , copy] = copyValue([reason, message, details]) as unknown[]
+      return new CommandRejectedError(reason, { message, details: copy })
+    } catch (error) {
+      const explained = `${message} (the details were dropped: ${withoutFix(error)})`
+      copyValue([reason, explained])
+      return new CommandRejectedError(reason, { message: explained })
+    }
+  } catch {
+    return null
   }
 }

@@ -5,9 +5,8 @@
 
 import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
-import { argumentError } from '../core/errors.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import { maxRowLength } from './table.ts'
+import { valueLimits } from '../node/api/plain-data.ts'
 
 /** The limits of a machine's history. The latest event is always retained. Members may have different limits. */
 export interface HistoryOptions {
@@ -26,9 +25,8 @@ export interface HistoryOptions {
 /** An event of a command that has yet to commit. */
 export interface EncodedEvent {
   readonly key: string
-  /** The encoded event, or a copy of it. Later commands cannot change either. */
-  readonly data: string | object
-  readonly bytes: number
+  /** The event in the encoding of the default codec. Only a watcher decodes it. */
+  readonly data: string
 }
 
 export interface StoredEvent extends EncodedEvent {
@@ -87,11 +85,11 @@ export class History {
     const events = this.#events
     events.push(event)
     this.#last++
-    this.#bytes += event.bytes
+    this.#bytes += event.data.length
     for (let count = events.length - this.#start; count > 1; count--) {
       if (count <= maxEvents && this.#bytes <= maxBytes) break
       const dropped = events[this.#start] as StoredEvent
-      this.#bytes -= dropped.bytes
+      this.#bytes -= dropped.data.length
       this.#droppedRevision = dropped.revision
       events[this.#start++] = undefined
     }
@@ -120,40 +118,19 @@ export class History {
   positionOf(sequence: number): string {
     if (sequence === 0) return '0'
     const { revision, timestamp, data } = this.at(sequence) as StoredEvent
-    const text = typeof data === 'string' ? data : JSON.stringify(data)
-    const checksum = crc32(encodeText(`${timestamp} ${text.slice(0, 256)}`))
+    const checksum = crc32(encodeText(`${timestamp} ${data.slice(0, 256)}`))
     return `${sequence}-${revision}-${checksum.toString(36)}`
   }
 }
 
-/** @throws UsageError if the default codec cannot encode the event, or if it is larger than a row may be */
+/** @throws UsageError if the default codec cannot encode the event */
 export function encodeEvent(key: string, event: unknown): EncodedEvent {
-  // Most events are flat, and a copy is much cheaper than their encoding.
-  const size = flatSize(event)
-  const data = size === null ? stringifyValue(event) : { ...(event as object) }
-  const bytes = size ?? (data as string).length
-  if (key.length + bytes <= maxRowLength) return { key, data, bytes }
-  const summary = `Cannot emit an event of ${key.length + bytes} characters, because the limit is ${maxRowLength}`
-  throw argumentError(summary, '', undefined)
+  return { key, data: stringifyValue(event, valueLimits.event) }
 }
 
 /** Returns a new copy of the event. */
 export function eventOf({ data }: EncodedEvent): unknown {
-  return typeof data === 'string' ? parseValue(data) : { ...data }
-}
-
-/** Returns the approximate encoded size of a plain object of strings, booleans and ordinary numbers, or else `null`. */
-function flatSize(value: unknown): number | null {
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
-    return null
-  let bytes = 0
-  for (const name in value) {
-    const item = (value as Record<string, unknown>)[name]
-    if (typeof item === 'string') bytes += item.length
-    else if (typeof item !== 'boolean' && (!Number.isFinite(item) || Object.is(item, -0))) return null
-    bytes += name.length + 8
-  }
-  return Object.getOwnPropertySymbols(value).length === 0 ? bytes : null
+  return parseValue(data)
 }
 
 /** Returns the sequence number in a position, or `null` if the position is malformed. */

@@ -1,13 +1,14 @@
 /** One machine on one replica: its applied rows and events, and the queries that read them. */
 
 import { describeCause } from '../core/errors.ts'
-import { isObject } from '../core/validate.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { HandlerError } from '../node/api/errors.ts'
+import { copyValue } from '../node/api/plain-data.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
+import type { EvaluationLimits } from '../node/state/effects.ts'
+import type { Signatures } from './client.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
-import { withoutProperties } from './errors.ts'
+import { copyRejection, tooSlowError, withoutProperties } from './errors.ts'
 import { History } from './history.ts'
 import {
   assertSameMigrations,
@@ -20,6 +21,7 @@ import {
   withInitialFields,
 } from './migrations.ts'
 import { RetryLimiter } from './retry-limiter.ts'
+import { validateArguments } from './schema.ts'
 import type { StoredMachine } from './snapshot.ts'
 import { Store, type Write } from './store.ts'
 import { refusePromise } from './synchronous.ts'
@@ -32,6 +34,7 @@ export interface InstanceOwner {
   dueChanged(): void
   /** Returns false if the message was not logged, as before the node has started. */
   log(level: 'warn' | 'error', message: string, fields: { machine: string; err?: unknown }): boolean
+  queryLimits(): Pick<EvaluationLimits, 'clock' | 'maxCommandMs'>
 }
 
 const noWrites: readonly Write[] = []
@@ -40,6 +43,7 @@ const maxProblemLength = 500
 export class Instance {
   readonly name: string
   readonly machine: ResolvedMachine
+  readonly signatures: Signatures
   readonly history: History
   readonly waiting: WaitingWatchers = new WaitingWatchers()
   /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
@@ -53,10 +57,15 @@ export class Instance {
   /** What queries read while the store lacks initial fields. */
   #view: { readonly version: number; readonly store: Store } | null = null
   #hasWarned = false
+  #queryDeadline = 0
 
   constructor(name: string, machine: ResolvedMachine, owner: InstanceOwner) {
     this.name = name
     this.machine = machine
+    this.signatures = {
+      ...machine,
+      validate: (method, args) => validateArguments(this, method, machine.schemas.get(method), args),
+    }
     this.history = new History(machine.history)
     this.#owner = owner
     this.#initialFields = Array.from(initialStore(name, machine).rows('fields').entries(), ([field]) => field)
@@ -96,8 +105,8 @@ export class Instance {
     const [, , writes, events] = change
     applyChange(this.#rows, change)
     this.#view = null
-    for (const { key, data, bytes } of events) {
-      this.history.append({ key, data, bytes, revision, timestamp })
+    for (const { key, data } of events) {
+      this.history.append({ key, data, revision, timestamp })
       this.waiting.emitted(key, this.history.last)
     }
     if (!writes.some(([table]) => table === 'timers' || table === 'meta')) return
@@ -105,22 +114,44 @@ export class Instance {
     this.#owner.dueChanged()
   }
 
-  /** Returns a copy of the result, which does not refer to the tables. */
+  /**
+   * Returns a copy of the result, which does not refer to the tables.
+   * @throws CommandRejectedError if the query throws one, and HandlerError if it fails in any other way
+   */
   query(method: string, args: readonly unknown[], version: number): unknown {
+    const { clock, maxCommandMs } = this.#owner.queryLimits()
+    this.#queryDeadline = clock.now() + maxCommandMs
+    try {
+      return this.#runQuery(method, args, version)
+    } catch (error) {
+      const label = `The query ${this.name}.${method}`
+      if (clock.now() > this.#queryDeadline) throw tooSlowError(label, maxCommandMs)
+      throw copyRejection(error) ?? this.reportException(label, error)
+    }
+  }
+
+  #runQuery(method: string, args: readonly unknown[], version: number): unknown {
     const query = this.machine.queries.get(method) as (...args: unknown[]) => unknown
     const store = this.view(version)
-    const transaction = this.begin(store)
+    const transaction = this.begin(store, this.#assertQueryInTime)
     const context = new LazyQueryContext(
       transaction.state,
       visibleVersion(this.machine, store, version),
       this.history,
     )
     try {
-      const result = refusePromise(query(context, ...args), 'The query')
-      return isObject(result) || typeof result === 'function' ? parseValue(stringifyValue(result)) : result
+      const result = copyValue(refusePromise(query(context, ...args)))
+      // The application may have caught the exception of a table.
+      this.#assertQueryInTime()
+      return result
     } finally {
       transaction.close()
     }
+  }
+
+  readonly #assertQueryInTime = (): void => {
+    const { clock, maxCommandMs } = this.#owner.queryLimits()
+    if (clock.now() > this.#queryDeadline) throw tooSlowError('The query', maxCommandMs)
   }
 
   /** Returns the store as queries see it. Until a leader has written an initial field, they see this member's value. */

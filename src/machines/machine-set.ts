@@ -6,14 +6,14 @@ import { argumentError, describeValue } from '../core/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
-import type { Effects, HasEffects } from '../node/state/effects.ts'
+import type { EffectResult, Effects, HasEffects } from '../node/state/effects.ts'
 import { systemClock } from '../node/util/clock.ts'
 import { exposeInstances, findMigration, listJobs } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
 import { defineMachine, type Machines, versionOf } from './definition.ts'
 import { MachineDraft } from './draft.ts'
-import { decodeEffect, resultOf } from './effect.ts'
+import { assertSucceeded, decodeEffect, resultOf } from './effect.ts'
 import { Instance, type InstanceOwner } from './instance.ts'
 import { LeaderWork } from './leader-work.ts'
 import { createMember } from './member.ts'
@@ -24,6 +24,12 @@ import { Watcher } from './watchers.ts'
 
 /** Stands for a machine that this release lacks. */
 const unknownMachine = /* @__PURE__ */ (() => defineMachine({ state: () => ({}), commands: {} }).resolved)()
+
+const noLimits = /* @__PURE__ */ (() => ({
+  clock: { ...systemClock, now: () => 0 },
+  maxEffectBytes: Infinity,
+  maxCommandMs: Infinity,
+}))()
 
 export class MachineSet
   implements StateMachine<MachineCall, unknown, MachineCall, unknown>, Attachable, HasEffects
@@ -47,6 +53,7 @@ export class MachineSet
   readonly #owner: InstanceOwner = {
     dueChanged: () => this.#attached?.leaderWork.changed(),
     log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
+    queryLimits: () => this.#attached?.environment.config ?? noLimits,
   }
   #attached: {
     readonly environment: NodeEnvironment
@@ -76,7 +83,7 @@ export class MachineSet
       const get = once(() => {
         const client = createClient(
           name,
-          machine,
+          instance.signatures,
           member.caller,
           (options) => new Watcher(instance, member.source, options),
         )
@@ -110,13 +117,8 @@ export class MachineSet
 
   /** Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may. */
   apply(call: MachineCall, context: ApplyContext): unknown {
-    const clock = { ...systemClock, now: () => 0 }
-    const draft = new MachineDraft(this.instances, {
-      clock,
-      maxEffectBytes: Infinity,
-      maxCommandMs: Infinity,
-    })
-    return this.#applyEffect(draft.evaluate(call, context), context)
+    const draft = new MachineDraft(this.instances, noLimits)
+    return resultOf(this.#applyEffect(draft.evaluate(call, context), context))
   }
 
   query(call: MachineCall, { version }: VersionContext): unknown {
@@ -159,10 +161,11 @@ export class MachineSet
     )
   }
 
-  #applyEffect(effect: Uint8Array, context: ApplyContext): unknown {
+  #applyEffect(effect: Uint8Array, context: ApplyContext): EffectResult {
     const [outcome, ...changes] = decodeEffect(effect)
     for (const change of changes) this.#instanceOf(change[0]).apply(change, context)
-    return resultOf(outcome)
+    assertSucceeded(outcome)
+    return outcome
   }
 
   #instanceOf(name: string, machine = unknownMachine): Instance {

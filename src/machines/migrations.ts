@@ -11,7 +11,7 @@
 
 import { describeValue, OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { parseValue, stringifyRow } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import { callRowFunction, type RowFunction } from './row-function.ts'
@@ -287,7 +287,7 @@ function convertRows(
       try {
         const row = parseValue(text)
         const result = callRowFunction(convert, row, key)
-        converted = stringifyValue(result ?? row)
+        converted = stringifyRow(result ?? row)
         hasConverted ||= result !== undefined || converted !== text
       } catch (cause) {
         const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${field}`

@@ -1,9 +1,9 @@
 /** Validates arguments with any library that implements Standard Schema (https://standardschema.dev). */
 
-import { argumentError } from '../core/errors.ts'
-import { stringifyValue } from '../node/api/codecs.ts'
+import { argumentError, OptionsError } from '../core/errors.ts'
 import { withoutFix } from '../node/api/errors.ts'
-import { isThenable } from '../node/util/async.ts'
+import { copyValue } from '../node/api/plain-data.ts'
+import { isThenable, promiseTry } from '../node/util/async.ts'
 
 /** A schema of Zod, Valibot, ArkType or another library that implements Standard Schema, version 1. */
 export interface StandardSchema<Output = unknown, Input = Output> {
@@ -28,34 +28,71 @@ export type SchemaResult<Output> =
 
 type Issue = NonNullable<SchemaResult<unknown>['issues']>[number]
 
-/**
- * Returns the output of the schemas. It returns a promise only if a schema does, so that calls keep their order.
- * @throws UsageError, whose `cause` has the `message` and the `path` of each issue
- */
-export function validateArguments(
-  method: string,
-  schemas: readonly (StandardSchema | undefined)[],
-  args: readonly unknown[],
-): unknown[] | Promise<unknown[]> {
-  const results = schemas.map((schema, i) => schema?.['~standard'].validate(args[i]) ?? { value: args[i] })
-  if (!results.some(isThenable)) return collect(method, args, results as SchemaResult<unknown>[])
-  const pending = results.map((result) => Promise.resolve(result))
-  return Promise.all(pending).then((settled) => collect(method, args, settled))
+interface SchemaOwner {
+  readonly name: string
+  reportException(label: string, error: unknown): Error
 }
 
-function collect(
+/** What a schema has returned, in a form that is safe to read. */
+type Verdict = { readonly value: unknown } | Error
+
+/**
+ * Returns the output of the schemas. It returns a promise only if a schema does, so that calls keep their order.
+ * @throws UsageError, whose `cause` has the `message` and the `path` of each issue, or HandlerError if a schema fails
+ */
+export function validateArguments(
+  owner: SchemaOwner,
+  method: string,
+  schemas: readonly (StandardSchema | undefined)[] | undefined,
+  args: unknown[],
+): unknown[] | Promise<unknown[]> {
+  if (schemas === undefined) return args
+  const verdicts = schemas.map((schema, i): Verdict | Promise<Verdict> => {
+    if (schema === undefined) return { value: args[i] }
+    try {
+      const result = schema['~standard'].validate(args[i])
+      if (!isThenable(result)) return toVerdict(owner, method, args, i, result)
+      return promiseTry(() => result)
+        .then((settled) => toVerdict(owner, method, args, i, settled))
+        .catch((error: unknown) => toFailure(owner, method, error))
+    } catch (error) {
+      return toFailure(owner, method, error)
+    }
+  })
+  if (!verdicts.some(isThenable)) return collect(args, verdicts as Verdict[])
+  return Promise.all(verdicts.map(async (verdict) => verdict)).then((settled) => collect(args, settled))
+}
+
+function toVerdict(
+  owner: SchemaOwner,
   method: string,
   args: readonly unknown[],
-  results: readonly SchemaResult<unknown>[],
-): unknown[] {
-  const output = results.map((result, i) => {
-    if (result.issues === undefined) return result.value
-    const issues = result.issues.map((issue) => withoutInput(issue, args[i]))
-    const problems = issues.map(({ message, path }) =>
-      path.length === 0 ? message : `${path.join('.')}: ${message}`,
-    )
-    const summary = `Cannot call ${method}, because argument ${i + 1} is invalid: ${problems.join('; ')}`
-    throw argumentError(summary, '', args[i], issues)
+  index: number,
+  result: SchemaResult<unknown>,
+): Verdict {
+  if (result.issues === undefined) return { value: result.value }
+  const issues = result.issues.map((issue) => withoutInput(issue, args[index]))
+  const problems = issues
+    .slice(0, 10)
+    .map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`).slice(0, 500))
+  const summary = `Cannot call ${owner.name}.${method}, because argument ${index + 1} is invalid: ${problems.join('; ')}`
+  return argumentError(summary, '', args[index], issues)
+}
+
+function toFailure(owner: SchemaOwner, method: string, error: unknown): Error {
+  try {
+    // The schemas of the built-in machines report an invalid option in this way.
+    if (error instanceof Error && error instanceof OptionsError) return error
+  } catch {
+    // A Proxy may throw, and is reported like any other value.
+  }
+  return owner.reportException(`A schema of ${owner.name}.${method}`, error)
+}
+
+function collect(args: readonly unknown[], verdicts: readonly Verdict[]): unknown[] {
+  const output = verdicts.map((verdict) => {
+    if (verdict instanceof Error) throw verdict
+    return verdict.value
   })
   return args.length > output.length ? [...output, ...args.slice(output.length)] : output
 }
@@ -73,16 +110,14 @@ function withoutInput({ message, path = [] }: Issue, argument: unknown): { messa
   }
 }
 
-/**
- * Names the argument that the codec cannot encode. The node's own error has a path within the whole call.
- * @throws UsageError if there is one
- */
-export function assertEncodable(method: string, args: readonly unknown[]): void {
-  for (const [i, argument] of args.entries())
+/** @throws UsageError that names the argument, if the codec cannot encode one */
+export function copyArguments(method: string, args: readonly unknown[]): unknown[] {
+  return args.map((argument, i) => {
     try {
-      stringifyValue(argument)
+      return copyValue(argument)
     } catch (cause) {
       const summary = `Cannot call ${method}, because argument ${i + 1} is invalid. ${withoutFix(cause)}`
       throw argumentError(summary, 'Pass plain data', argument)
     }
+  })
 }

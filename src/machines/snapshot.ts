@@ -6,7 +6,7 @@
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import { describeValue, unsupportedFormatError } from '../core/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../node/util/chunks.ts'
-import type { MachineRows } from './effect.ts'
+import { assertFormat, format, type MachineRows } from './effect.ts'
 import type { StoredEvent } from './history.ts'
 import { Store } from './store.ts'
 import type { TimeSlice } from './time-slice.ts'
@@ -23,9 +23,6 @@ type SnapshotRecord =
   | readonly ['rows' | 'staged', table: string, rows: [key: string, text: string][]]
   | readonly ['events', events: StoredEvent[]]
   | readonly ['end']
-
-/** The log after a snapshot of an earlier format has calls instead of effects, so it cannot be applied either. */
-const format = 2
 
 /** The approximate size of a record, which takes about a millisecond to write. */
 const recordBytes = 64 * 1024
@@ -49,7 +46,7 @@ function* recordsOf(machines: ReadonlyMap<string, StoredMachine>): Generator<Sna
     yield ['machine', name, lastEvent]
     yield* rowsOf('rows', store)
     if (staged !== null) yield* rowsOf('staged', staged)
-    for (const batch of batches(events, ({ key, bytes }) => key.length + bytes)) yield ['events', batch]
+    for (const batch of batches(events, ({ key, data }) => key.length + data.length)) yield ['events', batch]
   }
   yield ['end']
 }
@@ -85,11 +82,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Ma
     if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
     const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
     if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
-    if (record[0] === 'format' && record[1] !== format)
-      throw unsupportedFormatError(
-        `Cannot restore the machines: their snapshot has format version ${record[1]}, and this release reads version ${format}`,
-        record[1] > format ? 'later' : 'earlier',
-      )
+    if (record[0] === 'format') assertFormat('snapshot', record[1])
     if (record[0] === 'end') return machines
     if (record[0] === 'machine') {
       machine = { store: new Store(), staged: null, events: [], lastEvent: record[2] }

@@ -2,7 +2,7 @@
 
 import { argumentError } from '../core/errors.ts'
 import { assertInteger, assertKnownOptions, checkBoolean, isObject } from '../core/validate.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { parseValue, stringifyRow } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import { noRows, type ReadonlyTree, type Tree } from './store.ts'
 
@@ -82,10 +82,10 @@ export interface RowCodec {
   decode(text: string, key: string): unknown
 }
 
-const defaultCodec: RowCodec = { encode: stringifyValue, decode: parseValue }
+const defaultCodec: RowCodec = { encode: stringifyRow, decode: parseValue }
 
 /** A snapshot escapes a row again, and the result must still fit into a string. */
-export const maxRowLength: number = 2 ** 26
+const maxRowLength = 2 ** 26
 
 interface Row<Value> {
   readonly value: Value | undefined

@@ -7,7 +7,8 @@
 
 import { unexpectedArgumentError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
-import { classNameOf, parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { parseValue, stringifyRow } from '../node/api/codecs.ts'
+import { isPlainObject } from '../node/api/plain-data.ts'
 import { noRows, type Store, type Write } from './store.ts'
 import { BufferedTable, type Table } from './table.ts'
 
@@ -43,7 +44,7 @@ export class Transaction {
     this.#onAccess = onAccess
     this.#fields = new BufferedTable('the state', store.rows('fields'), onAccess, {
       encode: (value, field) =>
-        value instanceof BufferedTable ? tableMarker : measured(stringifyValue(value), field),
+        value instanceof BufferedTable ? tableMarker : measured(stringifyRow(value), field),
       decode: (text, field) =>
         text === tableMarker ? this.table(`state.${field}`) : parseValue(measured(text, field)),
     })
@@ -59,7 +60,7 @@ export class Transaction {
 
   /** @throws UsageError unless `state` is a plain object of tables and plain data */
   initialize(label: string, state: unknown): void {
-    if (!isObject(state) || classNameOf(state) !== 'Object') {
+    if (!isObject(state) || !isPlainObject(state)) {
       const fix = 'Wrap the value, as in { count: 0 } or { users: table() }'
       throw unexpectedArgumentError(label, 'a plain object', fix, state)
     }

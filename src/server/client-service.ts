@@ -12,7 +12,7 @@ import {
 import type { MachineCall, MachineHandle } from '../machines/call.ts'
 import type { Watched, WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import { RefusedError, ResultCodecError } from '../node/api/errors.ts'
+import { RefusedError } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
@@ -32,6 +32,7 @@ import {
   type MemberStatus,
   type Outcome,
   type Request,
+  resultError,
 } from '../client/protocol.ts'
 
 export interface ServingMember {
@@ -126,12 +127,7 @@ export class ClientConnection implements ChannelListener {
       try {
         if (!isDiscarded) response = encodeMessage({ id, outcome }, encode())
       } catch (error) {
-        const problem = describeCause(error)
-        const failure =
-          type === 'command'
-            ? new ResultCodecError(problem)
-            : argumentError(`Cannot send the result: ${problem}`, 'Read less at a time', undefined)
-        response = encodeMessage({ id, outcome: 'error' }, encodeError(failure))
+        response = encodeMessage({ id, outcome: 'error' }, encodeError(resultError(request.type, error)))
       }
       this.#channel.send(response)
     }

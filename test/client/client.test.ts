@@ -56,7 +56,7 @@ describe('the calls of a client', () => {
     expect(rejection).toBeInstanceOf(CommandRejectedError)
     expect(rejection).toMatchObject({ reason: 'negative', details: { amount: -1n } })
     await expect(remote.broken()).rejects.toMatchObject({
-      code: 'ERR_STATE_MACHINE',
+      code: 'ERR_HANDLER_FAILED',
       message: expect.stringContaining('is broken') as unknown,
     })
     await expect(remote.large(2 ** 24)).rejects.toThrow(/Cannot send the result/)

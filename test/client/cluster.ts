@@ -7,7 +7,7 @@ import { defaultLimits } from '../../src/node/api/internals.ts'
 import { ClientNetwork, type Server } from '../../tools/node-sim/machines/client-network.ts'
 import type { TestCluster } from '../support/driver-cluster.ts'
 
-function serverOf(cluster: TestCluster, id: number, version = 1): Server {
+export function serverOf(cluster: TestCluster, id: number, version = 1): Server {
   const node = cluster.node(id) as MachineNode<Machines>
   const { clock, logs } = cluster.host(id)
   const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>

@@ -84,6 +84,21 @@ describe('an earlier format is refused', () => {
     expect(filesIn(directory)).toEqual(before)
   })
 
+  test.each([
+    ['node', { stateMachine: list() }, 'a value in the encoding of quorate 1.0.0-rc.3'],
+    ['machines', { machines }, 'format version 2'],
+  ])('in the %s directory of 1.0.0-rc.3, whose values have another encoding', async (name, options, text) => {
+    const directory = copyFixture('1.0.0-rc.3', name)
+    const read = async (): Promise<void> => {
+      await using node = await openNode({ ...commonOptions, name: 'a', directory, ...options } as never)
+      await node.stopped
+    }
+    const snapshots = filesIn(join(directory, 'raft', 'snapshots'))
+    for (const expected of [refusal, { message: expect.stringContaining(text) as string }])
+      await expect(read()).rejects.toMatchObject(expected)
+    expect(filesIn(join(directory, 'raft', 'snapshots'))).toEqual(snapshots)
+  })
+
   test('in a backup', async () => {
     const backup = readFileSync(join(fixtures, '1.0.0-rc.3', 'node.backup'))
     // The version is the first byte that is not part of the text at the start.
@@ -139,57 +154,63 @@ test('a log in which 1.0.0-rc.3 has copied entries to a later segment keeps them
   }
 })
 
+// The directories of 1.0.0-rc.3 have values in an encoding that is refused, as tested above.
+describe.each(readdirSync(fixtures).filter((name) => name !== '1.0.0-rc.3'))(
+  'the data of version %s',
+  (version) => {
+    const copy = (name: string): string => copyFixture(version, name)
+
+    test("a node's directory keeps its state, members and idempotency keys", async () => {
+      // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
+      const clock = { ...systemClock, wallTime: () => 0 }
+      await using node = await openNode({
+        ...commonOptions,
+        name: 'a',
+        directory: copy('node'),
+        stateMachine: list(),
+        clock,
+      })
+      expect(await node.read()).toEqual(items)
+      expect(node.members().map(({ name }) => name)).toEqual(['a'])
+      expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
+      expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
+      expect((await node.propose('new')).result).toBe(items.length + 1)
+    })
+
+    test('machines keep their fields, rows, events and timers', async () => {
+      await using node = await openNode({
+        ...commonOptions,
+        name: 'a',
+        directory: copy('machines'),
+        machines,
+      })
+      const { notes, values } = node.machines
+      expect(await notes.all()).toEqual([2, ['in the log', new Date(2)], ['in the snapshot', new Date(1)]])
+      expect(await take(values.watch({ after: '0' }), 3)).toMatchObject([
+        { event: { type: 'set', key: 'kept' } },
+        { event: { type: 'set', key: 'expiring' } },
+        { event: { type: 'expire', key: 'expiring' } },
+      ])
+      expect((await values.list()).entries).toEqual([['kept', 1]])
+    })
+
+    test('a backup of machines keeps their rows, locks and jobs', async () => {
+      const member = { name: 'restored', directory: temporaryDirectory() }
+      await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'machines.backup')) })
+      await using node = await openNode({ ...commonOptions, ...member, machines })
+      expect(await node.machines.values.get('kept')).toBe(1)
+      expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
+      expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
+
+      const { jobs } = node.machines
+      const run = new Promise((resolve) => jobs.schedule('paused', { everyMs: 86_400_000 }, resolve))
+      await jobs.trigger('paused')
+      expect(await run).toMatchObject({ attempt: 1 })
+    })
+  },
+)
+
 describe.each(readdirSync(fixtures))('version %s', (version) => {
-  const copy = (name: string): string => copyFixture(version, name)
-
-  test("a node's directory keeps its state, members and idempotency keys", async () => {
-    // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
-    const clock = { ...systemClock, wallTime: () => 0 }
-    await using node = await openNode({
-      ...commonOptions,
-      name: 'a',
-      directory: copy('node'),
-      stateMachine: list(),
-      clock,
-    })
-    expect(await node.read()).toEqual(items)
-    expect(node.members().map(({ name }) => name)).toEqual(['a'])
-    expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
-    expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
-    expect((await node.propose('new')).result).toBe(items.length + 1)
-  })
-
-  test('machines keep their fields, rows, events and timers', async () => {
-    await using node = await openNode({
-      ...commonOptions,
-      name: 'a',
-      directory: copy('machines'),
-      machines,
-    })
-    const { notes, values } = node.machines
-    expect(await notes.all()).toEqual([2, ['in the log', new Date(2)], ['in the snapshot', new Date(1)]])
-    expect(await take(values.watch({ after: '0' }), 3)).toMatchObject([
-      { event: { type: 'set', key: 'kept' } },
-      { event: { type: 'set', key: 'expiring' } },
-      { event: { type: 'expire', key: 'expiring' } },
-    ])
-    expect((await values.list()).entries).toEqual([['kept', 1]])
-  })
-
-  test('a backup of machines keeps their rows, locks and jobs', async () => {
-    const member = { name: 'restored', directory: temporaryDirectory() }
-    await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'machines.backup')) })
-    await using node = await openNode({ ...commonOptions, ...member, machines })
-    expect(await node.machines.values.get('kept')).toBe(1)
-    expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
-    expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
-
-    const { jobs } = node.machines
-    const run = new Promise((resolve) => jobs.schedule('paused', { everyMs: 86_400_000 }, resolve))
-    await jobs.trigger('paused')
-    expect(await run).toMatchObject({ attempt: 1 })
-  })
-
   test('a backup is restored', async () => {
     const member = { name: 'restored', directory: temporaryDirectory() }
     await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })

@@ -61,7 +61,7 @@ describe('map', () => {
       ['small/', 10_000],
       ['large/', 2],
     ] as const) {
-      await expect(values.list({ prefix })).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+      await expect(values.list({ prefix })).rejects.toMatchObject({ reason: 'range-too-large' })
       const { entries, more } = await values.list({ prefix, limit: 20_000 })
       expect([entries.length, more]).toEqual([length, true])
       const rest = await values.list({ prefix, after: entries.at(-1)?.[0], limit: 1 })

@@ -229,7 +229,7 @@ test.each<[string, (state: Loose) => unknown]>([
 
 test('a command is rejected if a snapshot could not hold its event', () => {
   const { run, read } = open(() => ({ count: 0 }))
-  for (const event of [new URL('http://a'), { text: 'x'.repeat(2 ** 26) }])
+  for (const event of [new URL('http://a'), { text: 'x'.repeat(2 ** 27) }])
     expect(() => run(({ state, emit }) => void [state.count++, emit(event)])).toThrow(/cannot (encode|emit)/i)
   expect(read(({ count }) => count)).toBe(0)
 })
@@ -256,7 +256,7 @@ test('a truncated snapshot and one of another format are refused', async () => {
   const { set } = open(() => ({ count: 0 }))
   await expect(restore(set, (await bytesOf(capture(set))).slice(0, -11))).rejects.toThrow('truncated')
   await expect(restore(set, Buffer.from('\0\0\0\x0b[["Map",0]]'))).rejects.toThrow('not written by')
-  for (const later of ['\0\0\0\x0c["format",3]', '\0\0\0\x0c["format",2]\0\0\0\x08["next"]'])
+  for (const later of ['\0\0\0\x0c["format",4]', '\0\0\0\x0c["format",3]\0\0\0\x08["next"]'])
     await expect(restore(set, Buffer.from(later))).rejects.toThrow('Upgrade quorate')
 })
 

@@ -139,7 +139,7 @@ describe('apply', () => {
 describe('results', () => {
   clusterTest('a result is the same on the leader, on a follower and on a retry', async (cluster) => {
     const leader = await cluster.bootstrap(3)
-    const value = { until: new Date(0), error: new RangeError('no funds'), map: new Map([[1n, NaN]]) }
+    const value = { until: new Date(0), map: new Map([[1n, NaN]]) }
     for (const id of cluster.ids) cluster.host(id).machine.apply = () => value
     const inSession = await inNewSession(leader)
     for (const id of [1, 2]) {

@@ -2,14 +2,14 @@ import { deepStrictEqual } from 'node:assert'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { jsonCodec } from 'quorate/cluster'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 
 const codec = jsonCodec<unknown>()
 const roundTrip = (value: unknown): unknown => codec.decode(codec.encode(value))
 
 const text = fc.oneof(
   fc.string({ unit: 'binary' }),
-  fc.constantFrom('!', '__proto__', 'constructor', 'toJSON', '\ud800', '\ufeff'),
+  fc.constantFrom('!', '~', '__proto__', 'constructor', 'toJSON', '\ud800', '\ufeff'),
 )
 const { value: supported } = fc.letrec((tie) => ({
   value: fc.oneof(
@@ -22,8 +22,8 @@ const { value: supported } = fc.letrec((tie) => ({
     fc.array(fc.tuple(tie('value'), tie('value'))).map((entries) => new Map(entries)),
     fc.array(fc.tuple(text, tie('value'))).map((entries) => Object.fromEntries(entries)),
     fc
-      .tuple(text, tie('value'))
-      .map(([message, cause]) => Object.assign(new TypeError(message, { cause }), { code: 1 })),
+      .array(fc.tuple(text, tie('value')))
+      .map((entries) => Object.setPrototypeOf(Object.fromEntries(entries), null) as object),
   ),
 }))
 
@@ -67,6 +67,76 @@ test('preserves an invalid date, a large byte array and values from another real
   deepStrictEqual(roundTrip(runInNewContext('({ a: new Map([[1, [2]]]) })')), { a: new Map([[1, [2]]]) })
 })
 
+const textOf = (value: unknown): string => Buffer.from(codec.encode(value)).toString()
+const decode = (encoded: string): unknown => codec.decode(Buffer.from(encoded))
+
+// Logs and snapshots contain these texts, so a new version of devalue must write and read the same ones.
+test.each<[string, unknown]>([
+  ['~-3', NaN],
+  ['~[[-1,-3,-4,-5,-6,1],null]', [undefined, NaN, Infinity, -Infinity, -0, null]],
+  ['~[{"a":1,"b":2,"c":3},"x","x",["BigInt","-1"]]', { a: 'x', b: 'x', c: -1n }],
+  ['~[[1,2],["Date","1970-01-01T00:00:00.001Z"],["Date",""]]', [new Date(1), new Date(NaN)]],
+  ['~[["Map",1,2],"k",["Set",3],true]', new Map([['k', new Set([true])]])],
+  ['~[["Uint8Array",1],["ArrayBuffer","AgM="]]', Uint8Array.of(1, 2, 3, 4).subarray(1, 3)],
+  ['~[["Buffer",1],["Uint8Array",2],["ArrayBuffer","YQ=="]]', Buffer.from('a')],
+  ['~[["null","a",1],1]', Object.assign(Object.create(null), { a: 1 })],
+  ['~[["Entries",1],[2,4],["Map",3,-1],"__proto__",false]', { ['__proto__']: undefined }],
+])('the format is stable: %s', (encoded, value) => {
+  expect(textOf(value)).toBe(encoded)
+  expect(decode(encoded)).toStrictEqual(value)
+})
+
+test('the encoding of 1.0.0-rc.3 is refused', () => {
+  expect(() => decode('!["Date",1]')).toThrow(expect.objectContaining({ code: 'ERR_UNSUPPORTED_FORMAT' }))
+})
+
+const chain = (length: number): string =>
+  `~[${Array.from({ length }, (_, i) => `[${i + 1}]`).join(',')},null]`
+
+test.each([
+  ['a circular or shared reference', '~[[0]]'],
+  ['a circular or shared reference', '~[[1,1],[2,2],"x"]'],
+  ['an invalid reference', '~[[-7,4000000000]]'],
+  ['an invalid reference', '~[[-2]]'],
+  ['an invalid reference', '~[["Buffer",{"length":1}],4000000000]'],
+  ['an invalid Buffer', '~[["Buffer",1],{"buffer":2},{"length":3},4000000000]'],
+  ['an unsupported type', '~[["RegExp","(a+)+$"]]'],
+  ['__proto__', '~[{"__proto__":1},{}]'],
+  ['too long a BigInt', `~[["BigInt","${'9'.repeat(2000)}"]]`],
+  ['too many levels', chain(601)],
+  ['too many levels', '['.repeat(201) + ']'.repeat(201)],
+])('does not decode a text with %s (%#)', (problem, encoded) => {
+  expect(() => decode(encoded)).toThrow(problem)
+})
+
+test('decodes the deepest and the largest values that it encodes', () => {
+  let deepest: unknown = Buffer.from('a')
+  for (let depth = 1; depth < 200; depth++) deepest = { ['__proto__']: deepest }
+  for (const value of [deepest, 1n - 2n ** 4096n]) deepStrictEqual(roundTrip(value), value)
+})
+
+test('reads each property once', () => {
+  let reads = 0
+  const value = {
+    get a() {
+      return reads++ === 0 ? 1 : new Map()
+    },
+  }
+  expect(textOf(Object.defineProperty(value, 'toJSON', { value: () => 2 }))).toBe('{"a":1}')
+})
+
+test('preserves a date under fake timers', () => {
+  const real = new Date(1)
+  onTestFinished(() => void vi.useRealTimers())
+  vi.useFakeTimers()
+  expect(textOf([new Date(1), real])).toBe(textOf([real, real]))
+  expect(Number(roundTrip(new Date(1)))).toBe(1)
+})
+
+const forged = (json: string): object => Object.assign({}, JSON.parse(json) as object)
+const doubled = (levels: number): unknown =>
+  Array.from({ length: levels }).reduce((inner) => [inner, inner], 'x'.repeat(10_000))
+
 const circular: Record<string, unknown> = {}
 circular['self'] = circular
 
@@ -80,7 +150,16 @@ test.each<[string, unknown]>([
   ['an instance of Float64Array', new Float64Array(1)],
   ['an instance of RegExp at `0.1`', new Map([[1, /x/]])],
   ['an instance of Money', new (class Money extends Map {})()],
-  ['a circular or too deeply nested value at `self.self', circular],
+  ['a circular value, or one with more than 200 levels at `self.self', circular],
+  ['an instance of TypeError', new TypeError('a')],
+  ['a Date with properties', Object.assign(new Date(1), { zone: 'UTC' })],
+  ['an array with holes', Object.assign([], { length: 4e9 })],
+  ['an array with holes', Object.assign([], { 1: 1, name: 1 })],
+  ['an object with a custom prototype', forged('{"__proto__":{"isAdmin":true}}')],
+  ['an object with a custom prototype', forged('{"__proto__":{"constructor":{"name":"Set"}},"length":4e9}')],
+  ['a value that throws when it is read', Object.create(Map.prototype)],
+  ['a BigInt of more than 4,096 bits', 2n ** 4096n],
+  ['a value that is too large', doubled(100)],
 ])('rejects %s', (problem, value) => {
   expect(() => codec.encode(value)).toThrow(`cannot encode ${problem}`)
 })

@@ -66,7 +66,13 @@ const defaultSteps: Record<string, () => unknown> = {
   async contents() {
     const expectedPath = /^(dist\/[\w-]+\.(c?js|d\.c?ts)|docs\/.+\.(md|svg)|examples\/.+)$/
     const others = project.files.filter((path) => !expectedPath.test(path))
-    assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
+    assert.deepEqual(others.sort(), [
+      'CHANGELOG.md',
+      'LICENSE',
+      'README.md',
+      'dist/devalue.LICENSE',
+      'package.json',
+    ])
     // `files` in package.json must list whatever a page links to. Name any other file without a link.
     const pages = project.files.filter((path) => path.endsWith('.md'))
     assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), pages), [])

@@ -1237,7 +1237,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N323',
     description: 'the leader returns a rejection without the log',
     file: 'src/machines/draft.ts',
-    find: '    const effect = encodeEffect(toRejection(error as CommandRejectedError), [])',
+    find: '    const effect = encodeEffect(toRejection(rejection), [])',
     replace: "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', error.message) })()",
   },
   {
@@ -1246,7 +1246,7 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/state/applier.ts',
     find: 'if (!isCurrent(evaluation, this.#state.head, context)) {',
     replace:
-      "if (!isCurrent(evaluation, this.#state.head, context)) {\n if (String.fromCharCode(...arguments[0].command.subarray(16, 18)) === '[[') return true",
+      "if (!isCurrent(evaluation, this.#state.head, context)) {\n if (String.fromCharCode(...arguments[0].command.subarray(16, 20)) === '[3,[') return true",
   },
   {
     id: 'N325',
@@ -2328,6 +2328,38 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'this.#index ??= this.#stored.clone()',
     replace: 'this.#index ??= this.#stored === noRows ? noRows.clone() : (this.#stored as Tree)',
     suites: ['test/machines/tables.test.ts'],
+  },
+  {
+    id: 'N730',
+    description: 'the default codec decodes shared references, so a few bytes can expand to gigabytes',
+    file: 'src/node/api/codecs.ts',
+    find: 'if (Array.isArray(nodes)) assertTree(nodes)',
+    replace: 'void assertTree',
+    suites: ['test/node/codecs.test.ts'],
+  },
+  {
+    id: 'N731',
+    description: 'a row may be as deep as a result, so a list cannot contain it',
+    file: 'src/node/api/plain-data.ts',
+    find: 'row: { depth: 128,',
+    replace: 'row: { depth: 200,',
+    suites: ['test/machines/values.test.ts'],
+  },
+  {
+    id: 'N732',
+    description: 'every replica decodes the result of an effect',
+    file: 'src/machines/machine-set.ts',
+    find: 'assertSucceeded(outcome)\n',
+    replace: 'assertSucceeded(outcome)\n    resultOf(outcome)\n',
+    suites: ['test/machines/values.test.ts'],
+  },
+  {
+    id: 'N733',
+    description: 'a query has no time limit while it reads the state',
+    file: 'src/machines/instance.ts',
+    find: 'this.begin(store, this.#assertQueryInTime)',
+    replace: 'this.begin(store)',
+    suites: ['test/machines/values.test.ts'],
   },
   {
     id: 'N301',

@@ -2,7 +2,8 @@
 
 import type { Codecs } from '../../src/node/api/options.ts'
 import type { AnyStateMachine, ApplyContext, StateMachine } from '../../src/node/api/state-machine.ts'
-import { effectsOf } from '../../src/node/state/effects.ts'
+import { resultOf } from '../../src/machines/effect.ts'
+import { type EffectResult, effectsOf } from '../../src/node/state/effects.ts'
 import { isThenable } from '../../src/node/util/async.ts'
 import type { SimulatedDisk } from './database.ts'
 import type { Evaluated } from './machines/evaluations.ts'
@@ -77,7 +78,8 @@ export function execute(
   }: { readonly id: number; readonly bytes: Uint8Array; readonly evaluated?: Evaluated | undefined },
   context: ApplyContext,
 ): unknown {
-  if (evaluated !== undefined) return effectsOf(machine)?.apply(evaluated.effect, context)
+  if (evaluated !== undefined)
+    return resultOf(effectsOf(machine)?.apply(evaluated.effect, context) as EffectResult)
   if (id >= 0) return machine.apply(codecs.command.decode(bytes), context)
   const pending: unknown = machine.migrate?.(context)
   return isThenable(pending) ? pending.then(() => undefined) : undefined

@@ -6,7 +6,8 @@ import type { LogIndex } from '../../src/core/types.ts'
 import { isBytes } from '../../src/core/validate.ts'
 import type { MachineCall } from '../../src/machines/call.ts'
 import type { NodeEnvironment } from '../../src/node/raft-node.ts'
-import type { Effects } from '../../src/node/state/effects.ts'
+import { decodeEffect } from '../../src/machines/effect.ts'
+import type { EffectResult, Effects } from '../../src/node/state/effects.ts'
 import { isThenable } from '../../src/node/util/async.ts'
 import { timeSliceMs } from '../../src/node/util/clock.ts'
 import { CommandRejectedError, HandlerError } from '../../src/node/api/errors.ts'
@@ -196,7 +197,18 @@ export class ObservedMachine {
         const { id } = taggedCodec.decode(tagged)
         const evaluated = evaluationOf(this.#world, tagged)
         if (evaluated.machines !== machine.definitions) this.#world.cover('effect of another release applied')
-        return this.#apply({ id, bytes: evaluated.bytes, evaluated }, context)
+        // The checkers need the decoded result, and the node needs its text.
+        const [text] = decodeEffect(evaluated.effect) as [EffectResult]
+        const rejected = (error: unknown): EffectResult => {
+          if (error instanceof CommandRejectedError) return text
+          throw error
+        }
+        try {
+          const result = this.#apply({ id, bytes: evaluated.bytes, evaluated }, context)
+          return result instanceof Promise ? result.then(() => text, rejected) : text
+        } catch (error) {
+          return rejected(error)
+        }
       },
     }
   }

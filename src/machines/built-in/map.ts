@@ -1,7 +1,7 @@
 /** A replicated map with string keys. */
 
-import { UsageError } from '../../core/errors.ts'
 import { jsonCodec } from '../../node/api/codecs.ts'
+import { CommandRejectedError } from '../../node/api/errors.ts'
 import type { CommonMethods } from '../client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../definition.ts'
 import type { HistoryOptions } from '../history.ts'
@@ -62,7 +62,7 @@ export interface MapMethods<Value, Input = Value> {
   readonly update: (updates: readonly MapUpdate<Value, Input>[]) => Promise<boolean>
   /**
    * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1 MiB.
-   * @throws UsageError if there is no `limit`, and the range does not fit into one page
+   * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into one page
    */
   readonly list: (range?: TableRange) => Promise<MapPage<Value>>
 }
@@ -213,7 +213,7 @@ function readPage<Value>(values: ReadonlyTable<Value>, range: TableRange): Omit<
       const summary = `Cannot list the range in one call, because a page ends after ${entries.length} of its entries`
       const fix =
         'Pass `limit`, and while the result has `more`, continue with its last key as `after`, or as `before` with `reverse`'
-      throw new UsageError('ERR_INVALID_ARGUMENT', summary, fix, range)
+      throw new CommandRejectedError('range-too-large', { message: `${summary}. ${fix}` })
     }
     const entry: [string, Value] = [key, values.get(key) as Value]
     entries.push(entry)
@@ -227,7 +227,6 @@ function isEqual(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
   if (Object.prototype.toString.call(a) !== Object.prototype.toString.call(b)) return false
   if (a instanceof Date) return Object.is(Number(a), Number(b))
-  if (a instanceof Error && a.message !== (b as Error).message) return false
   if (Symbol.iterator in a) {
     const [first, second] = [[...(a as Iterable<unknown>)], [...(b as Iterable<unknown>)]]
     return first.length === second.length && first.every((item, i) => isEqual(item, second[i]))

@@ -1,12 +1,24 @@
-/** Built-in codecs for commands and results. */
+/**
+ * Built-in codecs for commands and results.
+ *
+ * The default codec writes JSON if that represents the value exactly, and otherwise `~` followed by the output of devalue.
+ * That is an array of values, of which the first is the root, and in which containers refer to others by index.
+ */
 
+// The declarations of devalue refer to Float16Array.
+/// <reference lib="esnext.float16" />
+
+import { stringify, unflatten } from 'devalue'
 import { decodeText, encodeText } from '../../codec/bytes.ts'
-import { argumentError } from '../../core/errors.ts'
+import { unsupportedFormatError } from '../../core/errors.ts'
+import { isBytes, isObject } from '../../core/validate.ts'
 import { createAllocator } from '../util/slab.ts'
+import { bigIntLimit, PlainData, toBuffer, type ValueLimits, valueLimits } from './plain-data.ts'
 import type { Codec } from './state-machine.ts'
 
 const allocate = /* @__PURE__ */ createAllocator()
 const textEncoder = /* @__PURE__ */ new TextEncoder()
+const noBytes = /* @__PURE__ */ new Uint8Array()
 
 /**
  * Passes bytes through unchanged. `decode` returns a copy, so a state machine cannot modify the log. Like a small Buffer, the
@@ -23,11 +35,10 @@ export const bytesCodec: Codec<Uint8Array> = {
 
 /**
  * Returns the default codec, which never changes a value silently. It encodes JSON values as UTF-8 JSON, and also
- * preserves `undefined`, `NaN`, infinities, `-0`, `BigInt`, `Date`, `Map`, `Set`, `Uint8Array`, `Buffer` and the built-in
- * error classes (without their stack).
+ * preserves `undefined`, `NaN`, infinities, `-0`, `BigInt`, `Date`, `Map`, `Set`, `Uint8Array` and `Buffer`.
  *
  * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an instance of
- * another class or a circular reference.
+ * another class, a circular reference, more than 200 levels of nesting or a BigInt of more than 4,096 bits.
  *
  * @example
  * ```ts
@@ -47,8 +58,10 @@ export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>
 }
 
 function encodeJson(value: unknown): Uint8Array {
-  if (value === undefined) return noBytes
-  const text = stringifyValue(value)
+  return value === undefined ? noBytes : textToBytes(stringifyValue(value))
+}
+
+export function textToBytes(text: string): Uint8Array {
   // Only ASCII text fits. It takes a part of a slab, whereas `encodeText` allocates a buffer each time.
   const bytes = allocate(text.length)
   return textEncoder.encodeInto(text, bytes).read === text.length ? bytes : encodeText(text)
@@ -58,153 +71,85 @@ function decodeJson(bytes: Uint8Array): unknown {
   return bytes.length === 0 ? undefined : parseValue(decodeText(bytes))
 }
 
-/** The encoding of the default codec, as text. */
-export function stringifyValue(value: unknown): string {
-  return isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`
+/** The types that devalue would change or refuse. */
+const reducers = {
+  Buffer: (value: unknown) => isBytes(value) && value.constructor !== Uint8Array && new Uint8Array(value),
+  // An object with the key `__proto__`, which JSON.parse also returns.
+  Entries: (value: unknown) =>
+    isObject(value) &&
+    Object.hasOwn(value, '__proto__') && [
+      new Map(Object.entries(value)),
+      Object.getPrototypeOf(value) === null,
+    ],
+}
+const revivers = {
+  Buffer: (bytes: unknown) => (isBytes(bytes) ? toBuffer(bytes) : refuse('an invalid Buffer')),
+  Entries: ([entries, isBare]: [Map<string, unknown>, boolean]): unknown =>
+    Object.setPrototypeOf(Object.fromEntries(entries), isBare ? null : Object.prototype),
+}
+const types = ['BigInt', 'Date', 'Map', 'Set', 'null', 'Uint8Array', 'ArrayBuffer', 'Buffer', 'Entries']
+/** The references with which devalue marks a hole and a sparse array. */
+const sparseMarkers = [-2, -7]
+const maxBigIntLength = /* @__PURE__ */ String(-bigIntLimit).length
+/** Equal strings would otherwise share an index. */
+const withoutSharing = { operations: { identify: () => ({}) } }
+
+/** @throws UsageError that names the property, if the value is not supported */
+export function stringifyValue(value: unknown, limits?: ValueLimits): string {
+  const data = new PlainData(value, limits)
+  return data.isJson ? JSON.stringify(data.value) : `~${stringify(data.value, reducers, withoutSharing)}`
 }
 
+/** Like `stringifyValue`, for a row or a field of a machine. */
+export function stringifyRow(value: unknown): string {
+  return stringifyValue(value, valueLimits.row)
+}
+
+/** The size of the result is proportional to the length of the text, whoever wrote it. @throws if the text is invalid */
 export function parseValue(text: string): unknown {
-  return text.startsWith('!') ? untag(JSON.parse(text.slice(1))) : JSON.parse(text)
+  if (text.startsWith('!'))
+    throw unsupportedFormatError('Cannot decode a value in the encoding of quorate 1.0.0-rc.3', 'earlier')
+  if (text.startsWith('~')) {
+    const nodes = JSON.parse(text.slice(1)) as unknown[]
+    if (Array.isArray(nodes)) assertTree(nodes)
+    return unflatten(nodes, revivers)
+  }
+  const value: unknown = JSON.parse(text)
+  if (text.length > 2 * valueLimits.any.depth) assertDepth(value, valueLimits.any.depth)
+  return value
 }
 
-const noBytes = new Uint8Array()
-/** Far below the stack limit, so that a value that one node can encode is decodable on every node. */
-const maxDepth = 200
-const errorClasses = { Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError }
-
-interface BufferClass {
-  from(buffer: ArrayBufferLike): Uint8Array
+function assertDepth(value: unknown, levels: number): void {
+  if (!isObject(value)) return
+  if (levels === 0) refuse('too many levels')
+  for (const item of Array.isArray(value) ? value : Object.values(value)) assertDepth(item, levels - 1)
 }
 
-/** Returns whether JSON represents the value exactly. */
-function isJson(value: unknown, depth: number): boolean {
-  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0)
-  if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean'
-  if (value === null) return true
-  const className = classNameOf(value)
-  if (depth >= maxDepth || (className !== 'Object' && className !== 'Array')) return false
-  if (hasIgnoredProperties(value)) return false
-  for (const item of Array.isArray(value) ? value : Object.values(value))
-    if (!isJson(item, depth + 1)) return false
-  return true
-}
-
-/** Returns whether an object has symbol keys, or an array has holes or named properties. */
-function hasIgnoredProperties(value: object): boolean {
-  if (Array.isArray(value)) return Object.values(value).length !== value.length
-  return Object.getOwnPropertySymbols(value).some((key) =>
-    Object.prototype.propertyIsEnumerable.call(value, key),
-  )
-}
-
-/** Classes are compared by name, because values may come from another realm, as they do under Jest. */
-export function classNameOf(value: object): string {
-  const prototype = Object.getPrototypeOf(value) as { readonly constructor?: { name: string } } | null
-  return prototype?.constructor?.name ?? 'Object'
-}
-
-/** Converts a value to JSON in which every array is `[type, contents]`. */
-function tag(value: unknown, path: readonly (string | number)[]): unknown {
-  if (value === undefined) return ['undefined']
-  if (typeof value === 'bigint') return ['BigInt', String(value)]
-  if (typeof value === 'number' && !isJson(value, 0)) return ['Number', value === 0 ? '-0' : String(value)]
-  if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`, path)
-  if (typeof value !== 'object' || value === null) return value
-  if (path.length >= maxDepth) throw unsupported('a circular or too deeply nested value', path.slice(0, 5))
-  if (hasIgnoredProperties(value))
-    throw unsupported(Array.isArray(value) ? 'an array with holes or named properties' : 'a symbol key', path)
-  const tagProperties = (object: object): unknown =>
-    Object.entries(object).map(([key, item]) => [key, tag(item, [...path, key])])
-  const className = classNameOf(value)
-  switch (className) {
-    case 'Object':
-      return [className, tagProperties(value)]
-    case 'Array':
-    case 'Map':
-    case 'Set':
-      return [className, Array.from(value as Iterable<unknown>, (item, i) => tag(item, [...path, i]))]
-    case 'Date':
-      return [className, tag((value as Date).getTime(), path)]
-    case 'Uint8Array':
-    case 'Buffer':
-      return [className, toBase64(value as Uint8Array)]
-    default: {
-      if (!Object.hasOwn(errorClasses, className)) throw unsupported(describeInstance(value), path)
-      const { message, cause } = value as Error
-      const options = 'cause' in value ? { cause } : {}
-      return [className, [message, tagProperties(options), tagProperties(value)]]
-    }
+/**
+ * Refuses what devalue would decode, although `stringifyValue` never writes it. With shared references or a sparse array, a
+ * few bytes could stand for a value that takes gigabytes to encode again.
+ */
+function assertTree(nodes: readonly unknown[]): void {
+  const depths = new Map([[0, 0]])
+  for (const [index, node] of nodes.entries()) {
+    if (!isObject(node)) continue
+    const items: unknown[] = Object.values(node)
+    const type = Array.isArray(node) && typeof items[0] === 'string' ? items[0] : null
+    const depth = depths.get(index) ?? refuse('an unused value')
+    if (type !== null && !types.includes(type)) refuse('an unsupported type')
+    // `Entries` takes three levels for one object, and a Buffer does too.
+    if (depth >= 3 * valueLimits.any.depth) refuse('too many levels')
+    for (const item of items)
+      if (typeof item === 'string') {
+        if (type === 'BigInt' && item.length > maxBigIntLength) refuse('too long a BigInt')
+      } else if (typeof item !== 'number' || sparseMarkers.includes(item)) refuse('an invalid reference')
+      else if (item >= 0) {
+        if (item <= index || depths.has(item)) refuse('a circular or shared reference')
+        depths.set(item, depth + 1)
+      }
   }
 }
 
-function untag(json: unknown): unknown {
-  if (!Array.isArray(json)) return json
-  const [type, contents] = json as [string, never]
-  switch (type) {
-    case 'undefined':
-      return undefined
-    case 'BigInt':
-      return BigInt(contents)
-    case 'Number':
-      return Number(contents)
-    case 'Object':
-      return untagProperties(contents)
-    case 'Array':
-      return untagItems(contents)
-    case 'Map':
-      return new Map(untagItems(contents) as [unknown, unknown][])
-    case 'Set':
-      return new Set(untagItems(contents))
-    case 'Date':
-      return new Date(untag(contents) as number)
-    case 'Uint8Array':
-      return fromBase64(contents)
-    case 'Buffer': {
-      // Browsers have no Buffer.
-      const bytes = fromBase64(contents)
-      return (globalThis as { readonly Buffer?: BufferClass }).Buffer?.from(bytes.buffer) ?? bytes
-    }
-    default: {
-      const [message, options, properties] = contents as [string, never, never]
-      const error = new errorClasses[type as keyof typeof errorClasses](message, untagProperties(options))
-      return Object.assign(error, untagProperties(properties))
-    }
-  }
-}
-
-function untagItems(items: readonly unknown[]): unknown[] {
-  return items.map((item) => untag(item))
-}
-
-function untagProperties(properties: readonly [string, unknown][]): object {
-  return Object.fromEntries(properties.map(([key, item]) => [key, untag(item)]))
-}
-
-function toBase64(bytes: Uint8Array): string {
-  let binary = ''
-  for (let offset = 0; offset < bytes.length; offset += 8192)
-    binary += Reflect.apply(String.fromCharCode, null, bytes.subarray(offset, offset + 8192)) as string
-  return btoa(binary)
-}
-
-function fromBase64(text: string): Uint8Array {
-  const binary = atob(text)
-  const bytes = new Uint8Array(binary.length)
-  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i)
-  return bytes
-}
-
-function describeInstance(value: object): string {
-  return 'next' in value && Symbol.iterator in value
-    ? 'an iterator'
-    : `an instance of ${classNameOf(value) || 'an anonymous class'}`
-}
-
-function unsupported(what: string, path: readonly (string | number)[]): Error {
-  const location = path.length === 0 ? '' : ` at \`${path.join('.')}\``
-  return argumentError(
-    `The default codec cannot encode ${what}${location}`,
-    'Use plain data. With a `stateMachine`, you can also set the `codecs` option',
-    undefined,
-  )
+function refuse(problem: string): never {
+  throw new RangeError(`the encoded value has ${problem}`)
 }

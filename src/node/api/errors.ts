@@ -121,8 +121,13 @@ export function isRetryable({ reason }: { readonly reason: RefusalReason }): boo
 
 /** Returns the message of an error without its advice, for use in another message. */
 export function withoutFix(error: unknown): string {
-  const hasFix = isRaftError(error) && error.fix !== ''
-  return hasFix ? error.message.slice(0, -`. ${error.fix}`.length) : describeCause(error)
+  const message = describeCause(error)
+  try {
+    const suffix = isRaftError(error) && error.fix !== '' ? `. ${error.fix}` : null
+    return suffix !== null && message.endsWith(suffix) ? message.slice(0, -suffix.length) : message
+  } catch {
+    return message
+  }
 }
 
 /** The request had no effect and is safe to retry (`ERR_REFUSED`). */

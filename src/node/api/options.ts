@@ -325,6 +325,8 @@ export interface ResolvedNodeOptions extends Defined<
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
   readonly maxEffectBytes: number
+  /** The time limit of a command or a query of a machine. */
+  readonly maxCommandMs: number
   readonly limits: Limits
   readonly observe: Internals['observe']
 }
@@ -422,6 +424,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     maxMessageBytes,
     // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once more.
     maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
+    // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
+    maxCommandMs: Math.max(limits.minCommandTimeoutMs, electionTimeoutMs / 2),
     tickMs,
     raft: {
       ...raft,

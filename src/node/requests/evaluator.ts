@@ -31,7 +31,7 @@ import {
 import { timeSliceMs } from '../util/clock.ts'
 import type { Appender } from './appender.ts'
 
-type Options = Config<'clock' | 'codecs' | 'limits' | 'electionTimeoutMs' | 'maxEffectBytes'>
+type Options = Config<'clock' | 'codecs' | 'limits' | 'maxCommandMs' | 'maxEffectBytes'>
 
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'onShutOut' | 'fail'>
@@ -193,7 +193,7 @@ export class Evaluator {
   }
 
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
-    const { clock, limits, maxEffectBytes, electionTimeoutMs } = this.#options
+    const { clock, maxEffectBytes, maxCommandMs } = this.#options
     const { applier } = this.#parts
     const { revision, version, head, skippedEffects } = applier
     const current = this.#prediction
@@ -204,8 +204,6 @@ export class Evaluator {
     // A draft that lacked a debit in the log would let the next command spend the same money. The entries of earlier terms
     // are applied, because the leader has applied one of its own.
     if (applier.index < lastIndex || !applier.isReadable) return null
-    // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
-    const maxCommandMs = Math.max(limits.minCommandTimeoutMs, electionTimeoutMs / 2)
     const draft = this.#effects.draft({ clock, maxEffectBytes, maxCommandMs })
     return { draft, term, version, skippedEffects, lastIndex, revision, head, requests: new Map(), bytes: 0 }
   }

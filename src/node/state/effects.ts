@@ -12,14 +12,20 @@ export interface HasEffects {
   readonly 'quorate:effects': Effects
 }
 
+/**
+ * The result of a command, or the reason, message and details of its rejection, as text of the default codec. Only the
+ * proposer decodes it, so a value that cannot be decoded fails one call instead of stopping every replica.
+ */
+export type EffectResult = string | readonly [rejection: string]
+
 export interface Effects {
   /** Returns a copy of the applied state. It is used only while every effect that is applied has come from it. */
   draft(limits: EvaluationLimits): Draft
   /**
    * Applies an effect, and returns the result of its command.
-   * @throws CommandRejectedError or HandlerError if that is the result
+   * @throws HandlerError if the command has failed
    */
-  apply(effect: Uint8Array, context: ApplyContext): unknown
+  apply(effect: Uint8Array, context: ApplyContext): EffectResult | Promise<EffectResult>
   /** Returns the name of the machine whose migration is in progress, as of the applied state. */
   migration(): string | null
 }

@@ -7,9 +7,10 @@ import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes
 import { varintSize } from '../../core/entry-size.ts'
 import { describeCause, describeValue } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
-import { jsonCodec } from '../api/codecs.ts'
+import { jsonCodec, textToBytes } from '../api/codecs.ts'
 import { CommandRejectedError, ResultCodecError } from '../api/errors.ts'
 import type { Codec, Revision } from '../api/state-machine.ts'
+import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {
   readonly kind: (typeof kinds)[number]
@@ -33,6 +34,12 @@ export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResul
   return { kind: 'codecFailure', bytes: encodeText(problem) }
 }
 
+export function fromEffect(result: EffectResult): EncodedResult {
+  return typeof result === 'string'
+    ? { kind: 'value', bytes: textToBytes(result) }
+    : { kind: 'rejection', bytes: textToBytes(result[0]) }
+}
+
 export function encodeRejection({ reason, message, details }: CommandRejectedError): EncodedResult {
   try {
     return { kind: 'rejection', bytes: rejectionCodec.encode([reason, message, details]) }
@@ -48,14 +55,14 @@ export function decodeResult(
   codec: Codec<unknown>,
 ): { readonly value: unknown } | Error {
   if (kind === 'codecFailure') return new ResultCodecError(decodeText(bytes))
-  if (kind === 'rejection') {
+  try {
+    if (kind === 'value') return { value: codec.decode(bytes) }
     const [reason, message, details] = rejectionCodec.decode(bytes)
     return new CommandRejectedError(reason, { message, details })
-  }
-  try {
-    return { value: codec.decode(bytes) }
   } catch (error) {
-    return new ResultCodecError(describeCause(error))
+    if (kind === 'value') return new ResultCodecError(describeCause(error))
+    const message = `The command was rejected, but the reason cannot be decoded: ${describeCause(error)}`
+    return new CommandRejectedError('undecodable-rejection', { message })
   }
 }
 

@@ -9,6 +9,7 @@ import { LockLostError, PositionError } from '../../../src/machines/errors.ts'
 import { eventOf } from '../../../src/machines/history.ts'
 import type { Instance } from '../../../src/machines/instance.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
+import { validateArguments } from '../../../src/machines/schema.ts'
 import { BufferedTable } from '../../../src/machines/table.ts'
 import { jsonCodec } from '../../../src/node/api/codecs.ts'
 import {
@@ -204,7 +205,7 @@ export class SimulatedMachines extends MachineSet {
       whileLeader: (task) => node.whileLeader(task),
     }
     this['quorate:attach'](handle, {
-      config: { id: config.id, name: config.name, clock: config.clock, random: config.random, log },
+      config: { ...config, log },
       lifecycle,
       stopHooks,
       health,
@@ -246,7 +247,10 @@ export function toWorkload<M extends Machines>(
         name,
       )
     }
-    const client = createClient(name, resolved, node, refuse)
+    const owner = { name, reportException: (_: string, error: unknown) => error as Error }
+    const validate = (method: string, args: unknown[]): unknown[] | Promise<unknown[]> =>
+      validateArguments(owner, method, resolved.schemas.get(method), args)
+    const client = createClient(name, { ...resolved, validate }, node, refuse)
     const context = new Proxy({}, { get: refuse }) as ClientContext
     const get = (): unknown => resolved.client?.(client as never, context) ?? client
     Object.defineProperty(clients, name, { get })
