@@ -49,6 +49,7 @@ type MustNotBeAPromise<Result> = {
 }
 
 export type SynchronousHandlers<Handlers> = {
+  // oxlint-disable-next-line typescript/no-generated-empty-object-type -- it is empty unless the result is a promise
   readonly [Name in keyof Handlers]: MustNotBeAPromise<
     Handlers[Name] extends (...args: never) => infer Result ? Result : never
   >

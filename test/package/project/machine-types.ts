@@ -9,6 +9,7 @@ import {
   table,
 } from 'quorate/machines'
 
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- they make the compiler test for identity
 type IsSame<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 declare function typeOf<Actual>(value: Actual): { is<Expected>(proof: IsSame<Actual, Expected>): void }
 
@@ -48,7 +49,8 @@ export const users = defineMachine({
     partly: (_, _id: number, at: Date) => at.getTime(),
     plain: ({ state }, _amount: number, _note?: string) => state.users.clear(),
     untyped: (_, value: unknown) => value,
-    parse: (_, json: string) => JSON.parse(json) as ReturnType<typeof JSON.parse>,
+    // oxlint-disable-next-line typescript/no-unsafe-return -- a result of type `any` must not count as a promise
+    parse: (_, json: string) => JSON.parse(json),
   },
   queries: {
     since: ({ state }, at) =>
@@ -88,7 +90,7 @@ declare const machines: MachineClients<{ users: typeof users; dates: typeof date
 
 // Callers pass the input of a schema.
 typeOf(machines.users.annotated).is<(name: string, at: string, note: number) => Promise<Date>>(true)
-typeOf(machines.users.inferred).is<(at: string, amount?: number | undefined) => Promise<number>>(true)
+typeOf(machines.users.inferred).is<(at: string, amount?: number) => Promise<number>>(true)
 typeOf(machines.users.partly).is<(id: number, at: string) => Promise<number>>(true)
 typeOf(machines.users.plain).is<(amount: number, note?: string) => Promise<void>>(true)
 typeOf(machines.users.with({}).since).is<(at: string) => Promise<number>>(true)
