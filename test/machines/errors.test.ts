@@ -119,8 +119,8 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
   const users = defineMachine({
     state: () => ({ sessions: table() }),
     commands: {
-      signUp(_, _user: unknown) {},
-      setPassword(_, _user: unknown) {},
+      signUp(_context, _user: unknown) {},
+      setPassword(_context, _user: unknown) {},
       store: ({ state }, key: string) => state.sessions.set(key, { key, home: new URL('http://a') }),
       assign: ({ state }, key: string) => void Object.assign(state.sessions, { [key]: 1 }),
       parse: (_, url: string) => new URL(url).host,
@@ -130,6 +130,7 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
     },
     queries: {
       find: ({ state }, key: unknown) => state.sessions.get(key as string),
+      host: (_, url: string) => new URL(url).host,
     },
     schemas: { signUp: [z.object({ email: z.email(), password: z.string() })], setPassword: [quoting] },
   })
@@ -145,6 +146,7 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
       () => one.parse(password),
       () => one.wrap(user),
       () => one.find(user),
+      () => one.host(password),
       () => values.set('a', { ...user, greet() {} }),
       () => values.set('a', 1, password as never),
       () => values.update([{ key: 'a', valu: password } as never]),
