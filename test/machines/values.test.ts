@@ -58,7 +58,7 @@ const machines = {
       rejectQuery: rejection,
       failQuery: () => raise(source.value),
       schemaThrows: (_, value: unknown) => value,
-      schemaReturns: (_, _value: unknown) => null,
+      schemaReturns: (_, value: unknown) => typeof value,
       rows: ({ state }) => ({ entries: [...state.rows] }),
       field: ({ state }) => [state.field],
       position: ({ position }) => position,
@@ -130,7 +130,9 @@ const arbitraryValue: fc.Arbitrary<() => unknown> = fc.oneof(
     length,
     0: item,
   })),
-  fc.constantFrom(Map, Set, Date, Array, Uint8Array).map((type) => () => Object.create(type.prototype)),
+  fc
+    .constantFrom(Map, Set, Date, Array, Uint8Array)
+    .map((type) => () => Object.create(type.prototype) as object),
   fc.constantFrom(128, 129, 159, 160, 198, 199, 200, 201).map((depth) => () => nested(depth)),
 )
 
@@ -182,11 +184,11 @@ clusterTest('any value comes back as it was, or fails only its call', async (clu
       expect(error.reason).toBe('no')
       if (!error.message.includes('the details were dropped')) deepStrictEqual(error.details, value)
     }
-    for (const call of [probe.fail, probe.rejectAs, probe.failQuery, () => probe.schemaThrows(1 as never)]) {
+    for (const call of [probe.fail, probe.rejectAs, probe.failQuery, () => probe.schemaThrows(1)]) {
       const { error } = (await outcomeOf(call())) as { error: Error }
       expect(['CommandRejectedError', 'HandlerError']).toContain(error.name)
     }
-    await outcomeOf(probe.schemaReturns(1 as never))
+    await outcomeOf(probe.schemaReturns(1))
     await outcomeOf(probe.emitKey())
     await probe.schedule()
     await cluster.sleep(20)

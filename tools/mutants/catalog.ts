@@ -1238,7 +1238,8 @@ export const fullStackMutants: readonly Mutant[] = [
     description: 'the leader returns a rejection without the log',
     file: 'src/machines/draft.ts',
     find: '    const effect = encodeEffect(toRejection(rejection), [])',
-    replace: "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', error.message) })()",
+    replace:
+      "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', rejection.message) })()",
   },
   {
     id: 'N324',

@@ -87,9 +87,19 @@ const revivers = {
   Entries: ([entries, isBare]: [Map<string, unknown>, boolean]): unknown =>
     Object.setPrototypeOf(Object.fromEntries(entries), isBare ? null : Object.prototype),
 }
-const types = ['BigInt', 'Date', 'Map', 'Set', 'null', 'Uint8Array', 'ArrayBuffer', 'Buffer', 'Entries']
+const types = /* @__PURE__ */ new Set([
+  'BigInt',
+  'Date',
+  'Map',
+  'Set',
+  'null',
+  'Uint8Array',
+  'ArrayBuffer',
+  'Buffer',
+  'Entries',
+])
 /** The references with which devalue marks a hole and a sparse array. */
-const sparseMarkers = [-2, -7]
+const sparseMarkers = /* @__PURE__ */ new Set([-2, -7])
 const maxBigIntLength = /* @__PURE__ */ String(-bigIntLimit).length
 /** Equal strings would otherwise share an index. */
 const withoutSharing = { operations: { identify: () => ({}) } }
@@ -136,13 +146,13 @@ function assertTree(nodes: readonly unknown[]): void {
     const items: unknown[] = Object.values(node)
     const type = Array.isArray(node) && typeof items[0] === 'string' ? items[0] : null
     const depth = depths.get(index) ?? refuse('an unused value')
-    if (type !== null && !types.includes(type)) refuse('an unsupported type')
+    if (type !== null && !types.has(type)) refuse('an unsupported type')
     // `Entries` takes three levels for one object, and a Buffer does too.
     if (depth >= 3 * valueLimits.any.depth) refuse('too many levels')
     for (const item of items)
       if (typeof item === 'string') {
         if (type === 'BigInt' && item.length > maxBigIntLength) refuse('too long a BigInt')
-      } else if (typeof item !== 'number' || sparseMarkers.includes(item)) refuse('an invalid reference')
+      } else if (typeof item !== 'number' || sparseMarkers.has(item)) refuse('an invalid reference')
       else if (item >= 0) {
         if (item <= index || depths.has(item)) refuse('a circular or shared reference')
         depths.set(item, depth + 1)
