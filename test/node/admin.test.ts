@@ -113,7 +113,19 @@ describe('changeMembership', () => {
     await (await cluster.restart(1)).changeMembership({ remove: 2 }, { expectedConfIndex })
   })
 
-  clusterTest('a learner is promoted only once it has restored the snapshot', async (cluster) => {
+  clusterTest('a requested promotion waits until the learner has restored the snapshot', async (cluster) => {
+    const leader = await cluster.bootstrap(3, { autopilot: false, snapshots: false })
+    await leader.changeMembership({ replace: { voters: [1, 2], learners: [3] } })
+    const finishRestore = await holdInRestore(cluster, 3)
+    const change = track(leader.changeMembership({ promote: 3 }))
+    await cluster.sleep(500)
+    expect(leader.status().confState.learners).toEqual([3])
+    finishRestore()
+    await cluster.until(() => change.outcome !== 'pending')
+    expect(change.outcome).toBe('ok')
+  })
+
+  clusterTest('the autopilot promotes a learner only once it has restored the snapshot', async (cluster) => {
     const leader = await cluster.bootstrap(1)
     await leader.changeMembership({ voterCount: 2 })
     const machine = () => Object.assign(new ListMachine(), { restore: () => cluster.sleep(5000) })
