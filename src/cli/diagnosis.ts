@@ -23,6 +23,8 @@ export interface Diagnosis {
   readonly members: readonly MemberStatus[]
   /** The most urgent first. */
   readonly findings: readonly Finding[]
+  /** Differences between the data of machines and a member's release. They do not affect the verdict. */
+  readonly warnings: readonly string[]
 }
 
 const maxJobFindings = 10
@@ -105,6 +107,11 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
   findings.push(...best.machines.flatMap(ofMachine))
+  // During a rollout, only the members of one release may have a pause or a warning.
+  const machines = own.flatMap((view) => view.machines)
+  const pauses = new Map(machines.flatMap(({ name, pause }) => (pause === null ? [] : [[name, pause]])))
+  for (const { problem, fix } of pauses.values()) findings.push({ problem, nextStep: fix })
+  const warnings = [...new Set(machines.flatMap((machine) => machine.warnings))]
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
   if (overloaded.length > 0)
     findings.push({
@@ -118,9 +125,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
         problem: `${name} has been removed, but is still running.`,
         nextStep: addAgain,
       })
-  if (conflicts.length > 0) return { verdict: 'split', members, findings }
-  if (best.leader === null) return { verdict: 'unavailable', members, findings }
-  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings }
+  if (conflicts.length > 0) return { verdict: 'split', members, findings, warnings }
+  if (best.leader === null) return { verdict: 'unavailable', members, findings, warnings }
+  return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings, warnings }
 }
 
 /** Returns a finding if the members that responded do not all belong to one cluster. */
@@ -239,8 +246,7 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
   else if (migration !== null)
     findings.push({
       problem: migration.failure,
-      nextStep:
-        'The old data is unchanged and in service. Correct the migration, and restart the members one at a time.',
+      nextStep: 'The old data is unchanged. Correct the migration, and restart the members one at a time.',
     })
   if (failingTimers !== null)
     findings.push({

@@ -12,7 +12,7 @@ const maxNameLength = 26
 
 export function formatStatus(
   { views, failures }: Survey,
-  { verdict, members, findings }: Diagnosis,
+  { verdict, members, findings, warnings }: Diagnosis,
 ): string[] {
   const [{ clusterId, createdAt, leader, version, formatLevel }] = views
   const tolerance = describeTolerance(views[0], members)
@@ -61,6 +61,7 @@ export function formatStatus(
   }
   for (const { problem, nextStep } of findings)
     lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
+  for (const warning of warnings) lines.push('', ...wrap(`${warning}.`, 'Warning: '))
   for (const { endpoint, error } of failures) {
     const member = members.find(({ address }) => address === endpoint)
     if (member?.isAlive === false && isDown(error)) continue

@@ -56,6 +56,9 @@ export interface Request {
   readonly priority?: 'normal' | 'high' | undefined
   readonly idempotencyKey?: string | undefined
   readonly requestId?: RequestId | undefined
+  /** The versions of the client's definition of the machine. Both default to 1. */
+  readonly minVersion?: number | undefined
+  readonly version?: number | undefined
 }
 
 /** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */

@@ -3,10 +3,12 @@
 import { argumentError, describeValue } from '../core/errors.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
+import type { VersionRange } from '../node/state/effects.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
+import { assertCaller, dataRefusal } from './compatibility.ts'
 import type { Instance } from './instance.ts'
-import { type MachineStatus, statusOf } from './status.ts'
+import type { MachineStatus } from './status.ts'
 import type { Watcher, WatchOptions } from './watchers.ts'
 
 export interface MachineInfo {
@@ -18,12 +20,19 @@ export interface MachineInfo {
 /** It is a string and not a symbol, because the node and the machines may come from two copies of the package. */
 const instancesKey = 'quorate:instances'
 const watchKey = 'quorate:watch'
+const statusesKey = 'quorate:statuses'
 
 type Instances = ReadonlyMap<string, Instance>
 
 type Watch = (instance: Instance, options: WatchOptions) => Watcher
 
-export function exposeInstances(node: MachineHandle, instances: Instances, watch: Watch): void {
+export function exposeInstances(
+  node: MachineHandle,
+  instances: Instances,
+  watch: Watch,
+  statuses: () => MachineStatus[],
+): void {
+  Object.defineProperty(node, statusesKey, { value: statuses, configurable: true })
   Object.defineProperty(node, instancesKey, { value: instances, configurable: true })
   Object.defineProperty(node, watchKey, { value: watch, configurable: true })
 }
@@ -48,9 +57,9 @@ export function findMigration(instances: Instances): string | null {
   return [...instances.values()].find(({ rows }) => rows.staged !== null)?.name ?? null
 }
 
-/** @param version - the version in effect */
-export function machineStatuses(node: object, version: number): MachineStatus[] {
-  return Array.from(instancesOf(node).values(), (instance) => statusOf(instance, version))
+/** Includes the machines that have data, but that the member's release lacks. */
+export function machineStatuses(node: object): MachineStatus[] {
+  return (node as { readonly [statusesKey]?: () => MachineStatus[] })[statusesKey]?.() ?? []
 }
 
 /**
@@ -87,6 +96,18 @@ export function assertDefined(node: object, member: string, name: unknown, metho
       ? `machine ${describeValue(name)}`
       : `method ${describeValue(method)} in ${name as string}`
   throw new RefusedError('unknown-command', `The release of node ${member} has no ${what}`)
+}
+
+/**
+ * Compares a client's definition of a machine with this member's, whose schemas, queries and events the client would use.
+ * @throws RefusedError if this release no longer handles the client, or if the data is too old for the client
+ */
+export function assertServes(node: object, name: unknown, client: VersionRange): void {
+  const instance = findInstance(node, name)
+  assertCaller(instance, client)
+  if (client.minVersion <= instance.machine.minVersion) return
+  const refusal = dataRefusal(instance, instance.rows, instance.activeVersion, client.minVersion)
+  if (refusal !== null) throw refusal
 }
 
 /** @throws UsageError if there is no such machine */

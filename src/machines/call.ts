@@ -4,7 +4,7 @@ import type { RaftNode } from '../node/raft-node.ts'
 
 /**
  * A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. The leader
- * proposes the two shorter forms itself, to continue the migration of a machine and to fire timers.
+ * proposes the two shorter forms itself, to store the initial values of a machine or continue its migration, and to fire timers.
  */
 export type MachineCall =
   | readonly [machine: string, method: string, ...args: unknown[]]

@@ -7,6 +7,7 @@ import type { Logger } from '../node/api/logger.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import type { ClusterTime } from '../node/api/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
+import { callerVersions, type VersionRange } from '../node/state/effects.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { MachineCall } from './call.ts'
 import { copyArguments } from './schema.ts'
@@ -84,7 +85,7 @@ export interface ClientContext {
 }
 
 /** The parts of a definition that a client uses. */
-export interface Signatures {
+export interface Signatures extends VersionRange {
   readonly commands: ReadonlyMap<string, unknown>
   readonly queries: ReadonlyMap<string, unknown>
   /** Returns the arguments with which to call a method. */
@@ -141,7 +142,7 @@ export function createMethods(
 
   assertKnownOptions('options', callOptions, optionNames)
   const { signal, timeoutMs, consistency, idempotencyKey, priority } = callOptions
-  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority }
+  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority, [callerVersions]: machine }
   const readOptions = { signal, timeoutMs, consistency }
   const methods: Record<string, Method> = {}
   for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)

@@ -84,11 +84,15 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
   /** Validates the arguments of commands and queries on the member that receives the call. Callers pass the input of a schema, and handlers receive its output. */
   readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
-  /** The version whose data a command needs. Until the machine has it, the command is refused with `version-not-active`. */
-  readonly since?: Uninferred<{ readonly [Name in keyof Commands]?: number }> | undefined
   /**
-   * Converts the data when a version is activated, once all members run a release that has it. Until then, commands and
-   * queries receive the earlier shape. A new cluster runs every migration on the initial state.
+   * The earliest version whose data and clients this definition handles: 1, or the version of one of its migrations. While
+   * the data is older, the commands, queries and timers do not run. A client with an older definition is refused.
+   * @defaultValue the version of the latest migration
+   */
+  readonly minVersion?: number | undefined
+  /**
+   * Converts the data when a version is activated, once all members run a release that has it. A new cluster runs every
+   * migration on the initial state.
    */
   readonly migrations?: Uninferred<Readonly<Record<number, Migration<State>>>> | undefined
   /** Limits the events that each member retains for watchers. */
@@ -130,7 +134,9 @@ export interface ResolvedMachine {
   readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
   readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
   readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
-  readonly commandVersions: ReadonlyMap<string, number>
+  readonly minVersion: number
+  /** The version of the latest migration, or 1. */
+  readonly version: number
   readonly migrations: ReadonlyMap<number, AnyMigration>
   readonly eventKey: ((event: unknown) => string) | undefined
   readonly onTimer: ((context: CommandContext<unknown>, key: string) => void) | undefined
@@ -185,13 +191,13 @@ export function defineMachine<
 type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown, unknown>
 
 const functionNames = ['eventKey', 'onTimer', 'client'] as const
-const objectNames = ['commands', 'queries', 'schemas', 'since', 'migrations', 'history'] as const
+const objectNames = ['commands', 'queries', 'schemas', 'migrations', 'history'] as const
 /** The client's own methods, and `then`, which would make `await` mistake the client for a promise. */
 const reservedNames: readonly string[] = ['with', 'watch', 'then']
 
 function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
-  assertKnownOptions('options', definition, ['state', 'kind', ...functionNames, ...objectNames])
-  const { state, kind, eventKey, onTimer, client, schemas = {}, since = {}, history = {} } = definition
+  assertKnownOptions('options', definition, ['state', 'kind', 'minVersion', ...functionNames, ...objectNames])
+  const { state, kind, eventKey, onTimer, client, schemas = {}, history = {} } = definition
   assertSynchronous('state', state)
   if (kind !== undefined && typeof kind !== 'string') throw new OptionsError('kind', 'a string', kind)
   for (const name of functionNames)
@@ -214,8 +220,6 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       !list.every((schema) => schema === undefined || '~standard' in Object(schema))
     )
       throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
-  assertKnownOptions('since', since, [...commands.keys()])
-  for (const [name, version] of Object.entries(since)) assertInteger(`since.${name}`, version, 1)
   const migrations = new Map<number, AnyMigration>()
   // The integer keys of an object are in ascending order.
   for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
@@ -229,6 +233,14 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
     migrations.set(Number(version), migration)
   }
+  const versions = [1, ...migrations.keys()]
+  const { minVersion = Math.max(...versions) } = definition
+  if (!versions.includes(minVersion))
+    throw new OptionsError(
+      'minVersion',
+      `1 or the version of a migration: ${versions.join(', ')}`,
+      minVersion,
+    )
   assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
   const { maxEvents = 4000, maxBytes = 4 * 2 ** 20 } = history
   assertInteger('history.maxEvents', maxEvents, 1)
@@ -240,7 +252,8 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     commands,
     queries,
     schemas: new Map(Object.entries(schemas)),
-    commandVersions: new Map(Object.entries(since)),
+    minVersion,
+    version: Math.max(...versions),
     migrations,
     eventKey,
     onTimer,
@@ -270,8 +283,7 @@ export function versionOf(machines: Machines): number {
         'a machine, such as the result of defineMachine() or map()',
         machine,
       )
-    const { commandVersions, migrations } = machine.resolved
-    version = Math.max(version, ...commandVersions.values(), ...migrations.keys())
+    version = Math.max(version, machine.resolved.version)
   }
   return version
 }

@@ -2,9 +2,10 @@
 
 import { HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
-import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
+import type { Draft, EvaluationLimits, VersionRange } from '../node/state/effects.ts'
 import { timeSliceMs } from '../node/util/clock.ts'
 import { isCall, type MachineCall } from './call.ts'
+import { assertCaller, dataRefusal } from './compatibility.ts'
 import type { CommandContext } from './definition.ts'
 import {
   applyChange,
@@ -61,17 +62,24 @@ export class MachineDraft implements Draft {
     this.#limits = limits
   }
 
-  evaluate(call: MachineCall, entry: ApplyContext): Uint8Array {
+  evaluate(call: MachineCall, entry: ApplyContext, caller?: VersionRange): Uint8Array {
     if (!isCall(call)) throw new RefusedError('undecodable-command', 'The command is not a call of a machine')
     if (call.length === 0) return this.#fireTimers(entry)
     const instance = this.#instances.get(call[0] as string)
-    if (instance !== undefined && call.length === 1) return this.#migrate(instance, entry)
+    if (instance !== undefined && call.length === 1)
+      return this.#initialize(instance, entry) ?? this.#migrate(instance, entry)
     if (instance?.machine.commands.has(call[1] as string) === true)
-      return this.#runCommand(instance, call[1] as string, call.slice(2), entry)
+      return this.#runCommand(instance, call[1] as string, call.slice(2), entry, caller)
     throw new RefusedError('unknown-command', `The leader's release has no command ${call[0]}.${call[1]}`)
   }
 
-  #runCommand(instance: Instance, method: string, args: readonly unknown[], entry: ApplyContext): Uint8Array {
+  #runCommand(
+    instance: Instance,
+    method: string,
+    args: readonly unknown[],
+    entry: ApplyContext,
+    caller?: VersionRange,
+  ): Uint8Array {
     const { name, machine } = instance
     const label = `The command ${name}.${method}`
     // A write to the store would be lost when the converted copy replaces it.
@@ -80,21 +88,10 @@ export class MachineDraft implements Draft {
         'migrating',
         `The machine ${name} is converting its data to version ${entry.version}`,
       )
+    const refusal = dataRefusal(instance, this.#current(instance), entry.version, caller?.minVersion)
+    if (refusal !== null) throw refusal
+    if (caller !== undefined) assertCaller(instance, caller)
     const command = machine.commands.get(method) as (...args: unknown[]) => unknown
-    const required = machine.commandVersions.get(method) ?? 1
-    const version =
-      required > 1
-        ? visibleVersion(
-            machine,
-            instance.complete(this.#current(instance).store, entry.version)[0],
-            entry.version,
-          )
-        : 1
-    if (version < required)
-      throw new RefusedError(
-        'version-not-active',
-        `${label} needs version ${required}, but ${name} has version ${version}`,
-      )
     let candidate: Candidate
     try {
       candidate = this.#run(instance, label, entry, (context) => command(context, ...args))
@@ -145,7 +142,7 @@ export class MachineDraft implements Draft {
   #dueTimer(entry: ApplyContext): [Instance, DueTimer] | null {
     let first: [Instance, DueTimer] | null = null
     for (const instance of this.#instances.values()) {
-      if (instance.machine.onTimer === undefined || this.#isMigrating(instance, entry)) continue
+      if (!instance.firesTimers(this.#current(instance), entry.version)) continue
       const timer = dueTimer(this.#current(instance).store, entry, instance.retries.resumesAt)
       if (timer !== undefined && timer.lateMs > (first?.[1].lateMs ?? -Infinity)) first = [instance, timer]
     }
@@ -181,6 +178,18 @@ export class MachineDraft implements Draft {
     }
   }
 
+  /** Stores the initial values that the machine lacks. Returns `null` if there are none, or if they do not fit. */
+  #initialize(instance: Instance, { version }: ApplyContext): Uint8Array | null {
+    const [, writes] = instance.complete(this.#current(instance).store, version)
+    if (writes.length === 0 || instance.cannotInitialize) return null
+    const candidate = toCandidate(toOutcome('initialized'), [instance.name, 'write', writes, []])
+    if (candidate.effect.length <= this.#limits.maxEffectBytes) return this.#commit(instance, candidate)
+    const error = this.#tooLarge(`The function state() of ${instance.name}`, candidate.effect)
+    instance.cannotInitialize = true
+    instance.logError(error.message, error)
+    return null
+  }
+
   /** Runs the next step of the machine's migration, or records that it has none for the version in effect. */
   #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
     const { name, machine } = instance
@@ -193,7 +202,7 @@ export class MachineDraft implements Draft {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
       const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
       instance.failedAtVersion = version
-      instance.logError(`${message}. The data is unchanged, and stays in service. ${advice}`, error)
+      instance.logError(`${message}. The data is unchanged. ${advice}`, error)
       return finish('failed', 'discard', failureWrites(attempt, message))
     }
     if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])

@@ -6,6 +6,8 @@ import { copyValue } from '../node/api/plain-data.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { EvaluationLimits } from '../node/state/effects.ts'
 import type { Signatures } from './client.ts'
+import { understands } from './compatibility.ts'
+import { fieldsOf, hasInitialized } from './declarations.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
 import { copyRejection, tooSlowError, withoutProperties } from './errors.ts'
@@ -13,7 +15,6 @@ import { History } from './history.ts'
 import {
   assertSameMigrations,
   failureOf,
-  hasInitialized,
   initialStore,
   nextMigration,
   storedVersion,
@@ -32,6 +33,11 @@ import { WaitingWatchers } from './watchers.ts'
 export interface InstanceOwner {
   /** Reports that a timer or a migration may have become due, or is no longer due. */
   dueChanged(): void
+  /** Reports that the applied data has other fields or another version, or that a migration has failed. */
+  shapeChanged(instance: Instance): void
+  activeVersion(): number
+  /** Returns the names of the members that prevent the activation of a version. */
+  blockers(): readonly string[]
   /** Returns false if the message was not logged, as before the node has started. */
   log(level: 'warn' | 'error', message: string, fields: { machine: string; err?: unknown }): boolean
   queryLimits(): Pick<EvaluationLimits, 'clock' | 'maxCommandMs'>
@@ -44,6 +50,8 @@ export class Instance {
   readonly name: string
   readonly machine: ResolvedMachine
   readonly signatures: Signatures
+  /** The result of `state()`. */
+  readonly initial: Store
   readonly history: History
   readonly waiting: WaitingWatchers = new WaitingWatchers()
   /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
@@ -51,11 +59,14 @@ export class Instance {
   /** Identifies the latest timer or migration that was too slow in this process. */
   tooSlow: string | null = null
   readonly retries: RetryLimiter = new RetryLimiter()
+  /** Whether the initial values have been too large for an effect of this process. */
+  cannotInitialize = false
   readonly #owner: InstanceOwner
   readonly #initialFields: readonly string[]
   #rows: MachineRows = { store: new Store(), staged: null }
   /** What queries read while the store lacks initial fields. */
   #view: { readonly version: number; readonly store: Store } | null = null
+  #isServable = false
   #hasWarned = false
   #queryDeadline = 0
 
@@ -68,7 +79,8 @@ export class Instance {
     }
     this.history = new History(machine.history)
     this.#owner = owner
-    this.#initialFields = Array.from(initialStore(name, machine).rows('fields').entries(), ([field]) => field)
+    this.initial = initialStore(name, machine)
+    this.#initialFields = fieldsOf(this.initial)
   }
 
   get store(): Store {
@@ -78,6 +90,31 @@ export class Instance {
   /** Only {@link Instance.apply} may change them. */
   get rows(): Readonly<MachineRows> {
     return this.#rows
+  }
+
+  /** Whether the applied data has all initial values, and this release understands it. No effect of this release ends that. */
+  get isServable(): boolean {
+    return this.#isServable
+  }
+
+  /** The version in effect, as of the applied state. */
+  get activeVersion(): number {
+    return this.#owner.activeVersion()
+  }
+
+  blockers(): readonly string[] {
+    return this.#owner.blockers()
+  }
+
+  /** Returns whether the store has been initialized with every field of `state()`. */
+  isComplete(store: Store): boolean {
+    return storedVersion(store) > 0 && this.#initialFields.every((field) => hasInitialized(store, field))
+  }
+
+  /** Returns whether this release may fire the timers of the rows now. */
+  firesTimers(rows: Readonly<MachineRows>, version: number): boolean {
+    if (this.machine.onTimer === undefined || this.isMigrating(rows, version)) return false
+    return this.#isServable || understands(this, rows.store)
   }
 
   /** Returns whether the leader has yet to bring the rows to `version`, and can. */
@@ -95,14 +132,14 @@ export class Instance {
 
   /** Returns the store with the initial fields that it lacks, and the writes that add them. */
   complete(store: Store, version: number): readonly [Store, readonly Write[]] {
-    return this.#isComplete(store)
+    return this.isComplete(store)
       ? [store, noWrites]
-      : withInitialFields(this.name, this.machine, store, version)
+      : withInitialFields(this.name, this.machine, this.initial, store, version)
   }
 
   /** @throws if the change shows that the data has had other migrations than those of this release */
   apply(change: Change, { revision, timestamp }: ApplyContext): void {
-    const [, , writes, events] = change
+    const [, type, writes, events] = change
     applyChange(this.#rows, change)
     this.#view = null
     for (const { key, data } of events) {
@@ -110,7 +147,7 @@ export class Instance {
       this.waiting.emitted(key, this.history.last)
     }
     if (!writes.some(([table]) => table === 'timers' || table === 'meta')) return
-    assertSameMigrations(this.name, this.machine, this.store)
+    if (type !== 'stage' && writes.some(([table]) => table === 'meta')) this.#shapeChanged()
     this.#owner.dueChanged()
   }
 
@@ -154,9 +191,9 @@ export class Instance {
     if (clock.now() > this.#queryDeadline) throw tooSlowError('The query', maxCommandMs)
   }
 
-  /** Returns the store as queries see it. Until a leader has written an initial field, they see this member's value. */
+  /** Returns the store as queries see it. For an initial field that is not stored, they see this member's value. */
   view(version: number): Store {
-    if (this.#isComplete(this.store)) return this.store
+    if (this.#isServable || this.isComplete(this.store)) return this.store
     if (this.#view?.version !== version)
       this.#view = { version, store: this.complete(this.store, version)[0] }
     return this.#view.store
@@ -187,7 +224,7 @@ export class Instance {
     const next = this.history.last + 1
     this.#rows = { store: stored?.store ?? new Store(), staged: stored?.staged ?? null }
     this.#view = null
-    assertSameMigrations(this.name, this.machine, this.store)
+    this.#shapeChanged()
     this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? [])
     this.waiting.restored(next)
   }
@@ -203,8 +240,10 @@ export class Instance {
     this.#owner.log('error', message, { machine: this.name, err: withoutProperties(err) })
   }
 
-  #isComplete(store: Store): boolean {
-    return storedVersion(store) > 0 && this.#initialFields.every((field) => hasInitialized(store, field))
+  #shapeChanged(): void {
+    assertSameMigrations(this.name, this.machine, this.store)
+    this.#isServable = this.isComplete(this.store) && understands(this, this.store)
+    this.#owner.shapeChanged(this)
   }
 
   readonly #warnOfLargeField = (field: string): void => {

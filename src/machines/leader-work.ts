@@ -1,5 +1,5 @@
 /**
- * Proposes the commands that continue migrations and fire timers, on the leader, when they are due. Each decides by the state
+ * Proposes the commands that store initial values, continue migrations and fire timers, on the leader, when they are due. Each decides by the state
  * and the time of its own entry, so it is harmless if it is early, repeated, or from a former leader.
  */
 
@@ -18,7 +18,7 @@ const retryMs = 100
 export interface DueWork {
   /** Returns the machines whose timers this release can fire now. */
   timers(): readonly Instance[]
-  /** Returns the name of a machine whose data is behind the version in effect. */
+  /** Returns the name of a machine whose data lacks initial values, or is behind the version in effect. */
   migration(): string | undefined
 }
 

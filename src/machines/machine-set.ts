@@ -2,7 +2,7 @@
 
 import { encodeText } from '../codec/bytes.ts'
 import { crc32 } from '../codec/crc32.ts'
-import { argumentError, describeValue } from '../core/errors.ts'
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../node/api/state-machine.ts'
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
@@ -11,14 +11,17 @@ import { systemClock } from '../node/util/clock.ts'
 import { exposeInstances, findMigration, listJobs } from './admin.ts'
 import type { MachineCall, MachineHandle } from './call.ts'
 import { createClient } from './client.ts'
+import { dataRefusal } from './compatibility.ts'
 import { defineMachine, type Machines, versionOf } from './definition.ts'
 import { MachineDraft } from './draft.ts'
 import { assertSucceeded, decodeEffect, resultOf } from './effect.ts'
+import { InitialValues } from './initial-values.ts'
 import { Instance, type InstanceOwner } from './instance.ts'
 import { LeaderWork } from './leader-work.ts'
 import { createMember } from './member.ts'
 import { storedVersion } from './migrations.ts'
 import { readSnapshot, writeSnapshot } from './snapshot.ts'
+import { statusOf, warningsOf } from './status.ts'
 import { TimeSlice } from './time-slice.ts'
 import { Watcher } from './watchers.ts'
 
@@ -39,6 +42,7 @@ export class MachineSet
     draft: (limits) => new MachineDraft(this.instances, limits),
     apply: (effect, context) => this.#applyEffect(effect, context),
     migration: () => findMigration(this.instances),
+    checkHoldVersion: (holdVersion) => this.#checkHoldVersion(holdVersion),
   }
   /** The machines of this release, in the order of their names. */
   protected readonly instances: Map<string, Instance> = new Map()
@@ -50,7 +54,14 @@ export class MachineSet
   /** The version in effect. */
   protected activeVersion = 1
   readonly #slice = new TimeSlice()
+  readonly #warnings = new Set<string>()
   readonly #owner: InstanceOwner = {
+    shapeChanged: (instance) => {
+      this.#attached?.environment.reads.retryWaiting()
+      this.#warn(instance)
+    },
+    activeVersion: () => this.activeVersion,
+    blockers: () => this.#attached?.environment.versions.blockedBy() ?? [],
     dueChanged: () => this.#attached?.leaderWork.changed(),
     log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
     queryLimits: () => this.#attached?.environment.config ?? noLimits,
@@ -58,6 +69,7 @@ export class MachineSet
   #attached: {
     readonly environment: NodeEnvironment
     readonly leaderWork: LeaderWork
+    readonly initialValues: InitialValues
     readonly clients: object
   } | null = null
 
@@ -93,15 +105,20 @@ export class MachineSet
     }
     const leaderWork = new LeaderWork(node, environment, {
       timers: () => this.timerInstances(),
-      migration: () => instances.find((one) => one.isBehind(one.rows, this.activeVersion))?.name,
+      migration: () => instances.find((one) => this.#needsLeader(one))?.name,
     })
     this.#slice.clock = clock
-    this.#attached = { environment, leaderWork, clients }
+    this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
+    for (const instance of this.allInstances.values()) this.#warn(instance)
     Object.assign(node, { machines: clients })
     exposeInstances(
       node,
       this.instances,
       (instance, options) => new Watcher(instance, member.source, options),
+      () =>
+        Array.from(this.allInstances, ([name, one]) =>
+          statusOf(one, this.activeVersion, this.instances.has(name)),
+        ),
     )
   }
 
@@ -109,10 +126,12 @@ export class MachineSet
     return listJobs(this.instances.values(), now, this.activeVersion)
   }
 
+  /** Only validates the call. The leader compares versions, because it knows the data on which a command would run. */
   commandVersion(call: MachineCall): number {
     if (Array.isArray(call) && (call.length === 0 || (call.length === 1 && this.instances.has(call[0]))))
       return 1
-    return this.#find(call, 'commands').machine.commandVersions.get(call[1] as string) ?? 1
+    this.#find(call, 'commands')
+    return 1
   }
 
   /** Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may. */
@@ -122,7 +141,11 @@ export class MachineSet
   }
 
   query(call: MachineCall, { version }: VersionContext): unknown {
-    return this.#find(call, 'queries').query(call[1] as string, call.slice(2), version)
+    const instance = this.#find(call, 'queries')
+    const refusal = dataRefusal(instance, instance.rows, version)
+    if (refusal !== null) throw refusal
+    if (!instance.isServable) this.#attached?.initialValues.assertLeaderLacks(instance.name)
+    return instance.query(call[1] as string, call.slice(2), version)
   }
 
   /** The leader then converts the data of each machine in steps, which are effects like those of commands. */
@@ -156,9 +179,32 @@ export class MachineSet
 
   /** Returns the machines whose timers this member would fire now as the leader. */
   protected timerInstances(): Instance[] {
-    return [...this.instances.values()].filter(
-      (one) => one.machine.onTimer !== undefined && !one.isMigrating(one.rows, this.activeVersion),
-    )
+    return [...this.instances.values()].filter((one) => one.firesTimers(one.rows, this.activeVersion))
+  }
+
+  #needsLeader(instance: Instance): boolean {
+    const lacksValues = !instance.cannotInitialize && !instance.isComplete(instance.store)
+    return lacksValues || instance.isBehind(instance.rows, this.activeVersion)
+  }
+
+  #checkHoldVersion(holdVersion: number): void {
+    for (const { name, machine } of this.instances.values())
+      if (holdVersion < machine.minVersion)
+        throw new OptionsError(
+          'holdVersion',
+          `at least ${machine.minVersion}, because the machine ${name} does not run on earlier data`,
+          holdVersion,
+          'Raise or remove it. Alternatively, make the machine handle the earlier data, and declare that with `minVersion`',
+        )
+  }
+
+  /** Logs each warning once. */
+  #warn(instance: Instance): void {
+    if (this.#attached === null) return
+    for (const message of warningsOf(instance, this.activeVersion, this.instances.has(instance.name))) {
+      if (!this.#warnings.has(message)) this.#owner.log('warn', message, { machine: instance.name })
+      this.#warnings.add(message)
+    }
   }
 
   #applyEffect(effect: Uint8Array, context: ApplyContext): EffectResult {

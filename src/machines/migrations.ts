@@ -3,7 +3,7 @@
  *
  * The table `meta` records both. It has these rows:
  * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
- * - `field/NAME`: the initial value of the field has been written. It is never written again, even if the field is deleted.
+ * - `field/NAME`: the field has been initialized. See declarations.ts.
  * - `migration/VERSION`: the name of the migration that has run.
  * - `progress`: in a staged copy, the {@link Attempt} that converts it, with its cursor.
  * - `failure`: the latest attempt of the next migration, with the reason for its failure.
@@ -15,6 +15,7 @@ import { parseValue, stringifyRow } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import { callRowFunction, type RowFunction } from './row-function.ts'
+import { hasInitialized, initializedWrite } from './declarations.ts'
 import { Store, type Write } from './store.ts'
 import { refusePromise } from './synchronous.ts'
 import type { Table } from './table.ts'
@@ -79,6 +80,7 @@ export type AnyMigration =
 /** The parts of a definition that determine the shape of its data. */
 export interface Shape {
   readonly state: () => unknown
+  readonly minVersion: number
   /** In the order of their versions. */
   readonly migrations: ReadonlyMap<number, AnyMigration>
 }
@@ -119,6 +121,14 @@ export function storedVersion(store: Store): number {
   return Number(store.rows('meta').get('version') ?? 0)
 }
 
+/** Returns the version of the latest migration that the data has had, or 1. */
+export function dataVersion(store: Store): number {
+  let version = 1
+  for (const [key] of store.rows('meta').entries('migration/'))
+    if (key.startsWith('migration/')) version = Math.max(version, Number(key.slice('migration/'.length)))
+  return version
+}
+
 export function failureOf(store: Store): (Attempt & { readonly message: string }) | undefined {
   return readMeta(store, 'failure') as ReturnType<typeof failureOf>
 }
@@ -145,7 +155,7 @@ export function nextMigration(
 
 /** Returns the version that commands and queries see. It stays before a migration that is in progress or has failed. */
 export function visibleVersion(shape: Shape, store: Store, version: number): number {
-  return (nextMigration(shape, store, version)?.[0] ?? version + 1) - 1
+  return (nextMigration(shape, store, version)?.[0] ?? Math.max(version, shape.minVersion) + 1) - 1
 }
 
 /** Records that the data needs no migration up to `version`. */
@@ -165,30 +175,29 @@ export function initialStore(name: string, shape: Shape): Store {
 /**
  * Returns a copy of the store with the initial values of the fields that have never existed, and the writes that produce it.
  * A stored field always takes precedence, or else an edit of `state()` would change data. A machine that has never been
- * written to also has its migrations up to `version`, so that code for the latest shape works in a new cluster.
+ * written to also has its migrations up to the version in effect, and at least to its `minVersion`. It has no earlier data
+ * to protect, so it need not wait for an activation.
  */
 export function withInitialFields(
   name: string,
   shape: Shape,
+  initial: Store,
   stored: Store,
-  version: number,
+  activeVersion: number,
 ): [Store, Write[]] {
+  const version = Math.max(activeVersion, shape.minVersion)
   const store = stored.clone()
   const writes: Write[] = []
   const write = (more: readonly Write[]): void => {
     store.apply(more)
     for (const one of more) writes.push(one)
   }
-  const initial = initialStore(name, shape)
   for (const [field, text] of initial.rows('fields').entries()) {
     if (hasInitialized(store, field)) continue
-    write([meta(`field/${field}`, true)])
-    if (store.rows('fields').get(field) !== undefined) continue
     const table = `state.${field}`
-    write([
-      ['fields', field, text],
-      ...Array.from(initial.rows(table).entries(), ([key, row]): Write => [table, key, row]),
-    ])
+    const rows = Array.from(initial.rows(table).entries(), ([key, row]): Write => [table, key, row])
+    if (store.rows('fields').get(field) === undefined) write([['fields', field, text], ...rows])
+    write([initializedWrite(store, field)])
   }
   if (storedVersion(store) > 0) return [store, writes]
   write(versionWrites(1))
@@ -213,10 +222,6 @@ export function withInitialFields(
   }
   write(versionWrites(version))
   return [store, writes]
-}
-
-export function hasInitialized(store: Store, field: string): boolean {
-  return store.rows('meta').get(`field/${field}`) !== undefined
 }
 
 export function toAttempt([version, { name }]: [number, AnyMigration], entry: EntryContext): Attempt {

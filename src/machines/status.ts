@@ -1,7 +1,10 @@
-/** What `quorate status` reports about a machine. */
+/** What `quorate status` and the log report about a machine. */
 
+import { withoutFix } from '../node/api/errors.ts'
+import { dataRefusal } from './compatibility.ts'
+import { missingProperties, undeclaredFields } from './declarations.ts'
 import type { Instance } from './instance.ts'
-import { failureOf, nextMigration, progressOf, storedVersion } from './migrations.ts'
+import { dataVersion, failureOf, nextMigration, progressOf, storedVersion } from './migrations.ts'
 import { type FailingTimers, failingTimers } from './timers.ts'
 
 /** The state of one machine, as far as a member has applied it. */
@@ -9,6 +12,10 @@ export interface MachineStatus {
   readonly name: string
   /** The migration that is due, is running or has failed. */
   readonly migration: MigrationStatus | null
+  /** Why the member's release does not run the machine, unless that is only a migration in progress. */
+  readonly pause: { readonly problem: string; readonly fix: string } | null
+  /** Describes the differences between the release and the data that do not keep the machine from running. */
+  readonly warnings: readonly string[]
   readonly failingTimers: FailingTimers | null
 }
 
@@ -19,13 +26,56 @@ export interface MigrationStatus {
   readonly failure: string | null
 }
 
-/** @param version - the version in effect */
-export function statusOf(instance: Instance, version: number): MachineStatus {
+/**
+ * @param version - the version in effect
+ * @param isDeclared - whether the member's release has the machine
+ */
+export function statusOf(instance: Instance, version: number, isDeclared: boolean): MachineStatus {
+  const refusal = isDeclared ? dataRefusal(instance, instance.rows, version) : null
+  const pause =
+    refusal === null || refusal.reason === 'migrating'
+      ? null
+      : { problem: `${withoutFix(refusal)}.`, fix: `${refusal.fix}.` }
+  const warnings = differencesOf(instance, isDeclared)
   return {
     name: instance.name,
+    pause,
+    warnings,
     migration: migrationOf(instance, version),
     failingTimers: failingTimers(instance.store),
   }
+}
+
+/** Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed migration. */
+export function warningsOf(instance: Instance, version: number, isDeclared: boolean): string[] {
+  const refusal =
+    isDeclared && failureOf(instance.store) === undefined
+      ? dataRefusal(instance, instance.rows, version)
+      : null
+  return refusal?.reason === 'incompatible-data' ? [refusal.message] : differencesOf(instance, isDeclared)
+}
+
+function differencesOf({ name, machine, initial, store }: Instance, isDeclared: boolean): string[] {
+  const undeclared = undeclaredFields(initial, store).join(', ')
+  if (!isDeclared)
+    return undeclared === ''
+      ? []
+      : [
+          `The machine ${name} has stored data, but this release does not declare it. If it was renamed, restore its name`,
+        ]
+  // A migration that has yet to run may remove the differences.
+  if (dataVersion(store) < machine.version) return []
+  const missing = missingProperties(initial, store).slice(0, 10).join(', ')
+  const warnings: string[] = []
+  if (missing !== '')
+    warnings.push(
+      `The stored data of ${name} lacks properties that state() has added inside its fields: ${missing}. Add a migration that sets them`,
+    )
+  if (undeclared !== '')
+    warnings.push(
+      `The machine ${name} has stored fields that state() does not declare: ${undeclared}. Add a migration that moves or deletes them`,
+    )
+  return warnings
 }
 
 function migrationOf({ machine, rows }: Instance, version: number): MigrationStatus | null {

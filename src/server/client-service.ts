@@ -1,15 +1,17 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
 import { argumentError, describeCause } from '../core/errors.ts'
+import { assertInteger } from '../core/validate.ts'
 import {
   assertDefined,
+  assertServes,
   callMachine,
   findInstance,
   findMigration,
   instancesOf,
   watchMachine,
 } from '../machines/admin.ts'
-import type { MachineCall, MachineHandle } from '../machines/call.ts'
+import type { MachineHandle } from '../machines/call.ts'
 import type { Watched, WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { RefusedError } from '../node/api/errors.ts'
@@ -18,6 +20,7 @@ import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { failIfMigrating } from '../node/shared/migration-waiters.ts'
+import { callerVersions } from '../node/state/effects.ts'
 import { promiseTry } from '../node/util/async.ts'
 import {
   type Channel,
@@ -155,22 +158,21 @@ export class ClientConnection implements ChannelListener {
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', argument)
     const call = argument as readonly unknown[]
     assertDefined(machines, node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
+    const { minVersion = 1, version = 1 } = request
+    assertInteger('minVersion', minVersion, 1)
+    assertInteger('version', version, minVersion)
+    const client = { minVersion, version }
+    assertServes(machines, call[0], client)
     if (type === 'poll') return this.#poll(call[0], { ...(call[1] as WatchOptions), signal })
-    if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency })
-    // The client waits for a migration itself. Here the command would use up the limits of the connection and of the session.
-    const commandOptions = { [inSession]: requestId, [failIfMigrating]: true }
+    // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
+    const own = { [inSession]: requestId, [failIfMigrating]: true, [callerVersions]: client }
+    const caller: Pick<MachineHandle, 'propose' | 'read'> = {
+      propose: (command, given) => machines.propose(command, { ...given, ...own }),
+      read: (query, given) => machines.read(query, { ...given, ...own }),
+    }
+    if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency }, caller)
     if (type === 'command')
-      return callMachine(
-        machines,
-        'commands',
-        call,
-        { ...options, priority, idempotencyKey },
-        {
-          propose: (command: MachineCall, given) =>
-            machines.propose(command, { ...given, ...commandOptions }),
-          read: (query, given) => machines.read(query, given),
-        },
-      )
+      return callMachine(machines, 'commands', call, { ...options, priority, idempotencyKey }, caller)
     const { history } = findInstance(machines, call[0])
     await machines.barrier(options)
     return history.positionOf(history.last)

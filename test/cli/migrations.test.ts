@@ -41,10 +41,11 @@ test('the status names a failed migration until a corrected one has run', async 
     member,
     'DEGRADED',
     'The migration of prices to version 2 has failed: invalid price',
-    'The old data is unchanged and in service.',
+    'The old data is unchanged.',
+    'The machine prices is paused until its data has version 2 instead of 1, and the migration has failed.',
     'Correct the migration, and restart the members one at a time.',
   )
-  expect(await faulty.machines.prices.get('tea')).toBe(3)
+  await expect(faulty.machines.prices.get('tea')).rejects.toMatchObject({ reason: 'incompatible-data' })
   await faulty.stop()
   await using corrected = await open(
     member,
@@ -107,4 +108,34 @@ test('the status names a failing timer until a corrected handler has run', async
     seats(() => {}),
   )
   await expectStatus(member, 'HEALTHY')
+})
+
+test('the status names a changed and an undeclared field until a migration has converted them', async () => {
+  const member = await Member.create('a')
+  type State = Record<string, unknown>
+  const shop = (initial: () => State, migrations = {}) => ({
+    shop: defineMachine({ state: initial, commands: { touch() {} }, migrations }),
+  })
+  await using first = await open(
+    member,
+    shop(() => ({ prices: new Map(), legacy: 0 })),
+  )
+  await first.machines.shop.touch()
+  await first.stop()
+  const edited = (): State => ({ prices: table() })
+  await using second = await open(member, shop(edited))
+  await expectStatus(
+    member,
+    'DEGRADED',
+    'The machine shop is paused, because its field prices is stored as a plain value',
+    'Next: The data is unchanged. Deploy a release with a working migration for it.',
+  )
+  await second.stop()
+  const step = ({ state }: { state: State }) => void (state['prices'] = table())
+  await using _third = await open(member, shop(edited, { 2: { name: 'table', step } }))
+  await expectStatus(
+    member,
+    'HEALTHY',
+    'Warning: The machine shop has stored fields that state() does not declare: legacy.',
+  )
 })

@@ -106,7 +106,7 @@ test.each([
   ['commands.a', { commands: { a: async () => {} } }, 'Do asynchronous work before the call'],
   ['commands', { commands: { watch() {} } }],
   ['queries', { commands: { a() {} }, queries: { a() {} } }],
-  ['since.b', { commands: { a() {} }, since: { b: 2 } }],
+  ['minVersion', { commands: {}, minVersion: 2 }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
   ['migrations', { commands: {}, migrations: { 1: { name: 'a', step() {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2() {} } }],

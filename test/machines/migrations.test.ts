@@ -24,7 +24,7 @@ function release(migration?: Migration<State>, migratesTo = 2) {
         ...new Set(Array.from(state.accounts, ([, row]) => JSON.stringify(row))),
       ],
     },
-    ...(migration && { since: { audit: migratesTo }, migrations: { [migratesTo]: migration } }),
+    ...(migration && { minVersion: 1, migrations: { [migratesTo]: migration } }),
   })
   return { bank, other: map<number>() }
 }
@@ -158,7 +158,6 @@ clusterTest(
     await cluster.until(() => cluster.ids.some((id) => cluster.host(id).warnings.join().includes(problem)))
     expect(await on(2).bank.open(1000, 1)).toBe(1)
     expect(await on(2).bank.shapes()).toEqual(before)
-    await expect(on(2).bank.audit()).rejects.toMatchObject({ reason: 'version-not-active' })
     const { lastIndex } = cluster.node(2).status()
     await cluster.sleep(50)
     expect(cluster.node(2).status().lastIndex).toBeLessThan(lastIndex + 5)
@@ -293,7 +292,7 @@ clusterTest(
     await cluster.node(3).snapshot()
     const { other } = release()
     await expect(cluster.restart(3, running({ other }))).rejects.toThrow(
-      'With `machines`, the version is the highest number in `migrations` or `since`',
+      'With `machines`, the version is the highest number in `migrations`',
     )
     const bank = defineMachine({
       state: () => ({ accounts: table() }),

@@ -177,13 +177,8 @@ test('the state is like an object, whose tables can be added, swapped, replaced 
   ])
   expect(read((state) => inspect(state, { depth: 3 }))).toMatch(/b: 5[^]*'z' => 3/)
   // No row of a former table remains.
-  const fresh = open((): State => ({
-    a: table(),
-    b: 5,
-    c: table(),
-    n: table([['v', 4]]),
-  }))
-  fresh.run(({ state }) => void (state['d'] = table([['z', 3]])))
+  const fresh = open((): State => ({ a: table(), b: table(), c: table(), n: 0 }))
+  fresh.run(({ state }) => void Object.assign(state, { b: 5, d: table([['z', 3]]), n: table([['v', 4]]) }))
   expect(await bytesOf(capture(set))).toEqual(await bytesOf(capture(fresh.set)))
 })
 

@@ -132,7 +132,7 @@ const defaultSteps: Record<string, () => unknown> = {
       node: 'waitForLeader',
       wal: 'segmentSize',
       tcp: 'maxQueueBytes',
-      machines: 'commandVersions',
+      machines: 'cannotInitialize',
       eventemitter3: 'removeAllListeners',
     }
     const expectedParts = {

@@ -1338,16 +1338,16 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N336',
     description: 'an edited initial value replaces a stored field',
     file: 'src/machines/migrations.ts',
-    find: "    if (hasInitialized(store, field)) continue\n    write([meta(`field/${field}`, true)])\n    if (store.rows('fields').get(field) !== undefined) continue\n",
-    replace: '    write([meta(`field/${field}`, true)])\n',
+    find: '    if (hasInitialized(store, field)) continue\n',
+    replace: "    write([['fields', field, text]])\n",
   },
   // Clients.
   {
     id: 'C01',
     description: "a member proposes a client's command without its request id",
     file: 'src/server/client-service.ts',
-    find: '{ [inSession]: requestId, [failIfMigrating]: true }',
-    replace: '{ [failIfMigrating]: true }',
+    find: '{ [inSession]: requestId, [failIfMigrating]: true,',
+    replace: '{ [failIfMigrating]: true,',
   },
   {
     id: 'C02',
@@ -2395,6 +2395,30 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: '      if (table.isCleared) writes.push([name])\n',
     replace: '',
     suites: ['test/machines/tables.test.ts'],
+  },
+  {
+    id: 'N740',
+    description: 'a machine runs on data that is older than its `minVersion`',
+    file: 'src/machines/compatibility.ts',
+    find: 'version >= machine.minVersion && version <= machine.version',
+    replace: 'version <= machine.version',
+    suites: ['test/machines/versions.test.ts'],
+  },
+  {
+    id: 'N741',
+    description: "the leader does not compare the version of a command's caller",
+    file: 'src/machines/draft.ts',
+    find: '    if (caller !== undefined) assertCaller(instance, caller)\n',
+    replace: '',
+    suites: ['test/machines/versions.test.ts'],
+  },
+  {
+    id: 'N742',
+    description: 'a query does not wait for the initial values of the leader',
+    file: 'src/machines/initial-values.ts',
+    find: 'if (this.#terms.get(name) === term) return',
+    replace: 'if (term > 0) return',
+    suites: ['test/machines/state-edits.test.ts'],
   },
 ]
 

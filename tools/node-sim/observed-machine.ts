@@ -172,16 +172,17 @@ export class ObservedMachine {
     const { evaluations } = this.#world
     return {
       migration: () => machine['quorate:effects'].migration(),
+      checkHoldVersion: (version) => machine['quorate:effects'].checkHoldVersion(version),
       draft: (limits) => {
         this.#assertReadable('draft')
         const maxEffectBytes = limits.maxEffectBytes - 2 * prefixLength
         const draft = machine['quorate:effects'].draft({ ...limits, maxEffectBytes })
         return {
-          evaluate: (command, context) => {
+          evaluate: (command, context, caller) => {
             const { id, bytes } = command as TaggedCommand
             const inputs = { seed: this.#rng.next(), now: Math.floor(this.#owner.clock.wallTime()) }
             const call = this.#app.codecs.command.decode(bytes)
-            const effect = withInputs(inputs, () => draft.evaluate(call, context)).slice()
+            const effect = withInputs(inputs, () => draft.evaluate(call, context, caller)).slice()
             const { index: appliedIndex } = this.systemState
             const number =
               evaluations.push({ ...inputs, bytes, effect, appliedIndex, machines: machine.definitions }) - 1

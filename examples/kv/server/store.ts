@@ -78,7 +78,6 @@ const version2 = defineMachine({
       return { count: size - state.items.size }
     },
   },
-  since: { deletePrefix: 2 },
 })
 
 /** The HTTP address of each member, so that a client can discover the cluster from any one node. */

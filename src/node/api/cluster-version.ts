@@ -90,6 +90,6 @@ export function assertSupported(
     throw new VersionError(
       version,
       `The cluster has activated version ${version} of the application, but this member runs version ${supportedVersion}`,
-      `Run version ${version} or later. With \`machines\`, the version is the highest number in \`migrations\` or \`since\`, so a release must keep that entry`,
+      `Run version ${version} or later. With \`machines\`, the version is the highest number in \`migrations\`, so a release must keep that migration`,
     )
 }

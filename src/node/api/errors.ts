@@ -49,9 +49,13 @@ export type RefusalReason =
   | 'undecodable-command'
   /** The leader, or the member of a client, runs a release that lacks the command or its machine. */
   | 'unknown-command'
-  /** The machine was converting its data to a new version until the request timed out. */
+  /** The machine was waiting for a migration, or for its initial values, until the request timed out. */
   | 'migrating'
-  /** The command needs a later version of the application than the one in effect. */
+  /** The release does not understand the machine's data, and waiting does not change that. */
+  | 'incompatible-data'
+  /** The client's definition of the machine is older than the `minVersion` of the cluster's release. */
+  | 'outdated-client'
+  /** The command or the machine needs a later version of the application than the one in effect. */
   | 'version-not-active'
   /** A version cannot be activated, because a member is down or runs an earlier one. */
   | 'version-blocked'
@@ -93,6 +97,8 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
   'undecodable-command': 'Check the command, and that all nodes use the same codec',
   'unknown-command': 'Retry once all members run a release that has the command',
+  'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
+  'outdated-client': 'Deploy the client with the current definition of the machine',
   'version-not-active':
     'Retry once all members are upgraded and the version is activated; see `quorate status`',
   'version-blocked': 'Upgrade, start or remove those members',

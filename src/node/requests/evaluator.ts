@@ -271,7 +271,7 @@ export class Evaluator {
       return operation
     }
     const context = { revision, term, timestamp, elapsed, version }
-    const effect = draft.evaluate(this.#decode(operation.command), context)
+    const effect = draft.evaluate(this.#decode(operation.command), context, operation.caller)
     const counter = ++this.#counter
     prediction.revision = revision
     prediction.head = [term, counter]

@@ -5,7 +5,7 @@
 
 import type { Clock } from '../util/clock.ts'
 
-/** An option of `propose`, with which a command is refused with `migrating` instead of waiting. */
+/** An option of `propose` and `read`, with which a call is refused with `migrating` instead of waiting. */
 export const failIfMigrating: unique symbol = /* @__PURE__ */ Symbol.for('quorate:failIfMigrating')
 
 const pollMs = 100

@@ -7,7 +7,7 @@ import { type Link, LinkedList } from '../util/linked-list.ts'
 export interface RequestContext {
   /** Set for a proposal with `priority: 'high'`. */
   readonly isHighPriority?: true
-  /** Set for a proposal whose caller does the waiting for a migration. */
+  /** Set for a request whose caller does the waiting for a migration. */
   readonly failsIfMigrating?: true
   /** A time on the node's clock. */
   readonly deadline: number

@@ -28,7 +28,21 @@ export interface Effects {
   apply(effect: Uint8Array, context: ApplyContext): EffectResult | Promise<EffectResult>
   /** Returns the name of the machine whose migration is in progress, as of the applied state. */
   migration(): string | null
+  /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
+  checkHoldVersion(holdVersion: number): void
 }
+
+/** The versions of a machine's data that one definition of it understands. */
+export interface VersionRange {
+  readonly minVersion: number
+  readonly version: number
+}
+
+/**
+ * An option of `propose`, whose value is the {@link VersionRange} of the caller. It is not part of the command, because a retry
+ * with an idempotency key must have the same bytes even if it comes from another release.
+ */
+export const callerVersions: unique symbol = /* @__PURE__ */ Symbol.for('quorate:callerVersions')
 
 /** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */
 export interface Draft {
@@ -37,7 +51,7 @@ export interface Draft {
    * @throws RefusedError if this leader cannot run the command now
    * @throws HandlerError if the command has exceeded `maxCommandMs`
    */
-  evaluate(command: unknown, context: ApplyContext): Uint8Array
+  evaluate(command: unknown, context: ApplyContext, caller?: VersionRange): Uint8Array
 }
 
 export interface EvaluationLimits {

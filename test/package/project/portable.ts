@@ -52,7 +52,6 @@ async function runMachines(): Promise<void> {
       },
     },
     queries: { has: ({ state }, tag: string) => state.tags.has(tag) },
-    since: { add: 2 },
   })
   const cluster = await startTestCluster({
     machines: { tags, locks: locks(), slots: map<number>(), jobs: scheduler() },

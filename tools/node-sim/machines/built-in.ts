@@ -12,7 +12,7 @@ import type { World } from '../world.ts'
 import { applicationOf, releaseOf } from './application.ts'
 import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
-import { callLedger, ledger, ledgerMigrations } from './ledger.ts'
+import { callLedger, ledger, ledgerVersions } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
@@ -61,10 +61,8 @@ type Member = SimulatedMember<ReturnType<typeof createMachines>>
 
 export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
-  // A fifth of the runs upgrade without a version.
-  const migration = ledgerMigrations[(mix(seed, 0) >>> 0) % (ledgerMigrations.length + 1)]
   const application = applicationOf({
-    machines: { ...previous, ledger: ledger('next', migration), values },
+    machines: { ...previous, ledger: ledger('next', ledgerVersions(seed)), values },
     async workload({ machines, random }) {
       const key = `key-${random.between(0, 2)}`
       const choice = random.between(0, 7)

@@ -8,6 +8,7 @@ import { type CommandContext, defineMachine, type Machine } from '../../../src/m
 import type { Migration } from '../../../src/machines/migrations.ts'
 import { type Table, table, type TableRange } from '../../../src/machines/table.ts'
 import { CommandRejectedError } from '../../../src/node/api/errors.ts'
+import { mix } from '../../sim-common/env/rng.ts'
 import type { WorkloadRandom } from '../application.ts'
 import { expectedFailure } from './simulated-machines.ts'
 
@@ -67,7 +68,7 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
 }
 
 /** One migration of each form, and one that fails after it has converted some rows. */
-export const ledgerMigrations: readonly Migration<State>[] = [
+const ledgerMigrations: readonly Migration<State>[] = [
   {
     name: 'halve',
     step({ state }) {
@@ -85,6 +86,24 @@ export const ledgerMigrations: readonly Migration<State>[] = [
   },
 ]
 
+interface Versions {
+  readonly migrations?: Readonly<Record<number, Migration<State>>>
+  readonly minVersion?: number | undefined
+}
+
+/**
+ * Returns the migrations of the next release. A fifth of the runs have none. With two, the rollout skips a release. The ledger
+ * runs on the old data if it has the `minVersion` 1, and is otherwise paused until one or both migrations have run.
+ */
+export function ledgerVersions(seed: number): Versions {
+  const pick = <T>(choice: number, items: readonly T[]): T =>
+    items[(mix(seed, choice) >>> 0) % items.length] as T
+  const first = pick(0, [...ledgerMigrations, undefined])
+  if (first === undefined) return {}
+  if (pick(1, [true, true, false])) return { migrations: { 2: first }, minVersion: pick(2, [1, undefined]) }
+  return { migrations: { 2: first, 3: pick(3, ledgerMigrations) }, minVersion: pick(2, [1, 2, undefined]) }
+}
+
 /** Takes enough steps to overlap with snapshots and leader changes. */
 function addBonus({ accounts, totals }: State, cursor = '0'): string | undefined {
   const step = Number(cursor)
@@ -94,8 +113,8 @@ function addBonus({ accounts, totals }: State, cursor = '0'): string | undefined
   return step < 30 ? String(step + 1) : undefined
 }
 
-/** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migration. */
-export function ledger(release: 'previous' | 'next', migration?: Migration<State>): Machine<Client> {
+/** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migrations. */
+export function ledger(release: 'previous' | 'next', versions: Versions = {}): Machine<Client> {
   const isNext = release === 'next'
   return defineMachine({
     state: (): State => ({
@@ -110,7 +129,7 @@ export function ledger(release: 'previous' | 'next', migration?: Migration<State
     onTimer(context, account) {
       if (credit(context, account, isNext ? 2 : 1) % 3 === 0) throw expectedFailure
     },
-    migrations: migration === undefined ? {} : { 2: migration },
+    ...versions,
   })
 }
 

@@ -30,6 +30,8 @@ interface Stored {
   readonly state: Uint8Array
   /** The latest version whose migration the state has had, or 0 before the first write. */
   readonly version: number
+  /** The version of the latest migration that has run, or 1. */
+  readonly shape: number
   /** The fields whose initial values have been stored. */
   readonly initialized: readonly string[]
   readonly timers: ReadonlyMap<string, Timer>
@@ -130,8 +132,12 @@ export class SerialModel {
     { outcome, machines }: Choices,
   ): unknown {
     const claimed: unknown = JSON.parse(outcome as string)
-    if (machines.length === 0) return claimed
     const before = this.#load(name, machine, version)
+    if (before !== this.#stored.get(name)) {
+      this.#stored.set(name, before)
+      return 'initialized'
+    }
+    if (machines.length === 0) return claimed
     const firstTerm = this.#migrationTerms.get(name) ?? term
     this.#migrationTerms.delete(name)
     if (pendingVersion(machine, before, version) === undefined) {
@@ -156,12 +162,16 @@ export class SerialModel {
     handler: (context: CommandContext<unknown>) => unknown,
   ): unknown {
     const before = this.#load(name, machine, entry.version)
+    if (before.shape < machine.minVersion || before.shape > machine.version)
+      throw new Error(`${name} must be paused, because its data has version ${before.shape}`)
     const state = open(before)
     const timers = new Map(before.timers)
     const events: [string, unknown][] = []
     const result = handler({
       ...entry,
-      version: (pendingVersion(machine, before, entry.version) ?? entry.version + 1) - 1,
+      version:
+        (pendingVersion(machine, before, entry.version) ?? Math.max(entry.version, machine.minVersion) + 1) -
+        1,
       state,
       emit: (event) => void events.push([machine.eventKey?.(event) ?? '', codec.decode(codec.encode(event))]),
       setTimer: (key, { afterMs, at }) =>
@@ -178,7 +188,8 @@ export class SerialModel {
   }
 
   /** Returns the data with the initial fields that it lacks. A new machine also has its migrations. */
-  #load(name: string, machine: ResolvedMachine, version: number): Stored {
+  #load(name: string, machine: ResolvedMachine, activeVersion: number): Stored {
+    const version = Math.max(activeVersion, machine.minVersion)
     const stored = this.#stored.get(name)
     const initial = Object.entries(machine.state() as object).filter(
       ([field]) => stored?.initialized.includes(field) !== true,
@@ -192,6 +203,7 @@ export class SerialModel {
     let created: Stored = {
       state: encodeState(Object.fromEntries(initial)),
       version: 1,
+      shape: 1,
       initialized,
       timers: new Map(),
       lastEvent: 0,
@@ -230,7 +242,7 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
   } catch {
     return null
   }
-  return { ...stored, state: encodeState(state), version }
+  return { ...stored, state: encodeState(state), version, shape: version }
 }
 
 /** Returns a copy of the state, as a command sees it. */

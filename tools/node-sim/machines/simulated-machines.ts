@@ -165,7 +165,7 @@ export class SimulatedMachines extends MachineSet {
 
   started(
     node: TaggedNode,
-    { config, lifecycle, stopHooks, health, events }: NodeEnvironment,
+    { config, lifecycle, stopHooks, health, events, applier, reads, versions }: NodeEnvironment,
     process: MachineProcess,
   ): void {
     const { world, clock, rng } = process
@@ -210,6 +210,9 @@ export class SimulatedMachines extends MachineSet {
       stopHooks,
       health,
       events,
+      applier,
+      reads,
+      versions,
     })
     this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
     if (signal.aborted) return

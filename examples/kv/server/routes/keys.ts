@@ -125,7 +125,7 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
-    if (!('deletePrefix' in store)) throw new RefusedError('version-not-active', 'This node runs version 1')
+    if (!('deletePrefix' in store)) throw new RefusedError('unknown-command', 'This node runs version 1')
     return store.with(callOptions(query, headers)).deletePrefix(query.prefix)
   })
 
