@@ -260,8 +260,7 @@ export class MachineDraft implements Draft {
     const version = visibleVersion(machine, store, entry.version)
     const context = version === entry.version ? entry : { ...entry, version }
     const { outcome, writes, events } = runHandler(
-      name,
-      machine,
+      instance,
       instance.begin(store, this.#assertInTime),
       context,
       handler,

@@ -18,8 +18,7 @@ export interface HandlerOutput {
 
 /** @throws whatever the handler throws, or a UsageError if a value that it has changed cannot be stored */
 export function runHandler(
-  name: string,
-  machine: ResolvedMachine,
+  { name, machine }: { readonly name: string; readonly machine: ResolvedMachine },
   transaction: Transaction,
   entry: ApplyContext,
   handler: (context: CommandContext<unknown>) => unknown,

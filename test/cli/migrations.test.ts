@@ -68,7 +68,7 @@ test('the status names a running migration, and is healthy only after it', async
     commands: {},
     migrations: { 2: { name: 'long', step } },
   })
-  await using _second = await open(member, { prices })
+  await using second = await open(member, { prices })
   await expectStatus(
     member,
     'DEGRADED',
@@ -77,6 +77,7 @@ test('the status names a running migration, and is healthy only after it', async
   )
   mayEnd = true
   await expectStatus(member, 'HEALTHY')
+  await second.stop()
 })
 
 test('the status names a failing timer until a corrected handler has run', async () => {
@@ -103,7 +104,7 @@ test('the status names a failing timer until a corrected handler has run', async
     'Each timer is retried until it succeeds, or a command clears it.',
   )
   await faulty.stop()
-  await using _corrected = await open(
+  await using corrected = await open(
     member,
     seats(() => {}),
   )
@@ -138,4 +139,5 @@ test('the status names a changed and an undeclared field until a migration has c
     'HEALTHY',
     'Warning: The machine shop has stored fields that state() does not declare: legacy.',
   )
+  await corrected.stop()
 })

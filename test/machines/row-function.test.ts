@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { callRowFunction, type RowFunction } from '../../src/machines/row-function.ts'
+import { callRowFunction } from '../../src/machines/row-function.ts'
 
 interface Row {
   euros?: number
@@ -10,7 +10,7 @@ interface Row {
 
 const row = (): Row => ({ euros: 1, tags: ['a'], history: [{}], profile: {} })
 const call = (value: unknown, convert: (row: never) => unknown): unknown =>
-  callRowFunction(convert as RowFunction, value, 'key')
+  callRowFunction(convert as never, value, 'key')
 
 test.each<[string, unknown, (row: never) => unknown]>([
   ['a boolean for a row', row(), (one: Row) => delete one.euros],
@@ -18,8 +18,8 @@ test.each<[string, unknown, (row: never) => unknown]>([
   ['a number for a row', ['a'], (one: string[]) => one.push('b')],
   ['a number for a row', new Date(0), (one: Date) => one.setFullYear(2000)],
   ['an array for a row', row(), (one: Row) => one.tags.concat('b')],
-  ['a part of the row', row(), (one: Row) => (one.profile ??= {})],
-  ['a part of the row', row(), (one: Row) => (one.profile.limits = {})],
+  ['a part of the row', row(), (one: Row) => (one.profile.limits ??= {})],
+  ['a part of the row', row(), (one: Row) => Object.assign(one.profile, { a: 1 })],
   ['a part of the row', row(), (one: Row) => one.history.pop()],
   ['a part of the row', new Map([['a', {}]]), (one: Map<string, object>) => one.get('a')],
   ['null', row(), () => null],

@@ -126,10 +126,10 @@ export class SimulatedMachines extends MachineSet {
         ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
       )
       const timers = new Map(
-        Array.from(transaction.table<Timer>('timers'), ([key, [index, dueAt, failures = 0]]) => [
-          key,
-          [index, dueAt, failures] as const,
-        ]),
+        Array.from(
+          transaction.table<readonly [Timer[0], number, number?]>('timers'),
+          ([key, [index, dueAt, failures = 0]]) => [key, [index, dueAt, failures] as const],
+        ),
       )
       data.set(name, { state: Object.fromEntries(fields), timers, lastEvent: instance.history.last })
     }
