@@ -142,9 +142,10 @@ export class MachineSet
 
   query(call: MachineCall, { version }: VersionContext): unknown {
     const instance = this.#find(call, 'queries')
+    if (!instance.isServable && !instance.isComplete(instance.store))
+      this.#attached?.initialValues.assertLeaderLacks(instance.name)
     const refusal = dataRefusal(instance, instance.rows, version)
     if (refusal !== null) throw refusal
-    if (!instance.isServable) this.#attached?.initialValues.assertLeaderLacks(instance.name)
     return instance.query(call[1] as string, call.slice(2), version)
   }
 

@@ -1,6 +1,6 @@
 /** What `quorate status` and the log report about a machine. */
 
-import { withoutFix } from '../node/api/errors.ts'
+import { type RefusedError, withoutFix } from '../node/api/errors.ts'
 import { dataRefusal } from './compatibility.ts'
 import { missingProperties, undeclaredFields } from './declarations.ts'
 import type { Instance } from './instance.ts'
@@ -31,7 +31,7 @@ export interface MigrationStatus {
  * @param isDeclared - whether the member's release has the machine
  */
 export function statusOf(instance: Instance, version: number, isDeclared: boolean): MachineStatus {
-  const refusal = isDeclared ? dataRefusal(instance, instance.rows, version) : null
+  const refusal = isDeclared ? refusalOf(instance, version) : null
   const pause =
     refusal === null || refusal.reason === 'migrating'
       ? null
@@ -48,11 +48,13 @@ export function statusOf(instance: Instance, version: number, isDeclared: boolea
 
 /** Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed migration. */
 export function warningsOf(instance: Instance, version: number, isDeclared: boolean): string[] {
-  const refusal =
-    isDeclared && failureOf(instance.store) === undefined
-      ? dataRefusal(instance, instance.rows, version)
-      : null
+  const refusal = isDeclared && failureOf(instance.store) === undefined ? refusalOf(instance, version) : null
   return refusal?.reason === 'incompatible-data' ? [refusal.message] : differencesOf(instance, isDeclared)
+}
+
+/** A member that has yet to apply the data has nothing to report. It would also run all migrations on the initial state. */
+function refusalOf(instance: Instance, version: number): RefusedError | null {
+  return storedVersion(instance.store) > 0 ? dataRefusal(instance, instance.rows, version) : null
 }
 
 function differencesOf({ name, machine, initial, store }: Instance, isDeclared: boolean): string[] {

@@ -10,7 +10,7 @@ import { decodeEffect } from '../../src/machines/effect.ts'
 import type { EffectResult, Effects } from '../../src/node/state/effects.ts'
 import { isThenable } from '../../src/node/util/async.ts'
 import { timeSliceMs } from '../../src/node/util/clock.ts'
-import { CommandRejectedError, HandlerError } from '../../src/node/api/errors.ts'
+import { CommandRejectedError, HandlerError, RefusedError } from '../../src/node/api/errors.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
 import {
   type AnyDurableStateMachine,
@@ -495,7 +495,11 @@ export class ObservedMachine {
     return this.#invoke(
       call,
       returned,
-      (error) => this.#threw(method, error),
+      (error) => {
+        // A machine refuses a query while it is paused, or lacks its initial values.
+        if (this.hasEffects && error instanceof RefusedError) throw error
+        this.#threw(method, error)
+      },
       () => this.#readers--,
     )
   }
