@@ -2,6 +2,8 @@
  * The effect of a command, as the log stores it: a JSON array of the format, the outcome and the changes to machines. Rows,
  * events and results are strings in the encoding of the default codec. A replica stores them without decoding them, so it
  * needs none of the application's code, and no value can make it fail.
+ *
+ * The array has only the keys of the events. Each event follows on a line of its own, which is cheaper than escaping it.
  */
 
 import { decodeText } from '../codec/bytes.ts'
@@ -14,6 +16,7 @@ import type { Store, Write } from './store.ts'
 
 /** The version of the format of effects and snapshots. */
 export const format = 3
+const newline = 0x0a
 
 /** The replicated rows of one machine. */
 export interface MachineRows {
@@ -82,14 +85,31 @@ export function resultOf(result: EffectResult): unknown {
 }
 
 export function encodeEffect(outcome: Outcome, changes: readonly Change[]): Uint8Array {
-  return textToBytes(JSON.stringify([format, outcome, ...changes]))
+  const items: unknown[] = [format, outcome]
+  let lines = ''
+  for (const [machine, type, writes, events] of changes) {
+    items.push([machine, type, writes, events.map(({ key }) => key)])
+    for (const { data } of events) lines += `\n${data}`
+  }
+  return textToBytes(JSON.stringify(items) + lines)
 }
 
 export function decodeEffect(bytes: Uint8Array): [outcome: Outcome, ...changes: Change[]] {
-  const items = JSON.parse(decodeText(bytes)) as unknown[]
+  let end = -1
+  // Each line is decoded separately. A slice of one string would keep the whole effect in memory with its event.
+  const nextLine = (): string => {
+    const start = end + 1
+    end = bytes.indexOf(newline, start)
+    return decodeText(bytes.subarray(start, end < 0 ? bytes.length : end))
+  }
+  const items = JSON.parse(nextLine()) as unknown[]
   const version = items.shift()
   // The effects of format 2 start with the outcome.
   assertFormat('log', typeof version === 'number' ? version : 2)
+  for (let i = 1; i < items.length; i++) {
+    const change = items[i] as unknown[]
+    change[3] = (change[3] as string[]).map((key) => ({ key, data: nextLine() }))
+  }
   return items as [Outcome, ...Change[]]
 }
 

@@ -88,6 +88,7 @@ function endlessCause(): Error {
 const hostile: Record<string, () => unknown> = {
   null: () => null,
   undefined: () => undefined,
+  'line breaks': () => ({ '\n': ['\r\n\u2028\ud800', undefined] }),
   symbol: () => Symbol('s'),
   'a revoked Proxy': revokedProxy,
   'a Proxy whose traps throw': () => new Proxy({}, new Proxy({}, { get: () => () => raise(revokedProxy()) })),

@@ -106,6 +106,7 @@ const withoutSharing = { operations: { identify: () => ({}) } }
 
 /** @throws UsageError that names the property, if the value is not supported */
 export function stringifyValue(value: unknown, limits?: ValueLimits): string {
+  if (typeof value === 'string' && value.length < 2 ** 20) return JSON.stringify(value)
   const data = new PlainData(value, limits)
   return data.isJson ? JSON.stringify(data.value) : `~${stringify(data.value, reducers, withoutSharing)}`
 }
