@@ -6,7 +6,7 @@ import { CommandRejectedError, HandlerError, RefusedError } from 'quorate/cluste
 import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { encodeEffect } from '../../src/machines/effect.ts'
-import { effectsOf } from '../../src/node/state/effects.ts'
+import { type Effects, effectsOf } from '../../src/node/state/effects.ts'
 import { ClientConnection } from '../../src/server/client-service.ts'
 import { connectTo, serverOf } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
@@ -215,6 +215,7 @@ test.each(Object.entries(hostile))('a migration that throws %s fails, and change
         state: () => ({ rows: table([['a', 1]]) }),
         commands: { touch() {} },
         migrations,
+        minVersion: 1,
       }),
     })
   const context = { revision: 1, term: 1, timestamp: 0, elapsed: 0, version: 2 }
@@ -317,8 +318,17 @@ clusterTest('an effect whose values cannot be decoded fails only those who read 
   const machine = () => {
     const stateMachine = combineMachines(machines)
     const change = ['values', 'write', [['state.other', 'k', garbage]], [{ key: '', data: garbage }]] as const
-    const evaluate = () => encodeEffect(outcomes.shift() ?? '', [change])
-    Object.assign(effectsOf(stateMachine) as object, { draft: () => ({ evaluate }) })
+    const effects = effectsOf(stateMachine) as Effects
+    const createDraft = effects.draft.bind(effects)
+    effects.draft = (limits) => {
+      const draft = createDraft(limits)
+      return {
+        evaluate: (call, context) =>
+          (call as unknown[])[1] === 'produce'
+            ? encodeEffect(outcomes.shift() ?? '', [change])
+            : draft.evaluate(call, context),
+      }
+    }
     return stateMachine as never
   }
   await cluster.bootstrap(3, { machine })
