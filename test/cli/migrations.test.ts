@@ -109,6 +109,7 @@ test('the status names a failing timer until a corrected handler has run', async
     seats(() => {}),
   )
   await expectStatus(member, 'HEALTHY')
+  await corrected.stop()
 })
 
 test('the status names a changed and an undeclared field until a migration has converted them', async () => {
@@ -133,11 +134,11 @@ test('the status names a changed and an undeclared field until a migration has c
   )
   await second.stop()
   const step = ({ state }: { state: State }) => void (state['prices'] = table())
-  await using _third = await open(member, shop(edited, { 2: { name: 'table', step } }))
+  await using third = await open(member, shop(edited, { 2: { name: 'table', step } }))
   await expectStatus(
     member,
     'HEALTHY',
     'Warning: The machine shop has stored fields that state() does not declare: legacy.',
   )
-  await corrected.stop()
+  await third.stop()
 })
