@@ -69,8 +69,7 @@ function outlineOf(store: Store, field: string): Outline {
 
 function pathsOf(path: string, value: unknown): string[] {
   if (!isObject(value) || Symbol.iterator in value) return []
-  return Object.entries(value).flatMap(([key, child]) => [
-    `${path}.${key}`,
-    ...pathsOf(`${path}.${key}`, child),
-  ])
+  return Object.entries(value).flatMap(([key, child]) =>
+    [`${path}.${key}`].concat(pathsOf(`${path}.${key}`, child)),
+  )
 }

@@ -13,7 +13,7 @@ function release(initial: () => State, migration?: Migration<State>) {
   const app = defineMachine({
     state: initial,
     commands: {
-      add: ({ state }, key: string) => void (state['items'] as Table<number>).set(key, 1),
+      add: ({ state }, key: string) => (state['items'] as Table<number>).set(key, 1),
       assignTable: ({ state }, field: string) => void (state[field] = table()),
     },
     queries: {
