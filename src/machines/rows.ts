@@ -47,7 +47,7 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   if (!tables.includes(table)) {
     const summary =
       tables.length === 0
-        ? 'The machine has no tables, because it stores nothing until its first command'
+        ? 'The machine has no tables, because no leader has stored its initial state yet'
         : `No table is named ${JSON.stringify(table)}. The tables are ${tables.join(', ')}`
     throw argumentError(summary, '', table)
   }

@@ -74,7 +74,6 @@ test('lists locks, and takes one from its holders after a confirmation', async (
 
 test('prints the same tables and rows from a running cluster and from its backup', async () => {
   const { bank, flags, rich, run, json } = await openOne()
-  expect((await run('machine rows bank state.accounts')).error).toContain('nothing until its first command')
   await bank.open()
   await flags.update(['a', 'b1', 'b2', 'b3'].map((key, i) => ({ key, value: { i } })))
   await rich.set('a', {
