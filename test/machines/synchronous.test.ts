@@ -85,6 +85,7 @@ for (const kind of ['command', 'query', 'timer', 'step'] as const)
           () => delete state.count,
           () => rows.set('b', { count: 1 }),
           () => rows.delete('a'),
+          () => rows.clear(),
           () => rows.get('a')!.count++,
         ]
         if ('emit' in context)

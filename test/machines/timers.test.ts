@@ -120,7 +120,7 @@ function fail(): never {
   throw new Error('no such table')
 }
 
-const failing = (cluster: TestCluster, id: number) => machineStatuses(cluster.node(id), 1)[0]?.failingTimers
+const failing = (cluster: TestCluster, id: number) => machineStatuses(cluster.node(id))[0]?.failingTimers
 
 clusterTest('timers whose handler fails are reported, and fire after a correction', async (cluster) => {
   const on = await start(cluster, holds(fail))

@@ -1,0 +1,67 @@
+/** Runs random sequences of commands, timers, migrations, leader changes and releases against the reference. */
+
+import fc from 'fast-check'
+import { test } from 'vitest'
+import { faultyKey, latestVersion, names, type Release, tables } from './application.ts'
+import { System } from './system.ts'
+
+const name = fc.constantFrom(...names)
+const release = fc.record({
+  version: fc.integer({ min: 1, max: latestVersion }),
+  isCompatible: fc.boolean(),
+  isFaulty: fc.boolean(),
+})
+const change = fc.tuple(
+  fc.constantFrom(...tables),
+  fc.constantFrom('a', 'b', 'c', 'g', faultyKey),
+  fc.constantFrom(1, 2, 3, 0, -1),
+  fc.constantFrom(0, 0, 0, 500, 3000, null),
+)
+
+/** Returns the steps of one type, with their arguments. */
+function steps<const Type, Args extends unknown[]>(
+  weight: number,
+  type: Type,
+  ...args: { [I in keyof Args]: fc.Arbitrary<Args[I]> }
+) {
+  return { weight, arbitrary: fc.tuple<Args>(...args).map((values): [Type, ...Args] => [type, ...values]) }
+}
+
+const step = fc.oneof(
+  steps(5, 'change', name, fc.array(change, { minLength: 1, maxLength: 4 })),
+  steps(1, 'query', name),
+  steps(2, 'wait', fc.constantFrom(1, 500, 1000, 5000)),
+  steps(3, 'fireTimers'),
+  steps(4, 'migrate', name),
+  steps(2, 'commit', fc.constantFrom(1, 2, Infinity)),
+  steps(1, 'changeLeader'),
+  // The version of a release is activated at once, or at a later step.
+  steps(2, 'deploy', release, fc.boolean()),
+  steps(1, 'activate'),
+  steps(1, 'compare'),
+)
+
+type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never
+
+async function run(first: Release, sequence: readonly Step[]): Promise<void> {
+  const system = new System(first)
+  for (const one of sequence)
+    if (one[0] === 'change') for (const args of one[2]) system.change(one[1], args)
+    else if (one[0] === 'query' || one[0] === 'migrate') system[one[0]](one[1])
+    else if (one[0] === 'wait' || one[0] === 'commit') system[one[0]](one[1])
+    else if (one[0] === 'deploy') {
+      await system.deploy(one[1])
+      if (one[2]) system.activate()
+    } else system[one[0]]()
+  await system.settle()
+}
+
+test('machines behave like the reference, through leader changes, snapshots and releases', async () => {
+  const first = fc.oneof(
+    { arbitrary: release.map((one) => ({ ...one, version: 1 })), weight: 3 },
+    { arbitrary: release, weight: 1 },
+  )
+  await fc.assert(fc.asyncProperty(first, fc.array(step, { maxLength: 24, size: 'max' }), run), {
+    numRuns: Number(process.env['QUORATE_MODEL_RUNS'] ?? 500),
+  })
+})

@@ -1,0 +1,138 @@
+/** The specification of one machine of the application, as plain data that each committed entry changes at once. */
+
+import assert from 'node:assert/strict'
+import {
+  faultyKey,
+  initialKeys,
+  migrationVersions,
+  type Name,
+  type Release,
+  type TableName,
+} from './application.ts'
+
+/** The leader's release, the version in effect and the time, when an entry was evaluated. */
+export interface Moment {
+  readonly release: Release
+  readonly version: number
+  readonly now: number
+}
+
+export type ChangeArguments = readonly [table: TableName, key: string, amount: number, afterMs: number | null]
+
+export class Reference {
+  readonly #versions: readonly number[]
+  readonly #rows: Record<TableName, Map<string, number>>
+  readonly #timers = new Map<string, { readonly dueAt: number; readonly failures: number }>()
+  #sum = 0
+  #events = 0
+  /** The latest version whose migration the rows have had. */
+  #version = 1
+  #isConverting = false
+  #hasFailed = false
+
+  /** @param version - that of the new cluster, whose initial state has had the migrations up to it */
+  constructor(name: Name, version: number) {
+    const rowsOf = (table: TableName) => new Map(Array.from(initialKeys[table], (key) => [key, 1]))
+    this.#versions = migrationVersions[name]
+    this.#rows = { accounts: rowsOf('accounts'), cards: rowsOf('cards') }
+    while (this.#pending(version) !== undefined) this.#convert(version)
+  }
+
+  hasWork(version: number): boolean {
+    return this.#pending(version) !== undefined || this.#timers.size > 0
+  }
+
+  data(version: number): object {
+    const rowsOf = (table: TableName) => [...this.#rows[table]].sort(([a], [b]) => (a < b ? -1 : 1))
+    return {
+      accounts: rowsOf('accounts'),
+      cards: rowsOf('cards'),
+      sum: this.#sum,
+      events: this.#events,
+      timers: [...this.#timers.keys()].sort(),
+      failingTimers: [...this.#timers.values()].filter(({ failures }) => failures > 0).length,
+      migration: this.#pending(version),
+      hasFailed: this.#hasFailed && !this.#isConverting,
+    }
+  }
+
+  /** Returns whether the release lacks the code for the version of the rows. */
+  isPaused({ release }: Moment): boolean {
+    return !release.isCompatible && this.#pending(release.version) !== undefined
+  }
+
+  /** Returns whether commands and timers run. After a failure, that depends on whether the leader is about to try again. */
+  runs(moment: Moment): 'yes' | 'no' | 'maybe' {
+    if (this.isPaused(moment)) return 'no'
+    if (this.#pending(moment.version) === undefined) return 'yes'
+    return this.#hasFailed && !this.#isConverting ? 'maybe' : 'no'
+  }
+
+  query(moment: Moment): unknown {
+    return [this.#sum, this.#visibleVersion(moment)]
+  }
+
+  /** Returns the result, or the reason of the rejection. */
+  change([table, key, amount, afterMs]: ChangeArguments, moment: Moment): unknown {
+    if (amount < 0) return 'negative'
+    const result = this.#add(table, key, amount)
+    if (amount === 0) this.#rows[table].delete(key)
+    if (afterMs === null) this.#timers.delete(key)
+    else this.#timers.set(key, { dueAt: moment.now + afterMs, failures: 0 })
+    return [result, this.#visibleVersion(moment)]
+  }
+
+  /** Returns the time of the first timer that has not failed. */
+  firstDueAt(): number {
+    return Math.min(...Array.from(this.#timers.values(), (one) => (one.failures > 0 ? Infinity : one.dueAt)))
+  }
+
+  fire(key: string, moment: Moment): void {
+    const timer = this.#timers.get(key)
+    assert(timer !== undefined && timer.dueAt <= moment.now, `The timer ${key} has fired, but was not due`)
+    assert(this.runs(moment) !== 'no', `The timer ${key} has fired, although its machine must wait`)
+    if (timer.failures === 0) assert.equal(timer.dueAt, this.firstDueAt(), 'A timer has fired out of order')
+    else assert(this.firstDueAt() > moment.now, 'A retry has delayed another timer')
+    if (moment.release.isFaulty && key === faultyKey) {
+      const dueAt = moment.now + Math.min(16_000, 1000 * 2 ** timer.failures)
+      this.#timers.set(key, { dueAt, failures: timer.failures + 1 })
+    } else {
+      this.#timers.delete(key)
+      this.#add('cards', key, 1)
+    }
+  }
+
+  /** A migration takes effect at its last step. The leader chooses the number of steps, so `outcome` is an input. */
+  migrate(outcome: unknown, { release, version }: Moment): void {
+    this.#isConverting = outcome === 'staged'
+    if (outcome === 'idle' || outcome === 'initialized') return
+    assert(this.#pending(version) !== undefined, 'A migration has run, but was not due')
+    if (outcome === 'staged') return
+    const fails = release.isFaulty && Object.values(this.#rows).some((rows) => rows.has(faultyKey))
+    assert.equal(outcome, fails ? 'failed' : 'published')
+    this.#hasFailed = fails
+    if (!fails) this.#convert(version)
+  }
+
+  #pending(version: number): number | undefined {
+    return this.#versions.find((one) => one > this.#version && one <= version)
+  }
+
+  #visibleVersion({ version }: Moment): number {
+    return (this.#pending(version) ?? version + 1) - 1
+  }
+
+  #convert(version: number): void {
+    this.#version = this.#pending(version)!
+    for (const rows of Object.values(this.#rows))
+      for (const [key, amount] of rows) rows.set(key, 10 * amount + this.#version)
+  }
+
+  #add(table: TableName, key: string, amount: number): number {
+    const result = (this.#rows[table].get(key) ?? 0) + amount
+    this.#rows[table].set(key, result)
+    this.#sum += amount
+    this.#events++
+    return result
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * A leader without a network, which evaluates entries against its draft and applies them later. Their outcomes and the applied
+ * data are compared with those of the reference, which runs the committed entries one after the other.
+ */
+
+import assert from 'node:assert/strict'
+import { CommandRejectedError, RefusedError } from 'quorate/machines'
+import type { MachineCall } from '../../../src/machines/call.ts'
+import { resultOf } from '../../../src/machines/effect.ts'
+import { MachineSet } from '../../../src/machines/machine-set.ts'
+import { statusOf } from '../../../src/machines/status.ts'
+import type { Table } from '../../../src/machines/table.ts'
+import type { ApplyContext } from '../../../src/node/api/state-machine.ts'
+import type { Draft, EffectResult } from '../../../src/node/state/effects.ts'
+import { systemClock } from '../../../src/node/util/clock.ts'
+import { machinesOf, maxEffectBytes, type Name, names, type Release, type TableName } from './application.ts'
+import { type ChangeArguments, type Moment, Reference } from './reference.ts'
+
+const limits = { clock: { ...systemClock, now: () => 0 }, maxEffectBytes, maxCommandMs: Infinity }
+
+class Replica extends MachineSet {
+  /** Returns the counterpart of {@link Reference.data}. */
+  data(name: Name): object {
+    const instance = this.instances.get(name)!
+    const transaction = instance.begin(instance.view(this.activeVersion))
+    const rowsOf = (table: TableName) =>
+      Array.from(transaction.state[table] as Table<{ amount: number }>, ([key, { amount }]) => [key, amount])
+    const { migration, failingTimers } = statusOf(instance, this.activeVersion, true)
+    return {
+      accounts: rowsOf('accounts'),
+      cards: rowsOf('cards'),
+      sum: transaction.state['sum'],
+      events: instance.history.last,
+      timers: [...transaction.table('timers').keys()],
+      failingTimers: failingTimers?.count ?? 0,
+      migration: migration?.version,
+      hasFailed: typeof migration?.failure === 'string',
+    }
+  }
+}
+
+/** An entry that has been evaluated, and has not committed. */
+interface Entry {
+  readonly context: ApplyContext
+  /** A refusal is not in a real log, but it must be right at the same point. */
+  readonly effect: Uint8Array | RefusedError
+  readonly check: (outcome: unknown) => void
+}
+
+export class System {
+  readonly #references: Record<Name, Reference>
+  #moment: Moment
+  #leader: Replica
+  #draft: Draft
+  #inFlight: Entry[] = []
+  #timerCalls: [Name, string][] = []
+  #term = 1
+  #revision = 0
+
+  constructor(release: Release) {
+    const { version } = release
+    this.#references = { bank: new Reference('bank', version), shop: new Reference('shop', version) }
+    this.#moment = { release, version, now: 0 }
+    this.#leader = this.#createReplica()
+    this.#draft = this.#leader['quorate:effects'].draft(limits)
+    this.activate()
+    // This stores the initial values.
+    for (const name of names) this.migrate(name)
+    this.commit()
+  }
+
+  wait(ms: number): void {
+    this.#moment = { ...this.#moment, now: this.#moment.now + ms }
+  }
+
+  change(name: Name, args: ChangeArguments): void {
+    const [reference, moment] = [this.#references[name], this.#moment]
+    this.#evaluate([name, 'change', ...args], (outcome) => {
+      const isRefused = outcome instanceof RefusedError
+      assert.notEqual(reference.runs(moment), isRefused ? 'yes' : 'no', `Whether ${name} runs is wrong`)
+      if (!isRefused) assert.deepEqual(outcome, reference.change(args, moment))
+    })
+  }
+
+  query(name: Name): void {
+    const reference = this.#references[name]
+    const read = () => this.#leader.query([name, 'sum'], this.#moment)
+    if (reference.isPaused(this.#moment)) assert.throws(read, RefusedError)
+    else assert.deepEqual(read(), reference.query(this.#moment))
+  }
+
+  fireTimers(): void {
+    const moment = this.#moment
+    const calls: [Name, string][] = []
+    this.#timerCalls = calls
+    this.#evaluate([], (count) => {
+      const isDue = (one: Reference) => one.runs(moment) === 'yes' && one.firstDueAt() <= moment.now
+      assert(count !== 0 || !Object.values(this.#references).some(isDue), 'A due timer has not fired')
+      // The handler may also have run for a timer whose effect did not fit.
+      for (const [name, key] of calls.slice(0, count as number)) this.#references[name].fire(key, moment)
+    })
+  }
+
+  migrate(name: Name): void {
+    const moment = this.#moment
+    this.#evaluate([name], (outcome) => this.#references[name].migrate(outcome, moment))
+  }
+
+  commit(count = Infinity): void {
+    for (const { context, effect, check } of this.#inFlight.splice(0, count)) {
+      if (effect instanceof RefusedError) check(effect)
+      else {
+        assert(effect.length <= maxEffectBytes, 'An effect is too large')
+        check(apply(this.#leader, effect, context))
+      }
+    }
+  }
+
+  /** Starts a new term, in which the entries in flight are lost. */
+  changeLeader(): void {
+    this.#inFlight = []
+    this.#term++
+    this.#draft = this.#leader['quorate:effects'].draft(limits)
+  }
+
+  /** Replaces the leader with a process that starts from its snapshot. A release is never older than the version in effect. */
+  async deploy(release: Release): Promise<void> {
+    const former = this.#leader
+    const version = Math.max(release.version, this.#moment.version)
+    this.#moment = { ...this.#moment, release: { ...release, version } }
+    this.#leader = this.#createReplica()
+    await this.#leader.restoreFrom(former.snapshot().serialize() as AsyncIterable<Uint8Array>, this.#moment)
+    assert.equal(this.#leader.checksum(), former.checksum())
+    this.changeLeader()
+  }
+
+  activate(): void {
+    this.commit()
+    this.#moment = { ...this.#moment, version: this.#leader.version }
+    this.#leader.migrate(this.#moment)
+  }
+
+  /** With a correct release, every migration must end and every timer must fire. */
+  async settle(): Promise<void> {
+    this.activate()
+    const { release, version } = this.#moment
+    if (release.isFaulty) await this.deploy({ ...release, isFaulty: false })
+    this.wait(60_000)
+    for (let round = 0; ; round++) {
+      const pending = names.filter((name) => this.#references[name].hasWork(version))
+      if (pending.length === 0) return this.compare()
+      assert(round < 30, 'A migration or a timer makes no progress')
+      for (const name of pending) this.migrate(name)
+      this.fireTimers()
+      this.commit()
+    }
+  }
+
+  compare(): void {
+    for (const name of names)
+      assert.equal(
+        JSON.stringify(this.#leader.data(name)),
+        JSON.stringify(this.#references[name].data(this.#moment.version)),
+      )
+  }
+
+  #createReplica(): Replica {
+    return new Replica(machinesOf(this.#moment.release, (...call) => this.#timerCalls.push(call)))
+  }
+
+  #evaluate(call: MachineCall, check: Entry['check']): void {
+    const { version, now } = this.#moment
+    const context = { term: this.#term, revision: ++this.#revision, version, elapsed: now, timestamp: now }
+    try {
+      this.#inFlight.push({ context, effect: this.#draft.evaluate(call, context), check })
+    } catch (error) {
+      if (!(error instanceof RefusedError)) throw error
+      this.#inFlight.push({ context, effect: error, check })
+    }
+  }
+}
+
+/** Returns the result, or the reason of the rejection. */
+function apply(replica: Replica, effect: Uint8Array, context: ApplyContext): unknown {
+  try {
+    return resultOf(replica['quorate:effects'].apply(effect, context) as EffectResult)
+  } catch (error) {
+    if (error instanceof CommandRejectedError) return error.reason
+    throw error
+  }
+}
