@@ -24,7 +24,8 @@ function steps<const Type, Args extends unknown[]>(
   type: Type,
   ...args: { [I in keyof Args]: fc.Arbitrary<Args[I]> }
 ) {
-  return { weight, arbitrary: fc.tuple<Args>(...args).map((values): [Type, ...Args] => [type, ...values]) }
+  const toStep = (values: Args): [Type, ...Args] => [type, ...values]
+  return { weight, arbitrary: fc.tuple<Args>(...args).map(toStep) }
 }
 
 const step = fc.oneof(
