@@ -45,7 +45,7 @@ const rules = [
   // The built-in machines use only what the package exports, so that they can be copied.
   layer(
     'machines/built-in/',
-    'machines/(client|definition|errors|history|schema|table)',
+    'machines/(client|definition|errors|handler-types|history|schema|table)',
     'node/api/(codecs|errors|metrics|state-machine)',
   ),
   layer('client/', 'node/', 'machines/', 'transport/tcp/'),
@@ -86,7 +86,7 @@ const rules = [
   {
     name: 'only-the-declared-dependencies',
     from: { path: '^src/' },
-    to: { pathNot: '^src/|/(devalue|eventemitter3|sorted-btree)/', dependencyTypesNot: ['core'] },
+    to: { pathNot: '^src/|^devalue$|/(eventemitter3|sorted-btree)/', dependencyTypesNot: ['core'] },
   },
   {
     name: 'one-module-imports-sorted-btree',
@@ -96,7 +96,7 @@ const rules = [
   {
     name: 'one-module-imports-devalue',
     from: { path: '^src/', pathNot: '^src/node/api/codecs\\.ts' },
-    to: { path: '/devalue/' },
+    to: { path: '^devalue$' },
   },
   {
     name: 'node-builtins-only-for-io',

@@ -42,7 +42,7 @@ app.get('/health/ready', (_, reply) =>
 app.setErrorHandler((error, _, reply) => {
   const respond = (status: number, reason: string, { message }: Error) =>
     reply.code(status).send({ reason, message })
-  if (error instanceof CommandRejectedError) return respond(409, error.reason as string, error)
+  if (error instanceof CommandRejectedError) return respond(409, error.reason, error)
   if (error instanceof RefusedError)
     return respond(error.reason === 'idempotency-key-reused' ? 422 : 503, error.reason, error)
   if (error instanceof OutcomeUnknownError) return respond(504, 'outcome-unknown', error)

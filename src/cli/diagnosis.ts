@@ -250,7 +250,7 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
     })
   if (failingTimers !== null)
     findings.push({
-      problem: `The handler of ${plural(failingTimers.count, 'timer')} of ${name} has failed, as for the key ${JSON.stringify(failingTimers.key)}: ${failingTimers.error}`,
+      problem: `The handler of ${plural(failingTimers.count, 'timer')} of ${name} has failed at its latest attempt, as for the key ${JSON.stringify(failingTimers.key)}: ${failingTimers.error}`,
       nextStep:
         'Correct `onTimer`, and restart the members one at a time. Each timer is retried until it succeeds, or a command clears it.',
     })

@@ -3,7 +3,7 @@
 import { argumentError, describeValue } from '../core/errors.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
-import type { VersionRange } from '../node/state/effects.ts'
+import type { VersionRange } from '../node/shared/version-range.ts'
 import type { MachineHandle } from './call.ts'
 import { createMethods, type MachineCallOptions } from './client.ts'
 import { assertCaller, dataRefusal } from './compatibility.ts'

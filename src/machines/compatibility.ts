@@ -6,18 +6,11 @@
  */
 
 import { RefusedError } from '../node/api/errors.ts'
-import type { VersionRange } from '../node/state/effects.ts'
+import type { VersionRange } from '../node/shared/version-range.ts'
 import { findChangedField } from './declarations.ts'
 import type { MachineRows } from './effect.ts'
 import type { Instance } from './instance.ts'
 import { dataVersion, failureOf } from './migrations.ts'
-import type { Store } from './store.ts'
-
-export function understands({ machine, initial }: Instance, store: Store): boolean {
-  const version = dataVersion(store)
-  const isInRange = version >= machine.minVersion && version <= machine.version
-  return isInRange && findChangedField(initial, store) === undefined
-}
 
 /**
  * Returns why the machine cannot run on the rows, or `null` if it can. With the reason `migrating`, the call waits.
@@ -53,6 +46,12 @@ export function dataRefusal(
   const problem = `The machine ${name} is paused until its data has version ${required} instead of ${version}`
   if (rows.staged === null && failureOf(store) !== undefined)
     return new RefusedError('incompatible-data', `${problem}, and the migration has failed`)
+  const missing = instance.missingVersion(store)
+  if (missing !== null)
+    return new RefusedError(
+      'incompatible-data',
+      `${problem}, and the release has no migration for version ${missing}`,
+    )
   const blockers = activeVersion < required ? instance.blockers() : []
   if (blockers.length > 0)
     return new RefusedError(

@@ -2,7 +2,8 @@
 
 import { HandlerError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
-import type { Draft, EvaluationLimits, VersionRange } from '../node/state/effects.ts'
+import type { VersionRange } from '../node/shared/version-range.ts'
+import type { Draft, EvaluationLimits } from '../node/state/effects.ts'
 import { timeSliceMs } from '../node/util/clock.ts'
 import { isCall, type MachineCall } from './call.ts'
 import { assertCaller, dataRefusal } from './compatibility.ts'

@@ -6,14 +6,14 @@ import { copyValue } from '../node/api/plain-data.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { EvaluationLimits } from '../node/state/effects.ts'
 import type { Signatures } from './client.ts'
-import { understands } from './compatibility.ts'
-import { fieldsOf, hasInitialized } from './declarations.ts'
+import { fieldsOf, findChangedField, hasInitialized } from './declarations.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
 import { copyRejection, tooSlowError, withoutProperties } from './errors.ts'
 import { History } from './history.ts'
 import {
   assertSameMigrations,
+  dataVersion,
   failureOf,
   initialStore,
   nextMigration,
@@ -36,6 +36,8 @@ export interface InstanceOwner {
   /** Reports that the applied data has other fields or another version, or that a migration has failed. */
   shapeChanged(instance: Instance): void
   activeVersion(): number
+  /** Returns whether any machine of this release has a migration for the version. */
+  hasMigration(version: number): boolean
   /** Returns the names of the members that prevent the activation of a version. */
   blockers(): readonly string[]
   /** Returns false if the message was not logged, as before the node has started. */
@@ -114,14 +116,29 @@ export class Instance {
   /** Returns whether this release may fire the timers of the rows now. */
   firesTimers(rows: Readonly<MachineRows>, version: number): boolean {
     if (this.machine.onTimer === undefined || this.isMigrating(rows, version)) return false
-    return this.#isServable || understands(this, rows.store)
+    return this.#isServable || this.#understands(rows.store)
   }
 
   /** Returns whether the leader has yet to bring the rows to `version`, and can. */
   isBehind({ store, staged }: Readonly<MachineRows>, version: number): boolean {
     const stored = storedVersion(store)
     if (stored === 0 || stored >= version) return false
-    return staged !== null || this.failedAtVersion !== version || failureOf(store) === undefined
+    if (staged !== null) return true
+    if (this.missingVersion(store) !== null) return false
+    return this.failedAtVersion !== version || failureOf(store) === undefined
+  }
+
+  /**
+   * Returns a version that precedes the next migration of the data, and for which the release has no migration. If that one
+   * was this machine's and has been deleted, the next one would misread the rows.
+   */
+  missingVersion(store: Store): number | null {
+    const next = nextMigration(this.machine, store, Infinity)
+    // The correction of a failed migration may have moved to a later version.
+    if (next === null || failureOf(store)?.name === next[1].name) return null
+    for (let version = Math.max(1, storedVersion(store)) + 1; version < next[0]; version++)
+      if (!this.#owner.hasMigration(version)) return version
+    return null
   }
 
   /** Returns whether commands and timers must wait for a migration. */
@@ -240,9 +257,15 @@ export class Instance {
     this.#owner.log('error', message, { machine: this.name, err: withoutProperties(err) })
   }
 
+  #understands(store: Store): boolean {
+    const version = dataVersion(store)
+    const isInRange = version >= this.machine.minVersion && version <= this.machine.version
+    return isInRange && findChangedField(this.initial, store) === undefined
+  }
+
   #shapeChanged(): void {
     assertSameMigrations(this.name, this.machine, this.store)
-    this.#isServable = this.isComplete(this.store) && understands(this, this.store)
+    this.#isServable = this.isComplete(this.store) && this.#understands(this.store)
     this.#owner.shapeChanged(this)
   }
 

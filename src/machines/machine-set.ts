@@ -61,6 +61,8 @@ export class MachineSet
       this.#warn(instance)
     },
     activeVersion: () => this.activeVersion,
+    hasMigration: (version) =>
+      [...this.instances.values()].some(({ machine }) => machine.migrations.has(version)),
     blockers: () => this.#attached?.environment.versions.blockedBy() ?? [],
     dueChanged: () => this.#attached?.leaderWork.changed(),
     log: (...message) => this.#attached?.environment.config.log(...message) ?? false,

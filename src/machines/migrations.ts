@@ -104,6 +104,7 @@ export interface StepLimits {
 
 type EntryContext = Pick<ApplyContext, 'version' | 'term'>
 
+const maxInitialSteps = 1000
 const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
 
 /** Returns the functions of a migration. @throws OptionsError if it has no name, or neither of the two forms */
@@ -208,6 +209,8 @@ export function withInitialFields(
     const steps: Write[][] = []
     try {
       for (let isDone = false; !isDone;) {
+        // A migration that never ends would block the event loop. As an ordinary migration, it shows in the status instead.
+        if (steps.length === maxInitialSteps) return [store, writes]
         const step = runStep(name, staged, next, { version, term: 0 }, unlimited)
         staged.apply(step.writes)
         steps.push(step.writes)
@@ -295,7 +298,7 @@ function convertRows(
         converted = stringifyRow(result ?? row)
         hasConverted ||= result !== undefined || converted !== text
       } catch (cause) {
-        const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${field}`
+        const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${table}`
         throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
       }
       writes.push([table, key, converted])

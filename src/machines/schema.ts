@@ -50,7 +50,7 @@ export function validateArguments(
   const verdicts = schemas.map((schema, i): Verdict | Promise<Verdict> => {
     if (schema === undefined) return { value: args[i] }
     try {
-      const result = schema['~standard'].validate(args[i])
+      const result = validate(schema, args[i])
       if (!isThenable(result)) return toVerdict(owner, method, args, i, result)
       return promiseTry(() => result)
         .then((settled) => toVerdict(owner, method, args, i, settled))
@@ -61,6 +61,38 @@ export function validateArguments(
   })
   if (!verdicts.some(isThenable)) return collect(args, verdicts as Verdict[])
   return Promise.all(verdicts.map(async (verdict) => verdict)).then((settled) => collect(args, settled))
+}
+
+interface ZodResult {
+  readonly value: unknown
+  readonly issues: readonly unknown[]
+}
+
+/** The parts of a schema of Zod 4 that {@link validate} uses. */
+interface ZodSchema {
+  readonly _zod?: { run(input: ZodResult, options: { async: true }): ZodResult | Promise<ZodResult> }
+  safeParseAsync(value: unknown): Promise<{ data?: unknown; error?: { issues: readonly Issue[] } }>
+}
+
+/**
+ * The standard `validate` of Zod starts synchronously, and drops the promise of an asynchronous refinement. If an argument made
+ * that refinement throw, the unhandled rejection would end the process, and the client would try the next member.
+ * `safeParseAsync` alone would delay synchronous schemas too, and so change the order of calls.
+ */
+function validate(
+  schema: StandardSchema,
+  value: unknown,
+): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
+  const zod = schema as StandardSchema & ZodSchema
+  const result = zod['_zod']?.run({ value, issues: [] }, { async: true })
+  if (!(result instanceof Promise))
+    return result?.issues.length === 0 ? { value: result.value } : schema['~standard'].validate(value)
+  return result.then(async (settled) => {
+    if (settled.issues.length === 0) return { value: settled.value }
+    // The issues of `run` have no messages.
+    const { data, error } = await zod.safeParseAsync(value)
+    return error === undefined ? { value: data } : { issues: error.issues }
+  })
 }
 
 function toVerdict(

@@ -19,7 +19,7 @@ export interface MachineStatus {
   readonly failingTimers: FailingTimers | null
 }
 
-export interface MigrationStatus {
+interface MigrationStatus {
   readonly version: number
   readonly name: string
   /** Describes the failure, unless the migration is due or running. */
@@ -80,11 +80,15 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
   return warnings
 }
 
-function migrationOf({ machine, rows }: Instance, version: number): MigrationStatus | null {
+function migrationOf(instance: Instance, version: number): MigrationStatus | null {
+  const { name, machine, rows } = instance
   const progress = rows.staged === null ? undefined : progressOf(rows.staged)
   if (progress !== undefined) return { version: progress.version, name: progress.name, failure: null }
   const failure = failureOf(rows.store)
   if (failure !== undefined) return { version: failure.version, name: failure.name, failure: failure.message }
   const next = storedVersion(rows.store) > 0 ? nextMigration(machine, rows.store, version) : null
-  return next === null ? null : { version: next[0], name: next[1].name, failure: null }
+  if (next === null) return null
+  const missing = instance.missingVersion(rows.store)
+  const problem = `The migration of ${name} to version ${next[0]} cannot start, because the release has none for version ${missing}`
+  return { version: next[0], name: next[1].name, failure: missing === null ? null : problem }
 }

@@ -252,7 +252,10 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
       // The key of a row is the user's data, whereas that of a field is a name in the code.
       const what = this.#codec === defaultCodec ? 'a row' : JSON.stringify(key.slice(0, 100))
       const summary = `Cannot store ${what} in ${this.#name}. ${withoutFix(cause)}`
-      throw argumentError(summary, 'Store plain data, and large collections in top-level tables', value)
+      const fix = /NaN|invalid Date/.test(summary)
+        ? 'Check whether the value is computed from a property that an older row lacks'
+        : 'Store plain data, and large collections in top-level tables'
+      throw argumentError(summary, fix, value)
     }
   }
 }

@@ -20,7 +20,7 @@ import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { failIfMigrating } from '../node/shared/migration-waiters.ts'
-import { callerVersions } from '../node/state/effects.ts'
+import { callerVersions } from '../node/shared/version-range.ts'
 import { promiseTry } from '../node/util/async.ts'
 import {
   type Channel,

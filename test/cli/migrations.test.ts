@@ -99,7 +99,7 @@ test('the status names a failing timer until a corrected handler has run', async
   await expectStatus(
     member,
     'DEGRADED',
-    'The handler of 1 timer of seats has failed, as for the key "A1": no such table',
+    'The handler of 1 timer of seats has failed at its latest attempt, as for the key "A1": no such table',
     'Correct `onTimer`, and restart the members one at a time.',
     'Each timer is retried until it succeeds, or a command clears it.',
   )

@@ -162,3 +162,17 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
     expect(JSON.stringify(serialize(error))).not.toContain('horse')
   }
 })
+
+clusterTest('an asynchronous refinement of Zod that throws fails only its call', async (cluster) => {
+  const link = z.string().refine(async (text) => (await Promise.resolve(new URL(text))).protocol === 'https:')
+  const links = defineMachine({
+    state: () => ({}),
+    commands: { add: (_, url: string) => url },
+    schemas: { add: [link] },
+  })
+  const on = await start(cluster, { links })
+  // Vitest fails the run if a rejection is unhandled.
+  await expect(on(2).links.add('no URL')).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED' })
+  await expect(on(2).links.add('http://a.test')).rejects.toThrow('argument 1 is invalid: Invalid input')
+  expect(await on(2).links.add('https://a.test')).toBe('https://a.test')
+})

@@ -154,7 +154,8 @@ clusterTest(
       return toCents(row)
     }
     await rollOut(cluster, { name: 'cents', rows: { accounts: faulty } })
-    const problem = 'The migration of bank to version 2 has failed: bad row (in the row "500" of accounts)'
+    const problem =
+      'The migration of bank to version 2 has failed: bad row (in the row "500" of state.accounts)'
     await cluster.until(() => cluster.ids.some((id) => cluster.host(id).warnings.join().includes(problem)))
     expect(await on(2).bank.open(1000, 1)).toBe(1)
     expect(await on(2).bank.shapes()).toEqual(before)

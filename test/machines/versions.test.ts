@@ -210,6 +210,43 @@ clusterTest('a release that lacks a migration of the data is paused', async (clu
   await expect(on(2).bank.load()).rejects.toMatchObject(lacking)
 })
 
+clusterTest('a migration does not start while the release lacks the one before it', async (cluster) => {
+  const withCurrency = (earlier: { 2?: { name: string; rows: { accounts: typeof toCents } } }) => ({
+    bank: defineMachine({
+      state: () => ({ accounts: table<Account & { currency?: string }>() }),
+      commands: {},
+      queries: { load: ({ state }) => state.accounts.get('ann') },
+      migrations: {
+        ...earlier,
+        3: { name: 'currency', rows: { accounts: (row) => ({ ...row, currency: 'EUR' }) } },
+      },
+    }),
+  })
+  const on = await start(cluster, release())
+  await on(1).bank.deposit(5)
+  await deploy(cluster, withCurrency({}))
+  await cluster.until(() => cluster.node(1).status().version === 3)
+  await cluster.sleep(2000)
+  await expect(on(1).bank.load()).rejects.toMatchObject(
+    refused('incompatible-data', 'the release has no migration for version 2'),
+  )
+  expect(machineStatuses(cluster.node(1))[0]?.migration?.failure).toContain('has none for version 2')
+  await deploy(cluster, withCurrency({ 2: { name: 'cents', rows: { accounts: toCents } } }))
+  expect(await on(1).bank.load()).toEqual({ cents: 500, currency: 'EUR' })
+})
+
+clusterTest('a migration that never ends on the initial state pauses only its machine', async (cluster) => {
+  const endless = defineMachine({
+    state: () => ({}),
+    commands: {},
+    migrations: { 2: { name: 'pages', step: (_, cursor = '0') => String(Number(cursor) + 1) } },
+  })
+  const on = await start(cluster, { endless, other: map<number>() })
+  await on(2).other.set('a', 1)
+  await cluster.sleep(100)
+  expect(machineStatuses(cluster.node(1))[0]?.migration).toMatchObject({ name: 'pages', failure: null })
+})
+
 clusterTest('a `holdVersion` that would pause a machine is refused at the start', async (cluster) => {
   const on = await start(cluster, release())
   await expect(cluster.restart(3, running(release(toCents), { holdVersion: 1 }))).rejects.toMatchObject({

@@ -2456,9 +2456,9 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'N740',
     description: 'a machine runs on data that is older than its `minVersion`',
-    file: 'src/machines/compatibility.ts',
-    find: 'version >= machine.minVersion && version <= machine.version',
-    replace: 'version <= machine.version',
+    file: 'src/machines/instance.ts',
+    find: 'version >= this.machine.minVersion && version <= this.machine.version',
+    replace: 'version <= this.machine.version',
     suites: ['test/machines/versions.test.ts'],
   },
   {

@@ -99,8 +99,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'unknown-command': 'Retry once all members run a release that has the command',
   'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
   'outdated-client': 'Deploy the client with the current definition of the machine',
-  'version-not-active':
-    'Retry once all members are upgraded and the version is activated; see `quorate status`',
+  'version-not-active': 'Retry once all members are upgraded and the version is activated',
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after `retryAfterMs`, or send fewer requests',

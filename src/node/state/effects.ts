@@ -5,6 +5,7 @@
 
 import type { Term } from '../../core/types.ts'
 import type { ApplyContext } from '../api/state-machine.ts'
+import type { VersionRange } from '../shared/version-range.ts'
 import type { Clock } from '../util/clock.ts'
 
 /** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */
@@ -31,18 +32,6 @@ export interface Effects {
   /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
   checkHoldVersion(holdVersion: number): void
 }
-
-/** The versions of a machine's data that one definition of it understands. */
-export interface VersionRange {
-  readonly minVersion: number
-  readonly version: number
-}
-
-/**
- * An option of `propose`, whose value is the {@link VersionRange} of the caller. It is not part of the command, because a retry
- * with an idempotency key must have the same bytes even if it comes from another release.
- */
-export const callerVersions: unique symbol = /* @__PURE__ */ Symbol.for('quorate:callerVersions')
 
 /** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */
 export interface Draft {
