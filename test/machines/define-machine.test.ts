@@ -112,7 +112,10 @@ test.each([
   ['migrations.2', { commands: {}, migrations: { 2() {} } }],
   ['migrations.2', { commands: {}, migrations: { 2: { name: '', step() {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2: { rows: {} } } }],
-  ['migrations.2', { commands: {}, migrations: { 2: { name: 'a', step: async () => {} } } }],
+  [
+    'migrations.2',
+    { commands: {}, migrations: { 2: { name: 'a', step: (async () => {}) as () => unknown } } },
+  ],
 ])('refuses an invalid %s', (option, definition, advice = '') => {
   expect(() => Reflect.apply(defineMachine, null, [{ state: () => ({}), ...definition }]) as unknown).toThrow(
     new RegExp(`option \`${option}\`.*${advice}`),
