@@ -102,6 +102,8 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   }
 })
 
+const asyncStep: unknown = async () => {}
+
 test.each([
   ['commands.a', { commands: { a: async () => {} } }, 'Do asynchronous work before the call'],
   ['commands', { commands: { watch() {} } }],
@@ -112,10 +114,7 @@ test.each([
   ['migrations.2', { commands: {}, migrations: { 2() {} } }],
   ['migrations.2', { commands: {}, migrations: { 2: { name: '', step() {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2: { rows: {} } } }],
-  [
-    'migrations.2',
-    { commands: {}, migrations: { 2: { name: 'a', step: (async () => {}) as () => unknown } } },
-  ],
+  ['migrations.2', { commands: {}, migrations: { 2: { name: 'a', step: asyncStep } } }],
 ])('refuses an invalid %s', (option, definition, advice = '') => {
   expect(() => Reflect.apply(defineMachine, null, [{ state: () => ({}), ...definition }]) as unknown).toThrow(
     new RegExp(`option \`${option}\`.*${advice}`),
