@@ -3,6 +3,7 @@
 import { describeCause } from '../../src/core/errors.ts'
 import { RaftNode } from '../../src/node/raft-node.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { effectsOf } from '../../src/node/state/effects.ts'
 import type { MinimalClusterTransport } from '../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../sim-common/checkers/context.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
@@ -67,7 +68,13 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
   const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
   const machine = new ObservedMachine(world, deployment.app, owner)
   // Timers and the code of a member would add to the commands of the cluster.
-  const stateMachine = { ...machine.stateMachine, 'quorate:attach': undefined }
+  // The node runs no command, so it may hold a version with which a machine would be paused.
+  const effects = effectsOf(machine.stateMachine)
+  const stateMachine = {
+    ...machine.stateMachine,
+    'quorate:attach': undefined,
+    'quorate:effects': effects && { ...effects, checkHoldVersion() {} },
+  }
   try {
     const storage = await disk.open()
     const used = world.identifiers.highest
