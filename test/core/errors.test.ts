@@ -106,7 +106,8 @@ test.each([
   [Symbol('s'), 'a symbol'],
   ['x'.repeat(60), `"${'x'.repeat(60)}" (string)`],
   ['x'.repeat(1000), `"${'x'.repeat(60)}…" (string)`],
-  [10n ** 999n, `1${'0'.repeat(59)}… (bigint)`],
+  [10n ** 70n, `1${'0'.repeat(59)}… (bigint)`],
+  [10n ** 999n, 'a large bigint'],
 ])('describeValue formats case %#', (value, description) => {
   expect(describeValue(value)).toBe(description)
 })
