@@ -132,7 +132,7 @@ const defaultSteps: Record<string, () => unknown> = {
       node: 'waitForLeader',
       wal: 'segmentSize',
       tcp: 'maxQueueBytes',
-      machines: 'an object with at least one machine',
+      machines: 'eventKey',
       eventemitter3: 'removeAllListeners',
     }
     const expectedParts = {
