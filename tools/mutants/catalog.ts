@@ -1234,14 +1234,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: 'appender.append(raw, entries, term)',
   },
   {
-    id: 'N323',
-    description: 'the leader returns a rejection without the log',
-    file: 'src/machines/draft.ts',
-    find: '    const effect = encodeEffect(toRejection(rejection), [])',
-    replace:
-      "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', rejection.message) })()",
-  },
-  {
     id: 'N324',
     description: 'a stale rejection is returned to its caller',
     file: 'src/node/state/applier.ts',
@@ -1812,6 +1804,15 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'throw outcomeUnknown(error)',
     replace: 'throw error',
     suites: ['test/storage/wal/transient-errors.test.ts'],
+  },
+  {
+    id: 'N323',
+    description: 'the leader reports a rejection as a failure, without the log',
+    file: 'src/machines/draft.ts',
+    find: '    const effect = encodeEffect(toRejection(rejection), [])',
+    replace:
+      "    const effect: Uint8Array = (() => { throw new HandlerError('too-slow', rejection.message) })()",
+    suites: ['test/machines/effects.test.ts'],
   },
   {
     id: 'N724',
