@@ -44,7 +44,7 @@ export type DeepWritable<T> = T extends Leaf
  * ignores a branch of type `any` when it cannot decide a condition, so such a result requires no key.
  */
 type MustNotBeAPromise<Result> = {
-  // oxlint-disable-next-line typescript/no-explicit-any
+  // oxlint-disable-next-line typescript/no-explicit-any -- the compiler ignores no other type of branch
   [Key in unknown extends Result ? never : Result extends PromiseLike<unknown> ? any : never]: unknown
 }
 
