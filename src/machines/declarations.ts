@@ -58,6 +58,29 @@ export function undeclaredFields(initial: Store, store: Store): string[] {
   return fieldsOf(store).filter((field) => hasInitialized(store, field) && !declared.includes(field))
 }
 
+/** Records the fields that these writes of the migration to `version` delete. */
+export function deletionWrites(writes: readonly Write[], version: number): Write[] {
+  return writes
+    .filter(([table, , text]) => table === 'fields' && text === null)
+    .map(([, field]) => ['meta', `deleted/${field}`, String(version)])
+}
+
+/** Returns the declared fields that were deleted by a migration which the release lacks. A new cluster would have them. */
+export function redeclaredFields(
+  initial: Store,
+  store: Store,
+  migrations: ReadonlyMap<number, unknown>,
+): string[] {
+  return fieldsOf(initial).filter((field) => {
+    const version = store.rows('meta').get(`deleted/${field}`)
+    return (
+      version !== undefined &&
+      !migrations.has(Number(version)) &&
+      store.rows('fields').get(field) === undefined
+    )
+  })
+}
+
 function firstOutline(store: Store, field: string): unknown {
   return JSON.parse(store.rows('meta').get(`field/${field}`) ?? 'null')
 }

@@ -4,6 +4,7 @@
  * The table `meta` records both. It has these rows:
  * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
  * - `field/NAME`: the field has been initialized. See declarations.ts.
+ * - `deleted/NAME`: the version of the migration that has deleted the field.
  * - `migration/VERSION`: the name of the migration that has run.
  * - `progress`: in a staged copy, the {@link Attempt} that converts it, with its cursor.
  * - `failure`: the latest attempt of the next migration, with the reason for its failure.
@@ -15,7 +16,7 @@ import { parseValue, stringifyRow } from '../node/api/codecs.ts'
 import { withoutFix } from '../node/api/errors.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import { callRowFunction, type RowFunction } from './row-function.ts'
-import { hasInitialized, initializedWrite } from './declarations.ts'
+import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
 import { Store, type Write } from './store.ts'
 import { refusePromise } from './synchronous.ts'
 import type { Table } from './table.ts'
@@ -254,6 +255,7 @@ export function runStep(
       const context = { state: transaction.state }
       next = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
       writes = transaction.writes()
+      writes.push(...deletionWrites(writes, version))
     } finally {
       transaction.close()
     }

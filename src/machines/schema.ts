@@ -68,8 +68,10 @@ interface ZodResult {
   readonly issues: readonly unknown[]
 }
 
-/** The parts of a schema of Zod 4 that {@link validate} uses. */
+/** The parts of a schema of Zod that {@link validate} uses. */
 interface ZodSchema {
+  readonly '~standard': { readonly vendor?: string }
+  /** Zod 3 lacks it. */
   readonly _zod?: { run(input: ZodResult, options: { async: true }): ZodResult | Promise<ZodResult> }
   safeParseAsync(value: unknown): Promise<{ data?: unknown; error?: { issues: readonly Issue[] } }>
 }
@@ -77,22 +79,27 @@ interface ZodSchema {
 /**
  * The standard `validate` of Zod starts synchronously, and drops the promise of an asynchronous refinement. If an argument made
  * that refinement throw, the unhandled rejection would end the process, and the client would try the next member.
- * `safeParseAsync` alone would delay synchronous schemas too, and so change the order of calls.
+ * `safeParseAsync` alone would delay synchronous schemas too, and so change the order of calls. Zod 3 offers nothing else.
  */
 function validate(
   schema: StandardSchema,
   value: unknown,
 ): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
   const zod = schema as StandardSchema & ZodSchema
-  const result = zod['_zod']?.run({ value, issues: [] }, { async: true })
+  if (zod['~standard'].vendor !== 'zod') return schema['~standard'].validate(value)
+  if (zod['_zod'] === undefined) return parseAsync(zod, value)
+  const result = zod['_zod'].run({ value, issues: [] }, { async: true })
+  // The issues of `run` have no messages, so an invalid value is validated again.
   if (!(result instanceof Promise))
-    return result?.issues.length === 0 ? { value: result.value } : schema['~standard'].validate(value)
-  return result.then(async (settled) => {
-    if (settled.issues.length === 0) return { value: settled.value }
-    // The issues of `run` have no messages.
-    const { data, error } = await zod.safeParseAsync(value)
-    return error === undefined ? { value: data } : { issues: error.issues }
-  })
+    return result.issues.length === 0 ? { value: result.value } : schema['~standard'].validate(value)
+  return result.then((settled) =>
+    settled.issues.length === 0 ? { value: settled.value } : parseAsync(zod, value),
+  )
+}
+
+async function parseAsync(zod: ZodSchema, value: unknown): Promise<SchemaResult<unknown>> {
+  const { data, error } = await zod.safeParseAsync(value)
+  return error === undefined ? { value: data } : { issues: error.issues }
 }
 
 function toVerdict(

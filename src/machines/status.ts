@@ -2,7 +2,7 @@
 
 import { type RefusedError, withoutFix } from '../node/api/errors.ts'
 import { dataRefusal } from './compatibility.ts'
-import { missingProperties, undeclaredFields } from './declarations.ts'
+import { missingProperties, redeclaredFields, undeclaredFields } from './declarations.ts'
 import type { Instance } from './instance.ts'
 import { dataVersion, failureOf, nextMigration, progressOf, storedVersion } from './migrations.ts'
 import { type FailingTimers, failingTimers } from './timers.ts'
@@ -68,7 +68,12 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
   // A migration that has yet to run may remove the differences.
   if (dataVersion(store) < machine.version) return []
   const missing = missingProperties(initial, store).slice(0, 10).join(', ')
+  const redeclared = redeclaredFields(initial, store, machine.migrations).join(', ')
   const warnings: string[] = []
+  if (redeclared !== '')
+    warnings.push(
+      `The stored data of ${name} lacks fields of state() that an earlier migration has deleted: ${redeclared}. Add a migration that assigns them`,
+    )
   if (missing !== '')
     warnings.push(
       `The stored data of ${name} lacks properties that state() has added inside its fields: ${missing}. Add a migration that sets them`,

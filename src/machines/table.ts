@@ -225,6 +225,8 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
   /** Makes every later use of a row throw. A read throws too, because its caller may change the value in place. */
   close(): void {
     this.#onAccess = refuseLateAccess
+    // A handler may have assigned a table of its own to a field.
+    for (const { value } of this.#rows.values()) if (value instanceof BufferedTable) value.close()
   }
 
   #write(key: string, value: Value | undefined, text: string | undefined): void {

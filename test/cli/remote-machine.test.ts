@@ -45,7 +45,8 @@ test('runs commands and queries with any value of the default codec, and logs th
 })
 
 test('refuses bad input before anything is proposed', async () => {
-  const { member, instance, invoke } = await open()
+  // The query below waits for the initial values of its own machine. Those of others would be appended later.
+  const { member, instance, invoke } = await open({ machines: { flags: machines.flags } })
   const flags = await findMachine(invoke({ machine: 'flags' }), 'map')
   const { client } = await connect(invoke())
   await flags.query('get', 'k')

@@ -4,6 +4,7 @@ import { inspect } from 'node:util'
 import { CommandRejectedError, defineMachine, HandlerError, map, table } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
+import { z as z3 } from 'zod/v3'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start } from './cluster.ts'
@@ -163,16 +164,24 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
   }
 })
 
-clusterTest('an asynchronous refinement of Zod that throws fails only its call', async (cluster) => {
-  const link = z.string().refine(async (text) => (await Promise.resolve(new URL(text))).protocol === 'https:')
-  const links = defineMachine({
-    state: () => ({}),
-    commands: { add: (_, url: string) => url },
-    schemas: { add: [link] },
-  })
-  const on = await start(cluster, { links })
-  // Vitest fails the run if a rejection is unhandled.
-  await expect(on(2).links.add('no URL')).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED' })
-  await expect(on(2).links.add('http://a.test')).rejects.toThrow('argument 1 is invalid: Invalid input')
-  expect(await on(2).links.add('https://a.test')).toBe('https://a.test')
-})
+const isSecure = async (text: string) => (await Promise.resolve(new URL(text))).protocol === 'https:'
+
+for (const [version, link] of [
+  [3, z3.string().refine(isSecure)],
+  [4, z.string().refine(isSecure)],
+] as const)
+  clusterTest(
+    `an asynchronous refinement of Zod ${version} that throws fails only its call`,
+    async (cluster) => {
+      const links = defineMachine({
+        state: () => ({}),
+        commands: { add: (_, url: string) => url },
+        schemas: { add: [link] },
+      })
+      const on = await start(cluster, { links })
+      // Vitest fails the run if a rejection is unhandled.
+      await expect(on(2).links.add('no URL')).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED' })
+      await expect(on(2).links.add('http://a.test')).rejects.toThrow('argument 1 is invalid: Invalid input')
+      expect(await on(2).links.add('https://a.test')).toBe('https://a.test')
+    },
+  )

@@ -9,7 +9,7 @@ import { running, start } from './cluster.ts'
 
 type State = Record<string, unknown>
 
-function release(initial: () => State, migration?: Migration<State>) {
+function release(initial: () => State, migration?: Migration<State>, version = 2) {
   const app = defineMachine({
     state: initial,
     commands: {
@@ -20,7 +20,7 @@ function release(initial: () => State, migration?: Migration<State>) {
       get: ({ state }, field: string) => state[field],
       keys: ({ state }) => [...(state['items'] as Table<number>).keys()],
     },
-    migrations: migration === undefined ? {} : { 2: migration },
+    migrations: migration === undefined ? {} : { [version]: migration },
   })
   return { app, other: map<number>() }
 }
@@ -165,3 +165,19 @@ clusterTest(
     expect(await on(2).app.keys()).toEqual(['a'])
   },
 )
+
+clusterTest('a warning names a deleted field that a later release declares again', async (cluster) => {
+  const initial = () => ({ limit: 1 })
+  const on = await start(cluster, release(initial))
+  expect(await on(2).app.get('limit')).toBe(1)
+  await deploy(cluster, release(initial, { name: 'delete', step: ({ state }) => void delete state['limit'] }))
+  expect(reported(cluster)).toEqual([])
+  await deploy(cluster, release(initial, { name: 'unrelated', step() {} }, 3))
+  expect(reported(cluster)).toEqual([expect.stringContaining('an earlier migration has deleted: limit')])
+  await deploy(
+    cluster,
+    release(initial, { name: 'assign', step: ({ state }) => void (state['limit'] = 2) }, 4),
+  )
+  expect(reported(cluster)).toEqual([])
+  expect(await on(2).app.get('limit')).toBe(2)
+})

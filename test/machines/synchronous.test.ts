@@ -80,7 +80,9 @@ for (const kind of ['command', 'query', 'timer', 'step'] as const)
       const part = kinds[kind]((context) => {
         const { state } = context
         const { rows } = state
+        const created = (state.rows = table())
         writes = [
+          () => created.set('b', { count: 1 }),
           () => (state.count = 1),
           () => delete state.count,
           () => rows.set('b', { count: 1 }),
