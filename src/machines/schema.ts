@@ -50,7 +50,7 @@ export function validateArguments(
   const verdicts = schemas.map((schema, i): Verdict | Promise<Verdict> => {
     if (schema === undefined) return { value: args[i] }
     try {
-      const result = validate(schema, args[i])
+      const result = runSchema(schema, args[i])
       if (!isThenable(result)) return toVerdict(owner, method, args, i, result)
       return promiseTry(() => result)
         .then((settled) => toVerdict(owner, method, args, i, settled))
@@ -68,7 +68,7 @@ interface ZodResult {
   readonly issues: readonly unknown[]
 }
 
-/** The parts of a schema of Zod that {@link validate} uses. */
+/** The parts of a schema of Zod that {@link runSchema} uses. */
 interface ZodSchema {
   readonly '~standard': { readonly vendor?: string }
   /** Zod 3 lacks it. */
@@ -81,25 +81,25 @@ interface ZodSchema {
  * that refinement throw, the unhandled rejection would end the process, and the client would try the next member.
  * `safeParseAsync` alone would delay synchronous schemas too, and so change the order of calls. Zod 3 offers nothing else.
  */
-function validate(
-  schema: StandardSchema,
+export function runSchema<T>(
+  schema: StandardSchema<T>,
   value: unknown,
-): SchemaResult<unknown> | Promise<SchemaResult<unknown>> {
-  const zod = schema as StandardSchema & ZodSchema
+): SchemaResult<T> | Promise<SchemaResult<T>> {
+  const zod = schema as StandardSchema<T> & ZodSchema
   if (zod['~standard'].vendor !== 'zod') return schema['~standard'].validate(value)
   if (zod['_zod'] === undefined) return parseAsync(zod, value)
   const result = zod['_zod'].run({ value, issues: [] }, { async: true })
   // The issues of `run` have no messages, so an invalid value is validated again.
   if (!(result instanceof Promise))
-    return result.issues.length === 0 ? { value: result.value } : schema['~standard'].validate(value)
+    return result.issues.length === 0 ? { value: result.value as T } : schema['~standard'].validate(value)
   return result.then((settled) =>
-    settled.issues.length === 0 ? { value: settled.value } : parseAsync(zod, value),
+    settled.issues.length === 0 ? { value: settled.value as T } : parseAsync(zod, value),
   )
 }
 
-async function parseAsync(zod: ZodSchema, value: unknown): Promise<SchemaResult<unknown>> {
+async function parseAsync<T>(zod: ZodSchema, value: unknown): Promise<SchemaResult<T>> {
   const { data, error } = await zod.safeParseAsync(value)
-  return error === undefined ? { value: data } : { issues: error.issues }
+  return error === undefined ? { value: data as T } : { issues: error.issues }
 }
 
 function toVerdict(

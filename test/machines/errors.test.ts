@@ -178,9 +178,10 @@ for (const [version, link] of [
         commands: { add: (_, url: string) => url },
         schemas: { add: [link] },
       })
-      const on = await start(cluster, { links })
+      const on = await start(cluster, { links, urls: map({ schema: link }) })
       // Vitest fails the run if a rejection is unhandled.
       await expect(on(2).links.add('no URL')).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED' })
+      await expect(on(2).urls.update([{ key: 'a', value: 'no URL' }])).rejects.toBeInstanceOf(HandlerError)
       await expect(on(2).links.add('http://a.test')).rejects.toThrow('argument 1 is invalid: Invalid input')
       expect(await on(2).links.add('https://a.test')).toBe('https://a.test')
     },

@@ -1,7 +1,7 @@
 /** Validation for the built-in machines, which cannot depend on a schema library. */
 
 import { OptionsError, redacted } from '../../core/errors.ts'
-import type { StandardSchema } from '../schema.ts'
+import { runSchema, type StandardSchema } from '../schema.ts'
 
 /** Returns a schema that accepts the values for which `isValid` returns true. */
 export function schema<T>(expected: string, isValid: (value: unknown) => boolean): StandardSchema<T> {
@@ -56,7 +56,7 @@ export function optionsSchema<T>(rules: Rules): StandardSchema<T> {
 export function optional<Value>(inner: StandardSchema<Value>): StandardSchema<Value | undefined> {
   return {
     '~standard': {
-      validate: (value) => (value === undefined ? { value } : inner['~standard'].validate(value)),
+      validate: (value) => (value === undefined ? { value } : runSchema(inner, value)),
     },
   }
 }
