@@ -8,6 +8,7 @@ import { assertPositive } from '../core/validate.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { OutcomeUnknownError, overloadedError, RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
+import { checkCallOptions } from '../node/shared/call-options.ts'
 import { MigrationWaiters } from '../node/shared/migration-waiters.ts'
 import {
   type Cancellation,
@@ -24,7 +25,6 @@ import {
   kindOf,
   maxPendingLength,
   maxRequests,
-  type MemberStatus,
   type Outcome,
   type Request,
   resultError,
@@ -65,6 +65,7 @@ interface Session {
   usedAt: number
 }
 
+const kinds = Object.keys(maxRequests) as RequestKind[]
 const maxQueueBytes = 64 * 2 ** 20
 const callOverhead = 512
 const retryMs = 100
@@ -78,10 +79,7 @@ export class Calls {
   readonly #timeoutMs: number
   readonly #waiters = new Waiters()
   readonly #queues = Object.fromEntries(
-    Object.keys(maxRequests).map((kind) => [
-      kind,
-      { waiting: new Set(), active: new Set(), activeLength: 0, bytes: 0 },
-    ]),
+    kinds.map((kind) => [kind, { waiting: new Set(), active: new Set(), activeLength: 0, bytes: 0 }]),
   ) as Record<RequestKind, Queue>
   /** The active calls that wait to be sent again. */
   readonly #delayed = new Set<Call>()
@@ -97,13 +95,12 @@ export class Calls {
     this.#timeoutMs = timeoutMs
     this.#migrationWaiters = new MigrationWaiters(
       clock,
-      () => link.status?.migration ?? null,
+      () => link.status.migration,
       (calls) => {
         for (const call of calls) call.queue.waiting.add(call)
         this.#advance()
       },
     )
-    link.onChange = () => this.#linkChanged()
   }
 
   /** Encodes `argument` before it returns. */
@@ -111,6 +108,7 @@ export class Calls {
     return new Promise((resolve, reject) => {
       const { timeoutMs = this.#timeoutMs } = options
       assertPositive('timeoutMs', timeoutMs)
+      checkCallOptions(request)
       const signal = checkSignal(options.signal)
       const value = stringifyValue(argument)
       const queue = this.#queues[kindOf(request)]
@@ -162,14 +160,13 @@ export class Calls {
   }
 
   /** Rejects all present and future calls. */
-  stop(): void {
-    this.#link.stop()
+  stop(cancellation: Cancellation): void {
     this.#cancelRetry?.()
-    this.#waiters.close({ reason: 'stopped', message: 'the client is closed' })
+    this.#waiters.close(cancellation)
   }
 
   #timeout(timeoutMs: number): Cancellation {
-    const cause = this.#link.isOpen ? null : this.#link.problem
+    const cause = this.#link.problem
     const detail = cause === null ? '' : ` (${withoutFix(cause)})`
     return {
       reason: 'timeout',
@@ -186,7 +183,7 @@ export class Calls {
         ? unknownOutcomeError('The command was sent', cancellation)
         : (refusal ?? refusalError('The request was not completed', cancellation)),
     )
-    if (attempt !== null) return this.#link.cancel(attempt)
+    if (attempt !== null) return this.#link.connection?.cancel(attempt)
     this.#remove(call)
     // One signal may cancel many calls. The next of them must not be sent first.
     void Promise.resolve().then(() => this.#advance())
@@ -210,13 +207,14 @@ export class Calls {
     call.place = null
   }
 
-  #linkChanged(): void {
+  /** The requests of a connection that has ended get no response, so the next connection repeats them. */
+  connectionChanged(): void {
     for (const { active } of Object.values(this.#queues))
       for (const call of active) {
         if (call.attempt !== null && call.request.type === 'command') call.isInDoubt = true
         call.attempt = null
         if (call.settle === null) this.#remove(call)
-        else if (this.#link.isOpen) this.#send(call)
+        else this.#send(call)
       }
     this.#advance()
   }
@@ -225,8 +223,8 @@ export class Calls {
   #advance(): void {
     const { command, urgent } = this.#queues
     if (command.bytes + urgent.bytes === 0) this.#onIdle?.()
-    if (!this.#link.isOpen) return
-    for (const kind of Object.keys(maxRequests) as RequestKind[]) {
+    if (this.#link.connection === null) return
+    for (const kind of kinds) {
       const queue = this.#queues[kind]
       for (const call of queue.waiting) {
         if (queue.active.size >= maxRequests[kind] || queue.activeLength >= maxPendingLength) break
@@ -253,7 +251,7 @@ export class Calls {
     const session = this.#currentSession()
     if (session === null) return false
     // The cluster would otherwise discard a result that a retry needs. Half of the window is reserved for high priority.
-    const { sessionWindow } = this.#link.status as MemberStatus
+    const { sessionWindow } = this.#link.status
     if (session.nextSequence - acknowledgedIn(session) > Math.ceil(sessionWindow / (isUrgent ? 1 : 2)))
       return false
     call.place = { session, sequence: session.nextSequence++ }
@@ -283,7 +281,9 @@ export class Calls {
 
   #send(call: Call): void {
     const { request, value, place, context } = call
-    const { maxRequestLength } = this.#link.status as MemberStatus
+    const { connection, status } = this.#link
+    const { maxRequestLength } = status
+    if (connection === null) return
     this.#delayed.delete(call)
     if (value.length > maxRequestLength) {
       const problem = `The encoded call has ${value.length} characters, and the limit is ${maxRequestLength}`
@@ -300,8 +300,9 @@ export class Calls {
       sequence: place.sequence,
       acknowledged: acknowledgedIn(place.session),
     }
-    call.attempt = this.#link.send(
-      { ...request, timeoutMs, requestId: requestId ?? undefined },
+    const isAbortable = context.signal === null ? undefined : true
+    call.attempt = connection.send(
+      { timeoutMs, isAbortable, requestId: requestId ?? undefined, ...request },
       value,
       (outcome, text) => {
         this.#responded(call, outcome, text)
@@ -342,7 +343,7 @@ export class Calls {
       if (error === null) call.settle?.(null, result)
       else this.#fail(call, error)
     }
-    if (memberFailures.has(refusal)) this.#link.leave(error as Error)
+    if (memberFailures.has(refusal)) this.#link.connection?.end(error as Error)
   }
 
   /** A refusal or a `HandlerError` of this attempt does not show that an earlier one had no effect. */
@@ -356,7 +357,7 @@ export class Calls {
     this.#delayed.add(call)
     this.#cancelRetry ??= this.#clock.setTimer(retryMs, () => {
       this.#cancelRetry = null
-      if (this.#link.isOpen) for (const delayed of this.#delayed) this.#send(delayed)
+      for (const delayed of this.#delayed) this.#send(delayed)
     })
   }
 }

@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os'
 import { type Client, startClient } from './client.ts'
-import type { ClientTransport } from './link.ts'
+import type { ClientTransport } from './member-connection.ts'
 import { OptionsError, redacted, unknownOptionError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import type { Machines } from '../machines/definition.ts'

@@ -1,6 +1,6 @@
 /**
  * The messages between a client and a member (docs/reference/transport.md). Each is a line of JSON, followed by a value in the
- * encoding of the default codec. Every request except `cancel` gets one response.
+ * encoding of the default codec. The member responds to requests, and pushes its status and the events of watchers.
  */
 
 import {
@@ -12,7 +12,6 @@ import {
   UsageError,
 } from '../core/errors.ts'
 import { PositionError } from '../machines/errors.ts'
-import type { Watched } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import {
   CommandRejectedError,
@@ -37,20 +36,21 @@ export interface Channel {
 /** The methods of a {@link Channel} never call these synchronously. */
 export interface ChannelListener {
   onMessage(message: string): void
-  /** Not called after `close`. `isPermanent` means that the credentials or the options of either end must change. */
-  onClose(error: Error & { readonly isPermanent?: boolean }): void
+  /** Not called after `close`. */
+  onClose(error: ChannelError): void
+}
+
+export interface ChannelError extends Error {
+  /** Whether the credentials or the options of either end must change. */
+  readonly isPermanent?: boolean
+  readonly isRevocation?: boolean
 }
 
 export interface Request {
-  readonly type:
-    | 'status'
-    | 'open'
-    | 'openSession'
-    | 'closeSession'
-    | 'command'
-    | 'query'
-    | 'position'
-    | 'poll'
+  /** Each gets one response, except that `watch` gets one only if it fails. */
+  readonly type: 'open' | 'openSession' | 'closeSession' | 'command' | 'query' | 'position' | 'watch'
+  /** Whether `cancel` may follow. It is optional, because an `AbortController` costs the member more than a query. */
+  readonly isAbortable?: true | undefined
   readonly timeoutMs?: number | undefined
   readonly consistency?: Consistency | undefined
   readonly priority?: 'normal' | 'high' | undefined
@@ -64,7 +64,7 @@ export interface Request {
 /** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */
 export type Outcome = 'result' | 'error' | 'busy'
 
-/** The result of `status` and `open`. */
+/** The result of `open`, and the value of `status`. */
 export interface MemberStatus {
   readonly name: string
   readonly clusterId: string | null
@@ -78,25 +78,32 @@ export interface MemberStatus {
   readonly migration: string | null
 }
 
-/** The result of `poll`. */
-export interface EventPage {
-  readonly events: readonly Watched<unknown>[]
-  /** Where to continue. It also passes the events that the watcher does not select. */
-  readonly position: string
+/** The value of `events`. An event that several watchers select is included once. */
+export interface EventBatch {
+  readonly events: [position: string, data: string][]
+  readonly deliveries: [id: number, eventIndex: number][]
 }
+
+/** The value of `progress`. The watchers up to `lastId` have received all their events up to `positions`, unless they are `behind`. */
+export interface Progress {
+  readonly positions: readonly (readonly [machine: string, position: string])[]
+  readonly lastId: number
+  readonly behind: readonly number[]
+}
+
+/** A member sends no further batch while the unacknowledged ones have this many characters. */
+export const eventWindow: number = 2 ** 18
 
 /**
  * The number of unanswered requests that a connection may have, by kind. Each kind has its own limit, so that neither a
- * backlog of commands nor waiting watchers can delay the renewal of a lease.
+ * backlog of commands nor starting watchers can delay the renewal of a lease.
  */
 export const maxRequests = {
-  status: 2,
   session: 4,
-  position: 64,
+  position: 256,
   urgent: 128,
   command: 256,
-  query: 64,
-  poll: 1024,
+  query: 256,
 }
 export type RequestKind = keyof typeof maxRequests
 
@@ -104,9 +111,8 @@ export type RequestKind = keyof typeof maxRequests
 export const maxPendingLength: number = 2 ** 20
 
 export function kindOf({ type, priority }: Request): RequestKind {
-  if (type === 'open') return 'status'
-  if (type === 'openSession' || type === 'closeSession') return 'session'
-  return type === 'command' && priority === 'high' ? 'urgent' : type
+  if (type === 'command') return priority === 'high' ? 'urgent' : type
+  return type === 'query' || type === 'position' ? type : 'session'
 }
 
 export function encodeMessage(header: object, value: string): string {

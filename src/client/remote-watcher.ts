@@ -1,77 +1,106 @@
-/** A watcher of a client. Each poll names the position from which to continue, so any member can answer the next one. */
+/** A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other watcher. */
 
 import { WatchStream } from '../machines/watch-stream.ts'
-import { checkWatchOptions, type Watched, type WatchOptions } from '../machines/watchers.ts'
+import { checkWatchOptions, type Watched, type WatchOptions, withoutBarrier } from '../machines/watchers.ts'
+import { parseValue } from '../node/api/codecs.ts'
+import type { VersionRange } from '../node/shared/version-range.ts'
 import { settlesWithin } from '../node/util/async.ts'
 import type { Clock } from '../node/util/clock.ts'
-import type { EventPage } from './protocol.ts'
+import type { Calls } from './calls.ts'
+import { eventWindow } from './protocol.ts'
+import type { Subscriber, Subscription } from './subscription.ts'
 
 const stalenessCheckMs = 500
+/** A whole window may arrive before even a fast consumer runs. */
+const maxQueueLength = 2 * eventWindow
 
-export interface RemoteFeed {
+export interface RemoteSource {
   readonly clock: Clock
+  readonly calls: Calls
+  readonly subscription: Subscription
   /** Returns the error for `failIfStale`, or `null`. */
   staleness(): Error | null
-  /** Sends a request without a timeout. */
-  request(type: 'position' | 'poll', options: WatchOptions, signal: AbortSignal): Promise<unknown>
-  /** Calls `listener` when the client is closed. */
-  onStop(listener: () => void): () => void
+  /** Calls `listener` once the client has stopped: with `null` after `close()`, and otherwise with the error. */
+  onEnd(listener: (error: Error | null) => void): () => void
 }
 
 export class RemoteWatcher extends WatchStream<Watched<unknown>> {
-  readonly #feed: RemoteFeed
+  readonly #source: RemoteSource
+  readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
-  /** The rest of one page, in reverse order. The next page is requested once this is empty. */
-  #events: Watched<unknown>[] = []
+  readonly #queue: { readonly position: string; readonly data: string }[] = []
+  #queueLength = 0
+  #isPaused = false
+  /** Ends the stream after the queued events. */
+  #failure: Error | null = null
 
-  constructor(feed: RemoteFeed, options: WatchOptions) {
-    super()
+  constructor(source: RemoteSource, machine: string, versions: VersionRange, options: WatchOptions) {
+    super(machine)
     checkWatchOptions(options)
-    const { signal, failIfStale = false, ...selection } = options
-    this.#feed = feed
+    const { after, key, prefix, signal, failIfStale = false } = options
+    const { calls, subscription } = source
+    this.#source = source
     this.#failsIfStale = failIfStale
-    const end = (): void => this.end(null)
-    const unsubscribe = feed.onStop(end)
-    signal?.addEventListener('abort', end)
+    this.#subscriber = {
+      machine,
+      request: { type: 'watch', ...versions },
+      selection: { key, prefix },
+      onEvent: (position, data) => this.#enqueue(position, data),
+      onError: (error) => {
+        this.#failure = error
+        this.notify()
+      },
+    }
+    const abort = (): void => this.end(null)
+    const unsubscribe = source.onEnd((error) => this.end(error))
+    signal?.addEventListener('abort', abort)
     this.ended.addEventListener('abort', () => {
+      subscription.delete(this.#subscriber)
       unsubscribe()
-      signal?.removeEventListener('abort', end)
+      signal?.removeEventListener('abort', abort)
     })
-    if (signal?.aborted === true) end()
-    this.#read(selection).catch((error: unknown) => this.end(error))
+    if (signal?.aborted === true) abort()
+    else if (withoutBarrier in options) subscription.add(this.#subscriber, after)
+    // The barrier of this request is also needed for `after`, which may come from a member that is ahead of the client's.
+    else
+      calls
+        .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
+        .then((present) => this.#subscribe(after === undefined ? (present as string) : after))
+        .catch((error: unknown) => this.end(error))
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     while (!this.ended.aborted) {
-      const value = this.#events.pop()
-      if (value === undefined) await this.#wait()
+      const item = this.#queue.shift()
+      if (item === undefined) await this.#wait()
       else {
-        if (this.#events.length === 0) this.notify()
-        return { done: false, value }
+        const { position, data } = item
+        this.#queueLength -= position.length + data.length
+        if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
+        return { done: false, value: { event: parseValue(data), position } }
       }
     }
     return this.finalResult()
   }
 
-  async #read(selection: WatchOptions): Promise<void> {
-    const feed = this.#feed
-    const signal = this.ended
-    let after = selection.after ?? ((await feed.request('position', {}, signal)) as string)
-    while (!signal.aborted)
-      if (this.#events.length > 0) await this.changed()
-      else {
-        const page = (await feed.request('poll', { ...selection, after }, signal)) as EventPage
-        after = page.position
-        this.#events = page.events.toReversed()
-        this.notify()
-      }
+  #subscribe(after: string): void {
+    this.#isPaused = false
+    if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after)
+  }
+
+  #enqueue(position: string, data: string): void {
+    // One large event is no sign of a slow consumer.
+    this.#isPaused = this.#queueLength > maxQueueLength
+    if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
+    this.#queue.push({ position, data })
+    this.#queueLength += position.length + data.length
+    this.notify()
   }
 
   async #wait(): Promise<unknown> {
+    const error = this.#failure ?? (this.#failsIfStale ? this.#source.staleness() : null)
+    if (error !== null) return this.end(error)
     if (!this.#failsIfStale) return this.changed()
-    const error = this.#feed.staleness()
-    return error === null
-      ? settlesWithin(this.#feed.clock, stalenessCheckMs, this.changed())
-      : this.end(error)
+    return settlesWithin(this.#source.clock, stalenessCheckMs, this.changed())
   }
 }

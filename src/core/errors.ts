@@ -88,6 +88,10 @@ export class RaftError extends Error {
   declare readonly fix: string
   /** The rejected value, if any. It is not enumerable, so that loggers do not print it. */
   declare readonly value: unknown
+  /** If a call of a machine has failed, the name of the machine. */
+  declare readonly machine?: string
+  /** If a call of a machine has failed, the name of the method. */
+  declare readonly method?: string
 
   constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown) {
     super(fix === '' ? summary : `${summary}. ${fix}`, cause === undefined ? undefined : { cause })
@@ -123,6 +127,8 @@ export function unknownOptionError(option: string, names: readonly string[], val
 /** A method was called with an invalid argument or in an invalid state. The call had no effect. */
 export class UsageError extends RaftError {
   static override readonly name = 'UsageError'
+  /** If a schema of a machine has rejected an argument, its first 100 issues. Each `path` is relative to the argument. */
+  declare readonly issues?: readonly { readonly message: string; readonly path: readonly string[] }[]
 }
 
 /**

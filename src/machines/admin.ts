@@ -5,11 +5,11 @@ import { RefusedError } from '../node/api/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
 import type { VersionRange } from '../node/shared/version-range.ts'
 import type { MachineHandle } from './call.ts'
-import { createMethods, type MachineCallOptions } from './client.ts'
+import { callMethod, type MachineCallOptions } from './client.ts'
 import { assertCaller, dataRefusal } from './compatibility.ts'
 import type { Instance } from './instance.ts'
 import type { MachineStatus } from './status.ts'
-import type { Watcher, WatchOptions } from './watchers.ts'
+import type { TimeSlice } from './time-slice.ts'
 
 export interface MachineInfo {
   readonly name: string
@@ -19,22 +19,20 @@ export interface MachineInfo {
 
 /** It is a string and not a symbol, because the node and the machines may come from two copies of the package. */
 const instancesKey = 'quorate:instances'
-const watchKey = 'quorate:watch'
+const sliceKey = 'quorate:slice'
 const statusesKey = 'quorate:statuses'
 
 type Instances = ReadonlyMap<string, Instance>
 
-type Watch = (instance: Instance, options: WatchOptions) => Watcher
-
 export function exposeInstances(
   node: MachineHandle,
   instances: Instances,
-  watch: Watch,
+  slice: TimeSlice,
   statuses: () => MachineStatus[],
 ): void {
   Object.defineProperty(node, statusesKey, { value: statuses, configurable: true })
   Object.defineProperty(node, instancesKey, { value: instances, configurable: true })
-  Object.defineProperty(node, watchKey, { value: watch, configurable: true })
+  Object.defineProperty(node, sliceKey, { value: slice, configurable: true })
 }
 
 /** Returns no machines for a node that has its own `stateMachine`. */
@@ -66,21 +64,20 @@ export function machineStatuses(node: object): MachineStatus[] {
  * Runs a command or a query as the application would, so the schemas validate its arguments. It bypasses the machine's `client`.
  * @throws UsageError if there is no such machine, or if it has no such method of the given type
  */
-export async function callMachine(
+export function callMachine(
   node: object,
   type: 'commands' | 'queries',
   [name, method, ...args]: readonly unknown[],
   options: MachineCallOptions,
-  caller: Pick<MachineHandle, 'propose' | 'read'> = node as MachineHandle,
 ): Promise<unknown> {
-  const { machine, signatures } = findInstance(node, name)
+  const instance = findInstance(node, name)
+  const { machine } = instance
   if (!machine[type].has(method as string)) {
     const known = [...machine[type].keys()].join(', ') || 'none'
     const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
     throw argumentError(summary, '', method)
   }
-  const methods = createMethods(name as string, signatures, caller, options)
-  return methods[method as string]?.(...args)
+  return callMethod(instance, node as MachineHandle, method as string, args, options)
 }
 
 /**
@@ -110,10 +107,9 @@ export function assertServes(node: object, name: unknown, client: VersionRange):
   if (refusal !== null) throw refusal
 }
 
-/** @throws UsageError if there is no such machine */
-export function watchMachine(node: object, name: unknown, options: WatchOptions): Watcher {
-  const instance = findInstance(node, name)
-  return (node as { readonly [watchKey]: Watch })[watchKey](instance, options)
+/** Returns the time slice that all watchers of the member share. */
+export function timeSliceOf(node: object): TimeSlice {
+  return (node as { readonly [sliceKey]: TimeSlice })[sliceKey]
 }
 
 /** @throws UsageError if there is no such machine */

@@ -10,6 +10,7 @@ import type { Consistency } from '../node/raft-node.ts'
 import { callerVersions, type VersionRange } from '../node/shared/version-range.ts'
 import type { Clock } from '../node/util/clock.ts'
 import type { MachineCall } from './call.ts'
+import { errorOfCall } from './errors.ts'
 import { copyArguments } from './schema.ts'
 import type { Watched, WatchOptions } from './watchers.ts'
 
@@ -112,32 +113,44 @@ export function createClient(
 
 type Method = (...args: unknown[]) => Promise<unknown>
 
-export function createMethods(
+/** Calls a command or a query, with the options of `propose` or `read`. */
+export async function callMethod(
+  { name, signatures }: { readonly name: string; readonly signatures: Signatures },
+  node: Caller,
+  method: string,
+  input: unknown[],
+  options: MachineCallOptions,
+): Promise<unknown> {
+  try {
+    const valid = signatures.validate(method, input)
+    // An unconditional `await` would let the caller change an argument before it is encoded.
+    const args = Array.isArray(valid) ? valid : await valid
+    // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
+    while (args.length > 0 && args.at(-1) === undefined) args.pop()
+    // A query may wait for the leader, and the caller may change an argument meanwhile.
+    if (!signatures.commands.has(method))
+      return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options)
+    try {
+      return (await node.propose([name, method, ...args], options)).result
+    } catch (error) {
+      // The node's own error has a path within the whole call, and does not name the argument.
+      if (error instanceof UsageError) copyArguments(`${name}.${method}`, args)
+      throw error
+    }
+  } catch (error) {
+    throw errorOfCall(error, name, method)
+  }
+}
+
+function createMethods(
   name: string,
   machine: Signatures,
   node: Caller,
   callOptions: MachineCallOptions,
 ): Record<string, Method> {
+  const target = { name, signatures: machine }
   function createMethod(method: string, options: MachineCallOptions): Method {
-    const isCommand = machine.commands.has(method)
-    const label = `${name}.${method}`
-    return async (...input: unknown[]): Promise<unknown> => {
-      const valid = machine.validate(method, input)
-      // An unconditional `await` would let the caller change an argument before it is encoded.
-      const args = Array.isArray(valid) ? valid : await valid
-      // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
-      while (args.length > 0 && args.at(-1) === undefined) args.pop()
-      // A query may wait for the leader, and the caller may change an argument meanwhile.
-      if (!isCommand) return node.read([name, method, ...copyArguments(label, args)], options)
-      const call: MachineCall = [name, method, ...args]
-      try {
-        return (await node.propose(call, options)).result
-      } catch (error) {
-        // The node's own error has a path within the whole call, and does not name the argument.
-        if (error instanceof UsageError) copyArguments(label, args)
-        throw error
-      }
-    }
+    return (...input) => callMethod(target, node, method, input, options)
   }
 
   assertKnownOptions('options', callOptions, optionNames)

@@ -141,7 +141,7 @@ export interface ResolvedMachine {
   readonly eventKey: ((event: unknown) => string) | undefined
   readonly onTimer: ((context: CommandContext<unknown>, key: string) => void) | undefined
   readonly client: ((machine: never, context: ClientContext) => unknown) | undefined
-  readonly history: { readonly maxEvents: number; readonly maxBytes: number }
+  readonly history: { readonly maxBytes: number }
 }
 
 /**
@@ -241,9 +241,8 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       `1 or the version of a migration: ${versions.join(', ')}`,
       minVersion,
     )
-  assertKnownOptions('history', history, ['maxEvents', 'maxBytes'])
-  const { maxEvents = 4000, maxBytes = 4 * 2 ** 20 } = history
-  assertInteger('history.maxEvents', maxEvents, 1)
+  assertKnownOptions('history', history, ['maxBytes'])
+  const { maxBytes = 16 * 2 ** 20 } = history
   assertInteger('history.maxBytes', maxBytes, 1)
 
   return {
@@ -258,7 +257,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     eventKey,
     onTimer,
     client,
-    history: { maxEvents, maxBytes },
+    history: { maxBytes },
   }
 }
 

@@ -1,6 +1,6 @@
 /** The errors of machines. */
 
-import { describeCause, RaftError } from '../core/errors.ts'
+import { describeCause, isRaftError, RaftError } from '../core/errors.ts'
 import { CommandRejectedError, HandlerError, withoutFix } from '../node/api/errors.ts'
 import { copyValue } from '../node/api/plain-data.ts'
 
@@ -20,6 +20,23 @@ export function withoutProperties(thrown: unknown, depth = 0): Error | undefined
   } catch {
     return new Error(message)
   }
+}
+
+/**
+ * Returns a copy of an error that names the call. The original may be shared by many calls, and has the stack of the driver.
+ * The copy has that of the async functions which await the call, so a call that succeeds need not capture one.
+ */
+export function errorOfCall(error: unknown, machine: string, method: string): Error {
+  if (!isRaftError(error)) return error as Error
+  const label = `${machine}.${method}`
+  // The message of a rejection belongs to the application, which may show it to its users.
+  const keepsMessage = error.code === 'ERR_COMMAND_REJECTED' || error.message.includes(label)
+  const copy = new Error(keepsMessage ? error.message : `${label}: ${error.message}`)
+  Object.setPrototypeOf(copy, Object.getPrototypeOf(error) as object)
+  for (const name of Object.getOwnPropertyNames(error))
+    if (name !== 'stack' && name !== 'message')
+      Object.defineProperty(copy, name, Object.getOwnPropertyDescriptor(error, name) as PropertyDescriptor)
+  return Object.assign(copy, { machine, method })
 }
 
 /** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */

@@ -8,16 +8,11 @@ import { crc32 } from '../codec/crc32.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { valueLimits } from '../node/api/plain-data.ts'
 
-/** The limits of a machine's history. The latest event is always retained. Members may have different limits. */
+/** The limit of a machine's history. The latest event is always retained. Members may have different limits. */
 export interface HistoryOptions {
   /**
-   * The maximum number of events.
-   * @defaultValue 4,000
-   */
-  readonly maxEvents?: number | undefined
-  /**
-   * The approximate maximum size of the events, counted as one byte per character.
-   * @defaultValue 4 MiB
+   * The approximate maximum size of the events: one byte per character of each event and its key, and 200 bytes for each event.
+   * @defaultValue 16 MiB
    */
   readonly maxBytes?: number | undefined
 }
@@ -35,8 +30,11 @@ export interface StoredEvent extends EncodedEvent {
   readonly timestamp: number
 }
 
+/** The memory of a retained event without its characters, approximately. */
+const eventOverhead = 200
+
 export class History {
-  readonly #limits: { readonly maxEvents: number; readonly maxBytes: number }
+  readonly #maxBytes: number
   /** The retained events start at `#start`. The slots before it are empty. */
   #events: (StoredEvent | undefined)[] = []
   #start = 0
@@ -45,8 +43,8 @@ export class History {
   /** No event that has left the history has a later revision. */
   #droppedRevision = 0
 
-  constructor(limits: { readonly maxEvents: number; readonly maxBytes: number }) {
-    this.#limits = limits
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
   /** The sequence number of the latest event. The first event has number 1. */
@@ -81,15 +79,13 @@ export class History {
   }
 
   append(event: StoredEvent): void {
-    const { maxEvents, maxBytes } = this.#limits
     const events = this.#events
     events.push(event)
     this.#last++
-    this.#bytes += event.data.length
-    for (let count = events.length - this.#start; count > 1; count--) {
-      if (count <= maxEvents && this.#bytes <= maxBytes) break
+    this.#bytes += sizeOf(event)
+    while (this.#bytes > this.#maxBytes && this.#start < events.length - 1) {
       const dropped = events[this.#start] as StoredEvent
-      this.#bytes -= dropped.data.length
+      this.#bytes -= sizeOf(dropped)
       this.#droppedRevision = dropped.revision
       events[this.#start++] = undefined
     }
@@ -121,6 +117,10 @@ export class History {
     const checksum = crc32(encodeText(`${timestamp} ${data.slice(0, 256)}`))
     return `${sequence}-${revision}-${checksum.toString(36)}`
   }
+}
+
+function sizeOf({ key, data }: EncodedEvent): number {
+  return eventOverhead + key.length + data.length
 }
 
 /** @throws UsageError if the default codec cannot encode the event */

@@ -6,6 +6,7 @@ import { copyValue } from '../node/api/plain-data.ts'
 import type { ApplyContext } from '../node/api/state-machine.ts'
 import type { EvaluationLimits } from '../node/state/effects.ts'
 import type { Signatures } from './client.ts'
+import { WaitingCursors } from './cursor.ts'
 import { fieldsOf, findChangedField, hasInitialized } from './declarations.ts'
 import type { QueryContext, ResolvedMachine } from './definition.ts'
 import { applyChange, type Change, type MachineRows } from './effect.ts'
@@ -27,7 +28,6 @@ import type { StoredMachine } from './snapshot.ts'
 import { Store, type Write } from './store.ts'
 import { refusePromise } from './synchronous.ts'
 import { Transaction } from './transaction.ts'
-import { WaitingWatchers } from './watchers.ts'
 
 /** The callbacks through which an instance reaches its node. */
 export interface InstanceOwner {
@@ -55,7 +55,7 @@ export class Instance {
   /** The result of `state()`. */
   readonly initial: Store
   readonly history: History
-  readonly waiting: WaitingWatchers = new WaitingWatchers()
+  readonly waiting: WaitingCursors = new WaitingCursors()
   /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
   failedAtVersion = 0
   /** Identifies the latest timer or migration that was too slow in this process. */
@@ -79,7 +79,7 @@ export class Instance {
       ...machine,
       validate: (method, args) => validateArguments(this, method, machine.schemas.get(method), args),
     }
-    this.history = new History(machine.history)
+    this.history = new History(machine.history.maxBytes)
     this.#owner = owner
     this.initial = initialStore(name, machine)
     this.#initialFields = fieldsOf(this.initial)

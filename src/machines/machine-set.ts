@@ -113,14 +113,10 @@ export class MachineSet
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
     Object.assign(node, { machines: clients })
-    exposeInstances(
-      node,
-      this.instances,
-      (instance, options) => new Watcher(instance, member.source, options),
-      () =>
-        Array.from(this.allInstances, ([name, one]) =>
-          statusOf(one, this.activeVersion, this.instances.has(name)),
-        ),
+    exposeInstances(node, this.instances, this.#slice, () =>
+      Array.from(this.allInstances, ([name, one]) =>
+        statusOf(one, this.activeVersion, this.instances.has(name)),
+      ),
     )
   }
 

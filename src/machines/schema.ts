@@ -38,7 +38,7 @@ type Verdict = { readonly value: unknown } | Error
 
 /**
  * Returns the output of the schemas. It returns a promise only if a schema does, so that calls keep their order.
- * @throws UsageError, whose `cause` has the `message` and the `path` of each issue, or HandlerError if a schema fails
+ * @throws UsageError with `issues`, or HandlerError if a schema fails
  */
 export function validateArguments(
   owner: SchemaOwner,
@@ -110,12 +110,12 @@ function toVerdict(
   result: SchemaResult<unknown>,
 ): Verdict {
   if (result.issues === undefined) return { value: result.value }
-  const issues = result.issues.map((issue) => withoutInput(issue, args[index]))
+  const issues = result.issues.slice(0, 100).map((issue) => withoutInput(issue, args[index]))
   const problems = issues
     .slice(0, 10)
     .map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`).slice(0, 500))
   const summary = `Cannot call ${owner.name}.${method}, because argument ${index + 1} is invalid: ${problems.join('; ')}`
-  return argumentError(summary, '', args[index], issues)
+  return Object.assign(argumentError(summary, '', args[index]), { issues })
 }
 
 function toFailure(owner: SchemaOwner, method: string, error: unknown): Error {

@@ -1,15 +1,21 @@
 import { type Deferred, deferred } from '../node/util/async.ts'
+import { errorOfCall } from './errors.ts'
 
 /**
  * How the watchers of members and of clients wait and end. It is not a generator, which would start only at the first `next`,
  * and whose `return` would not interrupt a pending one.
  */
 export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
+  readonly #machine: string
   readonly #ended = new AbortController()
   #changed: Deferred<void> | null = null
   #error: unknown = null
   /** Is aborted when the stream ends. */
   protected readonly ended: AbortSignal = this.#ended.signal
+
+  constructor(machine: string) {
+    this.#machine = machine
+  }
 
   abstract next(): Promise<IteratorResult<Item>>
 
@@ -34,7 +40,7 @@ export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
   protected finalResult(): IteratorResult<Item> {
     const error = this.#error
     this.#error = null
-    if (error !== null) throw error as Error
+    if (error !== null) throw errorOfCall(error, this.#machine, 'watch')
     return { done: true, value: undefined }
   }
 

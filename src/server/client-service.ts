@@ -1,6 +1,6 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
-import { argumentError, describeCause } from '../core/errors.ts'
+import { argumentError, describeCause, describeValue } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
 import {
   assertDefined,
@@ -9,26 +9,24 @@ import {
   findInstance,
   findMigration,
   instancesOf,
-  watchMachine,
+  timeSliceOf,
 } from '../machines/admin.ts'
 import type { MachineHandle } from '../machines/call.ts'
-import type { Watched, WatchOptions } from '../machines/watchers.ts'
+import type { WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import { RefusedError } from '../node/api/errors.ts'
+import { overloadedError, withoutFix } from '../node/api/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { failIfMigrating } from '../node/shared/migration-waiters.ts'
-import { callerVersions } from '../node/shared/version-range.ts'
-import { promiseTry } from '../node/util/async.ts'
+import { callerVersions, type VersionRange } from '../node/shared/version-range.ts'
 import {
   type Channel,
   type ChannelListener,
   decodeMessage,
   encodeError,
   encodeMessage,
-  type EventPage,
   kindOf,
   maxPendingLength,
   maxRequests,
@@ -37,6 +35,7 @@ import {
   type Request,
   resultError,
 } from '../client/protocol.ts'
+import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {
   /** The node to which the machines are attached. */
@@ -48,134 +47,198 @@ export interface ServingMember {
 export interface Caller {
   /** Names the client in the log. */
   readonly name: string
-  /** Throws if the client may not use the cluster. The member has applied all revocations that preceded the connection. */
+  /** Throws if the member has applied a revocation of the client. */
   readonly authorize: () => void
 }
 
-const maxHeaderLength = 4096
+const maxHeaderLength = 2 ** 20
 /** A longer list could overflow the stack when it is spread, on some members but not on others. */
 const maxArguments = 256
-const maxResultLength = 16 * 2 ** 20
+/** Applies to requests and results. At three bytes per character, such a value still fits into a frame. */
+const maxValueLength = 16 * 2 ** 20
 /** Above this, the member neither runs requests nor sends results. The client repeats them once it has caught up. */
 const maxQueuedBytes = 4 * 2 ** 20
-const maxPageEvents = 1000
-const maxPageLength = 2 ** 18
-/** A poll without events ends after this time, so that the client's position passes the events of other keys before they expire. */
-const pollMs = 1000
+const statusIntervalMs = 500
 
 export class ClientConnection implements ChannelListener {
   readonly #member: ServingMember
   readonly #channel: Channel
   readonly #caller: Caller
-  readonly #requests = new Map<unknown, AbortController>()
+  readonly #events: EventPublisher
+  readonly #abortable = new Map<number, AbortController>()
+  /** Aborts the other requests when the connection closes. */
+  readonly #controller = new AbortController()
   readonly #pending = new Map(Object.keys(maxRequests).map((kind) => [kind, { count: 0, length: 0 }]))
-  #state: 'new' | 'open' | 'closed' = 'new'
+  #state: 'new' | 'opening' | 'open' | 'closed' = 'new'
+  #cancelTimer = (): void => {}
 
   constructor(member: ServingMember, channel: Channel, caller: Caller) {
     this.#member = member
     this.#channel = channel
     this.#caller = caller
+    this.#events = new EventPublisher(channel, timeSliceOf(member.machines))
   }
 
   onMessage(message: string): void {
     try {
       if (this.#state !== 'closed') this.#receive(message)
     } catch (error) {
-      const { name } = this.#caller
-      this.#member.config.log(
-        'warn',
-        `closed the connection of the client ${name}, which violates the protocol`,
-        {
-          problem: describeCause(error),
-        },
-      )
-      this.#channel.close()
-      this.onClose()
+      this.#disconnect(error)
     }
   }
 
   onClose(): void {
     this.#state = 'closed'
-    for (const controller of this.#requests.values()) controller.abort()
+    this.#cancelTimer()
+    this.#events.close()
+    for (const controller of [this.#controller, ...this.#abortable.values()]) controller.abort()
   }
 
-  /** @throws if the message is malformed or exceeds a limit. The client of this package sends no such message */
+  #disconnect(error: unknown): void {
+    this.#member.config.log(
+      'warn',
+      `closed the connection of the client ${this.#caller.name}: ${withoutFix(error)}`,
+    )
+    this.#channel.close()
+    this.onClose()
+  }
+
+  /**
+   * Every request with an id gets a response. If an invalid one closed the connection, the client would repeat it on each
+   * member in turn, and its other calls would fail too.
+   * @throws if the client has been revoked, or the message has no id
+   */
   #receive(message: string): void {
+    this.#caller.authorize()
     if (!message.slice(0, maxHeaderLength).includes('\n')) throw new RangeError('a message has no header')
     const { header, value } = decodeMessage(message)
-    const { id, type } = header as { readonly id: unknown; readonly type: unknown }
-    if (type === 'cancel') return this.#requests.get(id)?.abort()
-    const request = header as Request
-    const kind = kindOf(request)
-    const pending = this.#pending.get(kind)
-    if (pending === undefined || !Number.isSafeInteger(id) || this.#requests.has(id))
-      throw new RangeError('a request has an invalid type or id')
-    if (this.#state === 'new' && kind !== 'status') throw new RangeError('a request precedes `open`')
-    if (value.length > this.#maxRequestLength) throw new RangeError('a request is too large')
-    if (pending.count >= maxRequests[kind] || pending.length >= maxPendingLength)
-      throw new RangeError(`too many requests of the kind ${kind} are pending`)
+    const { id, type } = header as { readonly id: number; readonly type: unknown }
+    if (!Number.isSafeInteger(id)) throw new RangeError('a message has no id')
+    if (type === 'cancel') {
+      this.#abortable.get(id)?.abort()
+      this.#events.delete(id)
+    } else if (type === 'acknowledge') this.#events.acknowledge(Number(value))
+    else if (type === 'watch') this.#watch(id, header as Request, value)
+    else if (this.#isBusy) this.#respond(id, 'busy', '')
+    else void this.#serve(id, header as Request, value)
+  }
 
-    const controller = new AbortController()
-    this.#requests.set(id, controller)
-    pending.count++
-    pending.length += value.length
-    const isBusy = (): boolean => this.#channel.queuedBytes > maxQueuedBytes
-    const respond = (outcome: Outcome, encode: () => string): void => {
-      this.#requests.delete(id)
-      pending.count--
-      pending.length -= value.length
-      if (this.#state === 'closed') return
-      const isDiscarded = outcome === 'busy' || isBusy()
-      let response = encodeMessage({ id, outcome: 'busy' }, '')
-      try {
-        if (!isDiscarded) response = encodeMessage({ id, outcome }, encode())
-      } catch (error) {
-        response = encodeMessage({ id, outcome: 'error' }, encodeError(resultError(request.type, error)))
-      }
-      this.#channel.send(response)
-    }
-    if (isBusy()) return void Promise.resolve().then(() => respond('busy', String))
-    promiseTry(() => this.#run(request, parseArgument(value), controller.signal)).then(
-      (result) => respond('result', () => limited(stringifyValue(result))),
-      (error: unknown) => respond('error', () => limited(encodeError(error))),
-    )
+  get #isBusy(): boolean {
+    return this.#channel.queuedBytes > maxQueuedBytes
   }
 
   /** A query has the limit of a command, with room for the options of a watcher. */
   get #maxRequestLength(): number {
-    return this.#member.config.maxCommandBytes + 65_536
+    return Math.min(this.#member.config.maxCommandBytes + 65_536, maxValueLength)
   }
 
-  async #run(request: Request, argument: unknown, signal: AbortSignal): Promise<unknown> {
+  #watch(id: number, request: Request, value: string): void {
+    try {
+      const call = this.#parse(value) as readonly unknown[]
+      this.#checkCall(request, call)
+      this.#events.add(id, findInstance(this.#member.machines, call[0]), call[1] as WatchOptions)
+    } catch (error) {
+      this.#respond(id, 'error', encodeError(error))
+    }
+  }
+
+  async #serve(id: number, request: Request, value: string): Promise<void> {
+    const kind = kindOf(request)
+    const pending = this.#pending.get(kind) as { count: number; length: number }
+    if (pending.count >= maxRequests[kind] || pending.length >= maxPendingLength)
+      return this.#respond(
+        id,
+        'error',
+        encodeError(overloadedError(`Too many requests of the kind ${kind} are pending`)),
+      )
+    const controller = request.isAbortable === true ? new AbortController() : this.#controller
+    if (request.isAbortable === true) this.#abortable.set(id, controller)
+    pending.count++
+    pending.length += value.length
+    try {
+      const result = await this.#run(request, value, controller.signal)
+      this.#complete(id, request, 'result', result)
+    } catch (error) {
+      this.#complete(id, request, 'error', error)
+    }
+    this.#abortable.delete(id)
+    pending.count--
+    pending.length -= value.length
+  }
+
+  #complete(id: number, { type }: Request, outcome: Outcome, value: unknown): void {
+    if (this.#isBusy) return this.#respond(id, 'busy', '')
+    try {
+      this.#respond(id, outcome, limited(outcome === 'result' ? stringifyValue(value) : encodeError(value)))
+    } catch (error) {
+      this.#respond(id, 'error', encodeError(resultError(type, error)))
+    }
+  }
+
+  #respond(id: number, outcome: Outcome, value: string): void {
+    if (this.#state !== 'closed') this.#channel.send(encodeMessage({ id, outcome }, value))
+  }
+
+  #run(request: Request, value: string, signal: AbortSignal): Promise<unknown> {
     const { machines, node } = this.#member
     const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
-    const options = { signal, timeoutMs }
-    if (type === 'status') return this.#status()
-    if (type === 'open') return this.#open(options)
-    if (type === 'openSession') return node.sessions.open(options)
-    if (type === 'closeSession') return node.sessions.close(argument as number, options)
-    if (!Array.isArray(argument) || argument.length > maxArguments + 2)
-      throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', argument)
+    if (type === 'open' && this.#state === 'new') return this.#open({ signal, timeoutMs })
+    const argument = this.#parse(value)
     const call = argument as readonly unknown[]
+    switch (type) {
+      case 'openSession':
+        return node.sessions.open({ signal, timeoutMs })
+      case 'closeSession':
+        return node.sessions.close(argument as number, { signal, timeoutMs })
+      case 'position': {
+        this.#checkCall(request, call)
+        const { history } = findInstance(machines, call[0])
+        return machines.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
+      }
+      // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
+      case 'query': {
+        this.#checkCall(request, call)
+        const options = { signal, timeoutMs, consistency, [failIfMigrating]: true }
+        return callMachine(machines, 'queries', call, options)
+      }
+      case 'command': {
+        const options = {
+          signal,
+          timeoutMs,
+          priority,
+          idempotencyKey,
+          [inSession]: requestId,
+          [failIfMigrating]: true,
+          [callerVersions]: this.#checkCall(request, call),
+        }
+        return callMachine(machines, 'commands', call, options)
+      }
+      default:
+        throw argumentError(`Cannot serve a request of the type ${describeValue(type)}`, '', type)
+    }
+  }
+
+  /** Returns the value of a request. */
+  #parse(text: string): unknown {
+    if (this.#state !== 'open') throw argumentError('Cannot serve a request before `open`', '', undefined)
+    try {
+      return text === '' ? null : parseValue(limited(text, this.#maxRequestLength))
+    } catch (cause) {
+      throw argumentError(`Cannot decode the request: ${describeCause(cause)}`, '', undefined)
+    }
+  }
+
+  /** Returns the versions of the client's definition. @throws unless this member can serve the call */
+  #checkCall({ type, minVersion = 1, version = 1 }: Request, call: readonly unknown[]): VersionRange {
+    const { machines, node } = this.#member
+    if (!Array.isArray(call) || call.length > maxArguments + 2)
+      throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', call)
     assertDefined(machines, node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
-    const { minVersion = 1, version = 1 } = request
     assertInteger('minVersion', minVersion, 1)
     assertInteger('version', version, minVersion)
-    const client = { minVersion, version }
-    assertServes(machines, call[0], client)
-    if (type === 'poll') return this.#poll(call[0], { ...(call[1] as WatchOptions), signal })
-    // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
-    const own = { [inSession]: requestId, [failIfMigrating]: true, [callerVersions]: client }
-    const caller: Pick<MachineHandle, 'propose' | 'read'> = {
-      propose: (command, given) => machines.propose(command, { ...given, ...own }),
-      read: (query, given) => machines.read(query, { ...given, ...own }),
-    }
-    if (type === 'query') return callMachine(machines, 'queries', call, { ...options, consistency }, caller)
-    if (type === 'command')
-      return callMachine(machines, 'commands', call, { ...options, priority, idempotencyKey }, caller)
-    const { history } = findInstance(machines, call[0])
-    await machines.barrier(options)
-    return history.positionOf(history.last)
+    const versions = { minVersion, version }
+    assertServes(machines, call[0], versions)
+    return versions
   }
 
   /**
@@ -183,10 +246,25 @@ export class ClientConnection implements ChannelListener {
    * after a failover could miss the client's own writes, and a job would repeat a slot that it has recorded.
    */
   async #open(options: CallOptions): Promise<MemberStatus> {
+    this.#state = 'opening'
+    this.#pushStatus()
     await this.#member.machines.barrier(options)
     this.#caller.authorize()
-    if (this.#state === 'new') this.#state = 'open'
+    if (!this.#controller.signal.aborted) this.#state = 'open'
     return this.#status()
+  }
+
+  #pushStatus(): void {
+    this.#cancelTimer = this.#member.config.clock.setTimer(statusIntervalMs, () => this.#pushStatus())
+    try {
+      // A client that only watches sends no request at which its revocation would be noticed.
+      this.#caller.authorize()
+      if (this.#isBusy) return
+      this.#channel.send(encodeMessage({ type: 'status' }, stringifyValue(this.#status())))
+      this.#events.reportProgress()
+    } catch (error) {
+      this.#disconnect(error)
+    }
   }
 
   #status(): MemberStatus {
@@ -202,46 +280,9 @@ export class ClientConnection implements ChannelListener {
       migration: findMigration(instancesOf(machines)),
     }
   }
-
-  async #poll(machine: unknown, options: WatchOptions): Promise<EventPage> {
-    const watcher = watchMachine(this.#member.machines, machine, options)
-    const events: Watched<unknown>[] = []
-    let position = options.after as string
-    let length = 0
-    const cancelTimer = this.#member.config.clock.setTimer(pollMs, () => {
-      position = watcher.idlePosition ?? position
-      void watcher.return()
-    })
-    try {
-      for await (const item of watcher) {
-        events.push(item)
-        length += stringifyValue(item.event).length
-        const { idlePosition } = watcher
-        position = idlePosition ?? item.position
-        if (idlePosition !== null || events.length >= maxPageEvents || length >= maxPageLength) break
-      }
-    } catch (error) {
-      // The next poll meets the error again.
-      if (events.length === 0) throw error
-    } finally {
-      cancelTimer()
-    }
-    // A watcher ends without an error when its node stops, and the client would poll this member again at once.
-    if (events.length === 0 && this.#member.node.health() === 'stopped')
-      throw new RefusedError('stopped', `Node ${this.#member.node.name} has stopped`)
-    return { events, position }
-  }
 }
 
-function parseArgument(text: string): unknown {
-  try {
-    return text === '' ? null : parseValue(text)
-  } catch (cause) {
-    throw argumentError(`Cannot decode the request: ${describeCause(cause)}`, '', undefined)
-  }
-}
-
-function limited(text: string): string {
-  if (text.length <= maxResultLength) return text
-  throw new RangeError(`it has ${text.length} characters, and a client receives at most ${maxResultLength}`)
+function limited(text: string, maxLength = maxValueLength): string {
+  if (text.length <= maxLength) return text
+  throw new RangeError(`it has ${text.length} characters, and the limit for a client is ${maxLength}`)
 }

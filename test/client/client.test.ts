@@ -1,6 +1,6 @@
 import { UsageError } from 'quorate'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
-import { defineMachine, locks, map, PositionError, scheduler } from 'quorate/machines'
+import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import type { ClientNetwork } from '../../tools/node-sim/machines/client-network.ts'
@@ -28,7 +28,7 @@ const counter = defineMachine({
 })
 const machines = {
   counter,
-  values: map<number>({ history: { maxEvents: 50 } }),
+  values: map<number>({ history: { maxBytes: 12500 } }),
   locks: locks(),
   jobs: scheduler(),
 }
@@ -83,6 +83,41 @@ describe('the calls of a client', () => {
     for (const call of [remote.other.total, remote.counter.added])
       await expect(call()).rejects.toMatchObject({ reason: 'unknown-command', applied: 'no' })
     expect(await (await connectTo(cluster, machines)).machines.counter.echo('a')).toBe('a!')
+  })
+
+  clusterTest('are not sent with an invalid option', async (cluster) => {
+    await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    network.route = () => 'cut'
+    for (const options of [
+      { idempotencyKey: 'k'.repeat(5000) },
+      { idempotencyKey: ['k'] },
+      { priority: 1n },
+    ]) {
+      const error = await failure(client.machines.counter.with(options as never).add(1))
+      expect(error).toMatchObject({ code: 'ERR_INVALID_OPTION', option: Object.keys(options)[0] })
+      expect(String(error)).not.toContain('kkk')
+    }
+  })
+
+  clusterTest("fail with the method and the application's stack, like those of a member", async (cluster) => {
+    const on = await start(cluster, machines)
+    async function handleRequest(call: () => Promise<unknown>): Promise<void> {
+      await call()
+    }
+    for (const { counter: one } of [on(2), (await connectTo(cluster, machines)).machines])
+      for (const [call, expected] of [
+        [() => one.broken(), { name: 'HandlerError', method: 'broken' }],
+        [() => one.add(-1), { name: 'CommandRejectedError', method: 'add' }],
+        [() => one.add('1' as never), { name: 'UsageError', issues: [{ path: [] }] }],
+        [() => one.with({ signal: AbortSignal.abort() }).total(), { name: 'RefusedError', method: 'total' }],
+        [() => one.watch({ after: 'x' }).next(), { name: 'PositionError', method: 'watch' }],
+      ] as const) {
+        const error = (await failure(handleRequest(call))) as Error
+        expect(error).toMatchObject({ machine: 'counter', ...expected })
+        expect(error.stack).toMatch(new RegExp(`^${expected.name}: .*handleRequest`, 's'))
+      }
+    expect(cluster.host(2).warnings.join()).toContain('The query counter.broken threw')
   })
 
   clusterTest('apply a command once if its response is lost', async (cluster) => {
@@ -190,17 +225,75 @@ describe('a client', () => {
     expect(await total).toBe(2)
   })
 
-  clusterTest('does not continue in another cluster at the same address', async (cluster) => {
+  clusterTest(
+    'stops, with its calls, watchers and jobs, if another cluster has replaced its own',
+    async (cluster) => {
+      await start(cluster, machines)
+      const { client, warnings } = await connectTo(cluster, machines, [2])
+      const { values, jobs, counter: remote } = client.machines
+      const copy = values.follow()
+      await copy.next()
+      const lock = await client.machines.locks.acquire('a')
+      let run: AbortSignal | undefined
+      jobs.schedule('long', { everyMs: 100 }, ({ signal }) => new Promise(() => void (run = signal)))
+      await cluster.until(() => run !== undefined)
+      const pending = [
+        client.stopped,
+        copy.next(),
+        values.watch().next(),
+        client.machines.locks.acquire('a'),
+      ].map(failure)
+      const status = cluster.node(1).status()
+      await cluster.restart(2)
+      cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
+      const refusal = { reason: 'cluster-replaced' }
+      for (const error of await Promise.all(pending)) expect(error).toMatchObject(refusal)
+      for (const signal of [lock.signal, run]) expect(signal?.reason).toMatchObject({ cause: refusal })
+      await client.close()
+      await expect(remote.add(1)).rejects.toMatchObject(refusal)
+      expect(client.health()).toBe('stopped')
+      expect(warnings).toContainEqual(expect.stringContaining('has stopped: n2 belongs to the cluster other'))
+    },
+  )
+
+  clusterTest('waits for its own cluster if another has taken over one address', async (cluster) => {
     await start(cluster, machines)
-    const { client, warnings } = await connectTo(cluster, machines, [2])
+    const { client } = await connectTo(cluster, machines, [2, 3])
     const status = cluster.node(1).status()
+    cluster.partition([1, 2], [3])
     await cluster.restart(2)
     cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
-    await cluster.until(() => client.member === null)
-    // The client also tries the other members, which it cannot reach.
-    await expect(client.machines.counter.total()).rejects.toThrow(/belongs to the cluster other/)
-    expect(new Set(warnings)).toEqual(new Set([expect.stringMatching(/waiting for a member: n2 belongs to/)]))
+    await cluster.sleep(15_000)
+    expect(client.health()).toBe('connecting')
+    cluster.network.heal()
+    await cluster.until(() => client.health() === 'ready')
+    expect(client.member).toBe('n3')
+    await client.close()
+    await client.stopped
   })
+
+  for (const fault of ['crashes', 'is cut off'])
+    clusterTest(
+      `keeps its lock behind a balancer if its member ${fault}, and all else is silent`,
+      async (cluster) => {
+        await start(cluster, machines)
+        const { client, network } = await connectTo(cluster, machines, [1, 2, 3])
+        const dial = network.dial.bind(network)
+        const choices = ['host-1', 'host-1', 'host-1']
+        network.resolve = () => new Promise(() => {})
+        network.dial = (address, listener) =>
+          address === 'host-1'
+            ? dial(choices.pop() ?? 'host-2', listener)
+            : { queuedBytes: 0, send() {}, close() {} }
+        const lock = await client.machines.locks.acquire('a')
+        // The least time remains just before a renewal.
+        await cluster.sleep(2400)
+        if (fault === 'crashes') cluster.crash(1)
+        else cluster.partition([1], [2, 3])
+        await cluster.sleep(12_000)
+        expect([client.member, lock.signal.aborted]).toEqual(['n2', false])
+      },
+    )
 
   clusterTest('cannot connect without a quorum', async (cluster) => {
     await start(cluster, machines)
@@ -307,13 +400,12 @@ describe('a watcher of a client', () => {
     const on = await start(cluster, machines)
     const { values } = (await connectTo(cluster, machines)).machines
     await values.set('b', 0)
-    const [changes, slow] = [values.watch({ key: 'a' }), values.watch()]
+    const changes = values.watch({ key: 'a' })
     for (let i = 0; i < 200; i++) await values.set('b', i)
     await cluster.sleep(1500)
     cluster.crash(2)
     await on(1).values.set('a', 1)
     expect((await changes.next()).value).toMatchObject({ event: { key: 'a' } })
-    await expect(take(slow, 200)).rejects.toBeInstanceOf(PositionError)
   })
 
   clusterTest('with failIfStale outlasts a failover, but not the loss of the quorum', async (cluster) => {

@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
+import type { TLSSocket } from 'node:tls'
 import { locks, type MachineNode, map } from 'quorate/machines'
 import type { TlsFiles } from 'quorate/node'
 import { connect, type ConnectOptions } from 'quorate/client'
@@ -141,12 +142,19 @@ describe("a client's certificate", async () => {
     await expect(connectTo(member, { tls: operator.files })).rejects.toThrow(/for quorate-client:/)
   })
 
-  test('loses its connection when it is revoked', async () => {
+  test('stops its client when it is revoked', async () => {
     const { member, node } = await startMember({ tls: (await issue('quorate://quorate/a')).files })
     const { files } = await issue('quorate-client://quorate/script')
     const client = await connectTo(member, { tls: files })
+    const idle = await connectTo(member, { tls: files })
+    const event = idle.machines.values
+      .watch()
+      .next()
+      .catch((error: unknown) => error)
     await node.revoke('script')
-    await expect(client.machines.values.with({ timeoutMs: 500 }).set('a', '1')).rejects.toThrow(/timed out/)
+    await expect(client.machines.values.set('a', '1')).rejects.toMatchObject({ reason: 'revoked' })
+    await expect(idle.stopped).rejects.toMatchObject({ reason: 'revoked' })
+    expect(await event).toMatchObject({ reason: 'revoked' })
     expect(await node.machines.values.get('a')).toBeUndefined()
     await expect(connectTo(member, { tls: files })).rejects.toThrow(/script has been revoked/)
   })
@@ -164,8 +172,11 @@ describe('a member', () => {
   async function rawClient(
     { address }: Member,
     sendsOpen = true,
+    options = {},
   ): Promise<{ socket: Socket; responses: string[] }> {
-    const context = new TransportContext(resolveTcpOptions({ cluster: 'quorate', listen: { port: 0 } }))
+    const context = new TransportContext(
+      resolveTcpOptions({ cluster: 'quorate', listen: { port: 0 }, ...options }),
+    )
     const { socket } = (await new Promise<unknown>((resolve) => {
       dial(context, parseAddress(address), 'client', resolve)
     })) as DialResult
@@ -175,7 +186,8 @@ describe('a member', () => {
     onTestFinished(() => void socket.destroy())
     const responses: string[] = []
     const reader = new FrameReader({ [FrameType.data]: 2 ** 24, [FrameType.pong]: 4 }, (type, payload) => {
-      if (type === FrameType.data) responses.push(payload.toString('utf8', 0, 400))
+      const text = payload.toString('utf8', 0, 400)
+      if (type === FrameType.data && text.startsWith('{"id"')) responses.push(text)
     })
     socket.on('data', (chunk: Buffer) => reader.push(chunk)).resume()
     if (sendsOpen) socket.write(request(0, 'open'))
@@ -185,21 +197,14 @@ describe('a member', () => {
 
   const closed = (socket: Socket): Promise<unknown> => until(() => socket.destroyed, 'the disconnection')
 
-  test('disconnects a client that sends garbage or exceeds a limit, and keeps serving others', async () => {
+  test('disconnects a client that sends garbage, and keeps serving others', async () => {
     const { member } = await startMember()
     const client = await connectTo(member)
-    const poll = (id: number, prefix = ''): Buffer =>
-      request(id, 'poll', JSON.stringify(['values', { prefix }]))
     for (const garbage of [
       Buffer.alloc(100, 0xff),
       frame('no header'),
       frame('null\n'),
-      frame('{"id":1,"type":"constructor"}\n'),
       frame('{"id":{},"type":"status"}\n'),
-      request(1, 'query', 'x'.repeat(2 ** 21)),
-      Buffer.concat([poll(1), poll(1)]),
-      Buffer.concat(Array.from({ length: 20_000 }, (_, id) => poll(id))),
-      Buffer.concat(Array.from({ length: 20 }, (_, id) => poll(id, 'x'.repeat(500_000)))),
     ]) {
       const { socket } = await rawClient(member)
       socket.write(garbage)
@@ -207,7 +212,7 @@ describe('a member', () => {
     }
     const early = await rawClient(member, false)
     early.socket.write(request(1, 'command', '["values","set","a","1"]'))
-    await closed(early.socket)
+    await until(() => early.responses.join().includes('before `open`'), 'the error')
     expect(await client.machines.values.get('a')).toBeUndefined()
     expect(member.logs.error).toEqual([])
   })
@@ -234,7 +239,12 @@ describe('a member', () => {
       ['command', set, { timeoutMs: null }],
       ['command', set, { idempotencyKey: 7 }],
       ['query', set],
-      ['poll', '["values",{"key":1}]'],
+      ['command', set, { idempotencyKey: 'k'.repeat(5000) }],
+      ['constructor', ''],
+      ['open', ''],
+      ['query', JSON.stringify(['values', 'get', 'x'.repeat(2 ** 21)])],
+      ['watch', '["values"]'],
+      ['watch', '["values",{"key":1}]'],
       ['position', '[null]'],
       ['closeSession', '"x"'],
     ]
@@ -246,6 +256,39 @@ describe('a member', () => {
       )
     }
     expect(await node.barrier()).toBe(revision)
+  })
+
+  test('refuses the requests and the watchers that exceed the limits of a connection', async () => {
+    const { member } = await startMember()
+    for (const [count, type, value] of [
+      [2000, 'query', ['values', 'get', 'a']],
+      [40, 'watch', ['values', { prefix: 'x'.repeat(500_000) }]],
+    ] as const) {
+      const { socket, responses } = await rawClient(member)
+      socket.write(
+        Buffer.concat(Array.from({ length: count }, (_, id) => request(id, type, JSON.stringify(value)))),
+      )
+      await until(() => responses.some((response) => response.includes('"overloaded"')), 'a refusal')
+    }
+  })
+
+  test('reads many TLS records of a client in one turn of the event loop', async () => {
+    const { member, node } = await startMember({ secret })
+    const { socket, responses } = await rawClient(member, true, { secret })
+    const read = node.read.bind(node)
+    const turns = new Set<number>()
+    let turn = 0
+    node.read = (...args) => {
+      if (!turns.has(turn)) setImmediate(() => turn++)
+      turns.add(turn)
+      return read(...args)
+    }
+    // Each record then has less than one request.
+    ;(socket as TLSSocket).setMaxSendFragment(512)
+    const query = JSON.stringify(['values', 'get', 'x'.repeat(512)])
+    socket.write(Buffer.concat(Array.from({ length: 100 }, (_, id) => request(id, 'query', query))))
+    await until(() => responses.length === 100, 'all responses')
+    expect(turns.size).toBeLessThan(20)
   })
 
   test('buffers few results for a client that does not read', async () => {

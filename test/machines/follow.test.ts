@@ -34,7 +34,7 @@ clusterTest(
 )
 
 clusterTest('reads the map again after it has fallen behind the history', async (cluster) => {
-  const { values } = (await start(cluster, { values: map<number>({ history: { maxEvents: 2 } }) }))(2)
+  const { values } = (await start(cluster, { values: map<number>({ history: { maxBytes: 500 } }) }))(2)
   await values.set('deleted', 0)
   const stream = values.follow()
   await stream.next()
@@ -48,7 +48,7 @@ clusterTest('reads the map again after it has fallen behind the history', async 
 clusterTest(
   'reads one state from many pages, although the history is shorter than the read',
   async (cluster) => {
-    const on = await start(cluster, { values: map<number>({ history: { maxEvents: 16 } }) })
+    const on = await start(cluster, { values: map<number>({ history: { maxBytes: 4000 } }) })
     const { values } = on(1)
     await fill(values, 'am', 8000)
     let round = 0

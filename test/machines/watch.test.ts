@@ -31,7 +31,7 @@ clusterTest('a watcher continues through a snapshot, and resumes on another memb
 clusterTest(
   'a watcher that falls behind gets an error, unless it missed only other keys',
   async (cluster) => {
-    const { values } = (await start(cluster, { values: map<number>({ history: { maxEvents: 3 } }) }))(2)
+    const { values } = (await start(cluster, { values: map<number>({ history: { maxBytes: 750 } }) }))(2)
     await values.set('rare', 0)
     const { position } = await values.list()
     const [slow, selective] = [values.watch(), values.watch({ key: 'rare' })]
@@ -136,7 +136,7 @@ clusterTest('return() ends a watcher that is waiting to catch up with its positi
 })
 
 describe('a watcher without a position', () => {
-  const machines = { values: map<number>({ history: { maxEvents: 50 } }) }
+  const machines = { values: map<number>({ history: { maxBytes: 12500 } }) }
   type On = (id: number) => MachineNode<typeof machines>['machines']
   const write = (on: On, count: number) =>
     Promise.all(Array.from({ length: count }, (_, i) => on(1).values.set('old', i)))

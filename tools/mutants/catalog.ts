@@ -1042,9 +1042,9 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N121',
     description: 'a watcher that has fallen behind skips to the oldest retained event',
-    file: 'src/machines/watchers.ts',
-    find: "this.end(new PositionError('expired', summary))",
-    replace: 'this.#seek(history.first)',
+    file: 'src/machines/cursor.ts',
+    find: 'const sequence = this.#next',
+    replace: 'const sequence = this.#next && Math.max(this.#next, history.first)',
   },
   {
     id: 'N360',
@@ -1338,8 +1338,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'C01',
     description: "a member proposes a client's command without its request id",
     file: 'src/server/client-service.ts',
-    find: '{ [inSession]: requestId, [failIfMigrating]: true,',
-    replace: '{ [failIfMigrating]: true,',
+    find: '[inSession]: requestId,',
+    replace: '',
   },
   {
     id: 'C02',
@@ -1350,10 +1350,10 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'C03',
-    description: "a client's watcher continues from its first position",
-    file: 'src/client/remote-watcher.ts',
-    find: 'after = page.position',
-    replace: 'after ||= page.position',
+    description: "a client's watcher continues from before the events that it has received",
+    file: 'src/client/subscription.ts',
+    find: 'registration.after = position\n',
+    replace: '',
   },
   // The WAL and its snapshot store.
   {
@@ -1671,17 +1671,17 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C05',
     description: 'a client stays with a member that is cut off',
-    file: 'src/client/link.ts',
-    find: "health !== 'electing' || clock.now() - readyAt >= electionGraceMs",
+    file: 'src/client/member-connection.ts',
+    find: "health !== 'electing' || this.statusAt - this.#readyAt >= graceMs",
     replace: "health === 'stopped'",
     suites: ['test/client/client.test.ts'],
   },
   {
     id: 'C06',
     description: 'a client continues in another cluster',
-    file: 'src/client/link.ts',
-    find: 'this.status !== null && clusterId !== this.status.clusterId',
-    replace: 'false',
+    file: 'src/client/member-search.ts',
+    find: 'status.clusterId === clusterId',
+    replace: 'true',
     suites: ['test/client/client.test.ts'],
   },
   {
@@ -1702,11 +1702,27 @@ export const suiteMutants: readonly SuiteMutant[] = [
   },
   {
     id: 'C09',
-    description: 'a poll does not pass the events of other keys',
+    description: 'a quiet watcher does not pass the events of other keys',
     file: 'src/server/client-service.ts',
-    find: 'position = watcher.idlePosition ?? position',
+    find: 'this.#events.reportProgress()',
     replace: '',
     suites: ['test/client/client.test.ts'],
+  },
+  {
+    id: 'C20',
+    description: 'a report of progress passes the events that a watcher has yet to receive',
+    file: 'src/client/subscription.ts',
+    find: ' && !behind.has(registration.id)',
+    replace: '',
+    suites: ['test/client/subscription.test.ts'],
+  },
+  {
+    id: 'C21',
+    description: 'a report of progress applies to a watcher that the member does not know yet',
+    file: 'src/client/subscription.ts',
+    find: 'registration.id <= progress.lastId && ',
+    replace: '',
+    suites: ['test/client/subscription.test.ts'],
   },
   {
     id: 'C10',
@@ -1736,9 +1752,9 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'C13',
     description: 'a revoked client keeps its connection',
-    file: 'src/transport/tcp/client-stream.ts',
-    find: 'revoked === undefined',
-    replace: 'true',
+    file: 'src/server/serve-clients.ts',
+    find: 'revoked !== undefined',
+    replace: 'false',
     suites: ['test/client/connect.test.ts'],
   },
   {

@@ -4,6 +4,7 @@ import { UsageError } from '../../core/errors.ts'
 import { RefusedError } from '../../node/api/errors.ts'
 import type { ClientContext, MachineClient } from '../client.ts'
 import { LockLostError } from '../errors.ts'
+import type { LockEvents } from './lock-events.ts'
 import { forcedEvent, type LockCommands, type LockMode } from './lock-table.ts'
 import { Renewal, renewalsPerLease } from './renewal.ts'
 import { checkOnRead, retry, retryMs, sleep } from './waiting.ts'
@@ -51,13 +52,13 @@ const maxLateGrants = 10
 /** Returns `null` if the lock is taken and `wait` is false. */
 export async function acquire(
   table: Table,
+  events: LockEvents,
   context: ClientContext,
   name: string,
   { mode, ttlMs, wait, signal: callerSignal }: LeaseOptions,
 ): Promise<HeldLock | null> {
   callerSignal?.throwIfAborted()
-  const { clock, random } = context
-  const id = Array.from({ length: 3 }, () => Math.floor(random() * 2 ** 26).toString(36)).join('.')
+  const { clock } = context
   const controller = new AbortController()
   const { signal } = controller
   const abort = (): void => controller.abort(callerSignal?.reason)
@@ -71,15 +72,11 @@ export async function acquire(
   let wake = new AbortController()
   signal.addEventListener('abort', () => wake.abort())
   let lease = null as Lease | null
-  const events = table.watch({ prefix: id })
-  const endWatch = (): void => void events.return?.()
-  const watch = async (): Promise<void> => {
-    for await (const { event } of events)
-      if (lease === null) wake.abort()
-      else if (event === forcedEvent(id, lease.token)) lease.lose('it was released by force')
-  }
-  // The watcher only saves time. If it fails, the next renewal finds out that it is this request's turn, or that the lock is lost.
-  watch().catch(() => {})
+  const id = events.add((event) => {
+    if (lease === null) wake.abort()
+    else if (event === forcedEvent(id, lease.token)) lease.lose('it was released by force')
+  })
+  const endWatch = (): void => events.delete(id)
   try {
     for (;;) {
       signal.throwIfAborted()

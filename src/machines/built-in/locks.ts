@@ -13,6 +13,7 @@ import {
   type Claim,
   type RequestPage,
 } from './lock-table.ts'
+import { LockEvents } from './lock-events.ts'
 import { RequestOrder } from './request-order.ts'
 import {
   abortSignal,
@@ -158,13 +159,14 @@ export function locks(): Machine<LocksClient> {
     },
     client(table, context) {
       const order = new RequestOrder(context)
+      const events = new LockEvents(table, context)
 
       async function acquireLock(name: string, options: LockOptions = {}): Promise<HeldLock | null> {
         checkName('request', name)
         checkOptions(options, { mode: lockMode, signal: abortSignal, ifAvailable: boolean, ttlMs: leaseTime })
         const { mode = 'exclusive', ttlMs = 10_000, ifAvailable = false, signal } = options
         const lease = { mode, ttlMs, wait: !ifAvailable, signal }
-        return order.acquire(name, lease, () => acquire(table, context, name, lease))
+        return order.acquire(name, lease, () => acquire(table, events, context, name, lease))
       }
 
       async function request(name: string, ...rest: [Callback] | [LockOptions, Callback]): Promise<unknown> {

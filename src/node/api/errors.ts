@@ -71,6 +71,10 @@ export type RefusalReason =
   | 'removed'
   /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
   | 'shut-out'
+  /** The addresses of a client lead to another cluster than the one that it has used, as after a restore. */
+  | 'cluster-replaced'
+  /** The name in the certificate of a client has been revoked. */
+  | 'revoked'
   /** The member of a watcher with `failIfStale` is cut off, or has fallen far behind. */
   | 'stale'
   /** The transport could not deliver the request to a peer. */
@@ -103,6 +107,8 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after `retryAfterMs`, or send fewer requests',
+  'cluster-replaced': 'If the cluster was restored, discard what this client has read, and connect again',
+  revoked: 'Connect with a certificate for another name',
   stale: 'Watch on another member, or again once this one is ready',
   stopped: 'Send the request to another node',
   'shut-out': 'Send the request to another node',

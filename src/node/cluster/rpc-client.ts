@@ -118,7 +118,7 @@ export class RpcClient {
     const id = this.#nextId(peer)
     const sentAt = clock.now()
     /** The exchanges in progress. */
-    let original: Exchange | null = this.#send(call, { ...request, id }, payloads)
+    let original: Exchange | null = this.#send(call, { id, ...request }, payloads)
     let poll: Exchange | null = null
     // A poll that overtook a large request would cancel it, and its data would be sent twice.
     const arrivedAt = sentAt + 2 ** resends * electionTimeoutMs * (original.size / minBytesPerTimeout)

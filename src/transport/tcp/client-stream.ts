@@ -9,7 +9,7 @@ import type { Channel, Listener, Serve } from './client-handler.ts'
 import { Connection } from './connection.ts'
 import type { TransportContext } from './context.ts'
 import { dial } from './dial.ts'
-import { connectionError, revokedError, TransportError } from './errors.ts'
+import { connectionError, TransportError } from './errors.ts'
 import { FrameBatch, FrameType } from './framing.ts'
 
 export const maxClientConnections = 1024
@@ -20,6 +20,12 @@ const maxTotalBytes = 256 * 2 ** 20
 
 /** A client notices a silent member after two seconds, which leaves it time to renew its leases on another. */
 const pingIntervalMs = 500
+
+/**
+ * Node.js reads up to 2 MiB from a socket at a time, and handling that many small frames would delay the heartbeats. The
+ * limit is not a number of `data` events, because under TLS each record is an event, and may have a single request.
+ */
+const maxBytesPerTurn = 64 * 1024
 
 /** The connections of the clients of one member. */
 export class ClientConnections {
@@ -38,21 +44,18 @@ export class ClientConnections {
 
   add(socket: Socket, head: Buffer, caller: string, names: readonly string[], serve: Serve): void {
     const context = this.#context
-    const { maxMessageBytes, frameTimeoutMs } = context.options
-    const limits = { [FrameType.data]: maxMessageBytes, [FrameType.ping]: 4 }
+    const { frameTimeoutMs } = context.options
+    const limits = { [FrameType.data]: maxClientBytes, [FrameType.ping]: 4, [FrameType.pong]: 4 }
     const forget = (): void => {
       this.#totalBytes -= this.#bytes.get(connection) ?? 0
       this.#bytes.delete(connection)
     }
     const connection: Connection = new Connection(
       socket,
-      { limits, keepalive: FrameType.pong, pingIntervalMs, frameTimeoutMs },
+      // The member sends its status instead of keepalives.
+      { limits, keepalive: null, pingIntervalMs, frameTimeoutMs },
       {
-        onFrame(_, payload) {
-          const revoked = names.find((name) => context.registry.isRevoked(name))
-          if (revoked === undefined) listener.onMessage(payload.toString())
-          else connection.abort(revokedError(revoked))
-        },
+        onFrame: (_, payload) => listener.onMessage(payload.toString()),
         onProtocolError: ({ problem }) =>
           context.report(
             connectionError(`Closed the connection of the client ${caller}: ${problem}`, ''),
@@ -67,9 +70,12 @@ export class ClientConnections {
       head,
     )
     this.#bytes.set(connection, 0)
-    socket.on('data', () => {
+    let bytesSincePause = 0
+    socket.on('data', ({ length }: Buffer) => {
       this.#limit(connection)
-      // Node.js reads up to 2 MiB from a socket at a time. Handling that many small frames would delay the heartbeats.
+      bytesSincePause += length
+      if (bytesSincePause < maxBytesPerTurn) return
+      bytesSincePause = 0
       socket.pause()
       setImmediate(() => socket.resume())
     })
@@ -126,7 +132,8 @@ export function dialMember(context: TransportContext, address: PeerAddress, list
     const { frameTimeoutMs } = context.options
     connection = new Connection(
       result.socket,
-      { limits, keepalive: FrameType.ping, pingIntervalMs, frameTimeoutMs },
+      // A ping would cost the member a write.
+      { limits, keepalive: FrameType.pong, pingIntervalMs, frameTimeoutMs },
       {
         onFrame: (_, payload) => listener.onMessage(payload.toString()),
         onProtocolError() {},

@@ -18,9 +18,9 @@ export interface ConnectionOptions {
   readonly limits: FrameLimits
   /**
    * The frame to send periodically. The dialer sends pings. The listener sends unsolicited pongs, because the
-   * pings may be queued behind a large frame.
+   * pings may be queued behind a large frame. With `null`, the owner sends frames of its own at that interval.
    */
-  readonly keepalive: typeof FrameType.ping | typeof FrameType.pong
+  readonly keepalive: typeof FrameType.ping | typeof FrameType.pong | null
   readonly pingIntervalMs: number
   readonly frameTimeoutMs: number
 }
@@ -232,7 +232,8 @@ export class Connection {
     if (error !== null)
       return this.#reader.partialFrameSize > 0 ? this.#failProtocol(error) : this.#fail(error)
     this.#sinceKeepaliveMs += this.#tickMs
-    if (this.#sinceKeepaliveMs >= this.#options.pingIntervalMs) this.#sendKeepalive()
+    if (this.#options.keepalive !== null && this.#sinceKeepaliveMs >= this.#options.pingIntervalMs)
+      this.#sendKeepalive()
   }
 
   /** Returns an error if the current frame has made no progress for too long. */

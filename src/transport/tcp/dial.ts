@@ -172,6 +172,10 @@ function checkReply(
   if (reply.status !== 'accepted') {
     const problem = `Cannot connect to ${label}: it rejected the handshake (${reply.status}): ${reply.text}`
     if (reply.status === 'busy' || reply.status === 'replaced') throw connectionError(problem, 'Retry later')
+    if (reply.status === 'revoked')
+      throw Object.assign(handshakeError(problem, 'Use a certificate for another name'), {
+        isRevocation: true,
+      })
     throw handshakeError(
       problem,
       reply.status === 'identity'

@@ -22,6 +22,8 @@ export class TransportError extends RaftError {
   readonly mayHaveArrived: boolean
   /** Whether retrying cannot help until the configuration of either node changes. */
   readonly isPermanent: boolean
+  /** @internal Whether a name in the dialer's certificate has been revoked. */
+  declare readonly isRevocation?: true
   /** @internal The message without the suggested remedy. */
   readonly problem: string
 

@@ -101,6 +101,7 @@ const statuses = [
   'busy',
   'replaced',
   'unsupported',
+  'revoked',
 ] as const
 
 export type RejectReason = Exclude<(typeof statuses)[number], 'accepted'>
@@ -343,10 +344,9 @@ export function validateHello(
     )
   const misrouted = hasNoId ? null : validateRoute(context, hello)
   if (misrouted !== null) return misrouted
-  const error =
-    hello.stream === 'admin' || hello.stream === 'client'
-      ? validateCaller(context, hello.stream, altNames)
-      : validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
+  if (hello.stream === 'admin' || hello.stream === 'client')
+    return validateCaller(context, hello.stream, altNames) ?? { status: 'accepted', hello, version }
+  const error = validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
   return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
 }
 
@@ -401,18 +401,19 @@ export function validateIdentity(
   )
 }
 
-/** Returns an error unless the dialer's certificate, if certificates are in use, has the role or is a member's, and is not revoked. */
+/** Returns a rejection unless the dialer's certificate, if certificates are in use, has the role or is a member's, and is not revoked. */
 function validateCaller(
   { options, registry }: TransportContext,
   role: Role,
   altNames: string | null,
-): TransportError | null {
+): Rejection | null {
   if (altNames === null) return null
   const names = callerNames(altNames, options.cluster, role)
   const revoked = names.find((name) => registry.isRevoked(name))
-  if (revoked !== undefined) return revokedError(revoked)
+  if (revoked !== undefined) return { status: 'revoked', error: revokedError(revoked) }
   if (names.length > 0) return null
-  return handshakeError(
+  return rejection(
+    'identity',
     `Expected a certificate for ${roleUri(role, options.cluster, '<name>')} or for a member`,
     `Issue the ${role === 'admin' ? 'operator' : role} a certificate with that URI as a subject alternative name`,
   )

@@ -88,7 +88,7 @@ const member =
         snapshots: { everyEntries: 500, trailingEntries: 100 },
         wal: { segmentSize: 2 ** 20 },
       })
-const node = 'health' in member ? member : null
+const node = 'status' in member ? member : null
 const { bank, resource, values, locks, jobs } = member.machines
 
 let isStopping = false
@@ -193,7 +193,7 @@ for (const task of [watchBank, followMap, competeForLock])
 async function shutDown(isLeaving: boolean): Promise<void> {
   isStopping = true
   server.close()
-  if (!('health' in member)) await member.close()
+  if (!('status' in member)) await member.close()
   else if (isLeaving) await member.leave({ timeoutMs: 50_000 })
   else await member.stop()
   server.closeAllConnections()

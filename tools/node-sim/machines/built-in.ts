@@ -32,13 +32,13 @@ export const machineCoverage: readonly string[] = [
   'watcher resumed from another member',
 ]
 
-function createMachines(maxEvents: number) {
+function createMachines(maxBytes: number) {
   return {
     /** Each event names the hash of all earlier ones, so that a watcher can tell that it has missed none. */
     chain: defineMachine({
       state: () => ({ hash: 0, count: 0 }),
       eventKey: (_event: { previous: number; hash: number }) => '',
-      history: { maxEvents },
+      history: { maxBytes },
       commands: {
         append({ state, emit }, value: number) {
           const previous = state.hash
@@ -49,7 +49,7 @@ function createMachines(maxEvents: number) {
       },
       queries: { head: ({ state, position }) => ({ hash: state.hash, position }) },
     }),
-    values: map<number>({ history: { maxEvents: 1 } }),
+    values: map<number>({ history: { maxBytes: 250 } }),
     ledger: ledger('previous'),
     locks: locks(),
     marks: marks(),
@@ -60,7 +60,7 @@ function createMachines(maxEvents: number) {
 type Member = SimulatedMember<ReturnType<typeof createMachines>>
 
 export function machinesApplication(seed: number): Application {
-  const { values, ...previous } = createMachines([2, 8, 30][seed % 3] as number)
+  const { values, ...previous } = createMachines([500, 2000, 7500][seed % 3] as number)
   const application = applicationOf({
     machines: { ...previous, ledger: ledger('next', ledgerVersions(seed)), values },
     async workload({ machines, random }) {

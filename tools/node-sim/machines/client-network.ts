@@ -1,6 +1,6 @@
 /** The connections between one client and the members, on virtual time. Like TCP, they lose messages only by breaking. */
 
-import type { ClientTransport } from '../../../src/client/link.ts'
+import type { ClientTransport } from '../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../src/client/protocol.ts'
 import { ClientConnection, type ServingMember } from '../../../src/server/client-service.ts'
 import type { VirtualClock, VirtualTime } from '../../sim-common/env/virtual-clock.ts'

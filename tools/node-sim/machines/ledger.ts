@@ -124,7 +124,7 @@ export function ledger(release: 'previous' | 'next', versions: Versions = {}): M
       ...(isNext && { fees: 100 }),
     }),
     eventKey: (event: { account: string; balance: number }) => event.account,
-    history: { maxEvents: 8 },
+    history: { maxBytes: 2000 },
     commands: { ...commandsWith(Number(isNext)) },
     onTimer(context, account) {
       if (credit(context, account, isNext ? 2 : 1) % 3 === 0) throw expectedFailure

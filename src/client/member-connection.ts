@@ -1,0 +1,124 @@
+/** One connection of a client. It ends as soon as its member cannot serve the client. */
+
+import { parseValue } from '../node/api/codecs.ts'
+import { RefusedError } from '../node/api/errors.ts'
+import { type Deferred, deferred } from '../node/util/async.ts'
+import type { Clock } from '../node/util/clock.ts'
+import {
+  type Channel,
+  type ChannelError,
+  type ChannelListener,
+  decodeError,
+  decodeMessage,
+  encodeMessage,
+  type MemberStatus,
+  type Outcome,
+  type Request,
+} from './protocol.ts'
+
+export interface ClientTransport {
+  /** Returns the addresses that the `endpoints` stand for now: at least one. It must not reject. */
+  resolve(): Promise<readonly string[]>
+  /** Messages may be sent at once. */
+  dial(address: string, listener: ChannelListener): Channel
+}
+
+type Responder = (outcome: Outcome, value: string) => void
+
+/** If all clients left their members at each election, their handshakes could keep the members from completing it. */
+const electionGraceMs = 2000
+
+export class MemberConnection {
+  readonly address: string
+  /** Resolves once the member has confirmed a quorum. Rejects if the connection ends before that. */
+  readonly opened: Deferred<void> = deferred()
+  /** The latest status of the member, and the time of its arrival. */
+  status: MemberStatus | null = null
+  statusAt = 0
+  /** Why the connection has ended. Its requests then get no response. */
+  error: ChannelError | null = null
+  onEnd: (error: Error) => void = () => {}
+  onEvents: (text: string) => void = () => {}
+  onProgress: (text: string) => void = () => {}
+  readonly #clock: Clock
+  readonly #channel: Channel
+  readonly #responders = new Map<number, Responder>()
+  #failedMember: string | null
+  #nextId = 1
+  #readyAt: number
+
+  /** @param failedMember - gets no time for an election, because the client has just left it. A balancer may choose it again */
+  constructor(transport: ClientTransport, clock: Clock, address: string, failedMember: string | null) {
+    this.address = address
+    this.#clock = clock
+    this.#failedMember = failedMember
+    this.#readyAt = clock.now()
+    this.#channel = transport.dial(address, {
+      onMessage: (message) => this.#receive(message),
+      onClose: (error) => this.end(error),
+    })
+    this.send({ type: 'open' }, '', (outcome, value) => {
+      if (outcome === 'error') throw decodeError(value)
+      this.#setStatus(value)
+      this.#failedMember = null
+      this.opened.resolve()
+    })
+  }
+
+  /** Returns the id of the request. */
+  send(request: Request, value: string, onResponse: Responder): number {
+    const id = this.#nextId++
+    this.#responders.set(id, onResponse)
+    this.#channel.send(encodeMessage({ id, ...request }, value))
+    return id
+  }
+
+  /** Asks the member to stop waiting for a request. */
+  cancel(id: number): void {
+    if (this.#responders.has(id)) this.#channel.send(encodeMessage({ type: 'cancel', id }, ''))
+  }
+
+  /** Ignores the response to a request. */
+  forget(id: number): void {
+    this.#responders.delete(id)
+  }
+
+  acknowledge(length: number): void {
+    this.#channel.send(encodeMessage({ type: 'acknowledge', id: 0 }, String(length)))
+  }
+
+  end(error: ChannelError): void {
+    if (this.error !== null) return
+    this.error = error
+    this.#channel.close()
+    this.#responders.clear()
+    this.opened.reject(error)
+    this.onEnd(error)
+  }
+
+  #receive(message: string): void {
+    try {
+      const { header, value } = decodeMessage(message)
+      const { type, id, outcome } = header as { type?: string; id: number; outcome: Outcome }
+      if (type === 'status') return this.#setStatus(value)
+      if (type === 'events') return this.onEvents(value)
+      if (type === 'progress') return this.onProgress(value)
+      const respond = this.#responders.get(id)
+      this.#responders.delete(id)
+      respond?.(outcome, value)
+    } catch (error) {
+      this.end(error as Error)
+    }
+  }
+
+  /** @throws RefusedError if the member cannot serve the client */
+  #setStatus(text: string): void {
+    this.status = parseValue(text) as MemberStatus
+    this.statusAt = this.#clock.now()
+    const { name, health } = this.status
+    const graceMs = name === this.#failedMember ? 0 : electionGraceMs
+    if (health === 'ready') this.#readyAt = this.statusAt
+    else if (health !== 'electing' || this.statusAt - this.#readyAt >= graceMs)
+      throw new RefusedError('unreachable', `The health of ${name} is ${health}`)
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Finds a member that can serve a client. As in RFC 8305, the attempts start one after the other and run in parallel, and the
+ * first that succeeds ends the rest. Each address is then retried by itself, so one that drops packets delays no other.
+ */
+
+import type { Random } from '../core/random.ts'
+import { RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { Log } from '../node/api/logger.ts'
+import { type Deferred, deferred, settlesWithin } from '../node/util/async.ts'
+import type { Clock } from '../node/util/clock.ts'
+import { type ClientTransport, MemberConnection } from './member-connection.ts'
+import type { ChannelError, MemberStatus } from './protocol.ts'
+
+export interface SearchOptions {
+  readonly transport: ClientTransport
+  readonly clock: Clock
+  readonly random: Random
+  readonly log: Log
+}
+
+/** What the latest attempt has found at an address. */
+type Finding = 'pending' | 'unreachable' | 'rejection' | 'own-cluster' | 'other-cluster'
+
+/** The connection attempt delay of RFC 8305, section 5. */
+const staggerMs = 250
+export const minBackoffMs = 50
+const maxBackoffMs = 1000
+
+export class MemberSearch {
+  /** Rejects if the client can never work again, or if every endpoint rejects a new client. */
+  readonly found: Deferred<MemberConnection> = deferred()
+  /** The most informative error so far. */
+  problem: ChannelError | null
+  /** The addresses that the endpoints have last resolved to. */
+  endpoints: readonly string[]
+  readonly #options: SearchOptions
+  readonly #previous: MemberConnection | null
+  readonly #findings = new Map<string, Finding>()
+  readonly #attempts = new Set<MemberConnection>()
+  /** Each ends one wait early, so that no timer keeps the process running after the search. */
+  readonly #waits = new Set<() => void>()
+  #isOver = false
+
+  constructor(options: SearchOptions, previous: MemberConnection | null, endpoints: readonly string[]) {
+    this.#options = options
+    this.#previous = previous
+    this.endpoints = endpoints
+    this.problem = previous?.error ?? null
+  }
+
+  async run(delayMs: number): Promise<void> {
+    if (delayMs > 0) await this.#wait(delayMs)
+    const resolved = deferred()
+    void this.#resolveRepeatedly(resolved.resolve)
+    // A name server that does not respond must not keep the client from the addresses that it knows.
+    await (this.#previous === null ? resolved.promise : this.#wait(staggerMs, resolved.promise))
+    for (let round = 1; !this.#isOver; round++) {
+      for (const address of this.#shuffledAddresses()) {
+        if (this.#findings.has(address)) continue
+        const failed = deferred()
+        void this.#dialRepeatedly(address, failed.resolve)
+        await this.#wait(staggerMs, failed.promise)
+      }
+      if (round > 2 && this.problem !== null)
+        this.#options.log('warn', `this client is waiting for a member: ${withoutFix(this.problem)}`)
+      await this.#wait(maxBackoffMs)
+    }
+  }
+
+  /** Closes all connections except one that was found. */
+  end(error: Error): void {
+    this.#isOver = true
+    this.found.reject(error)
+    for (const attempt of this.#attempts) attempt.end(error)
+    for (const endWait of this.#waits) endWait()
+  }
+
+  get #addresses(): string[] {
+    return [...this.endpoints, ...(this.#previous?.status?.addresses ?? [])]
+  }
+
+  /** The endpoints come first, because the addresses that the members use among themselves may not work from here. */
+  #shuffledAddresses(): string[] {
+    const rankOf = (address: string): number =>
+      (this.endpoints.includes(address) ? 0 : 2) +
+      (address === this.#previous?.address ? 1 : this.#options.random())
+    return [...new Set(this.#addresses)]
+      .map((address) => ({ address, rank: rankOf(address) }))
+      .sort((a, b) => a.rank - b.rank)
+      .map(({ address }) => address)
+  }
+
+  async #resolveRepeatedly(onResolved: () => void): Promise<void> {
+    while (!this.#isOver) {
+      this.endpoints = await this.#options.transport.resolve()
+      onResolved()
+      await this.#wait(maxBackoffMs)
+    }
+  }
+
+  async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
+    const { transport, clock, random } = this.#options
+    const jittered = (ms: number): number => ms * (0.5 + random() / 2)
+    let backoffMs = minBackoffMs
+    this.#findings.set(address, 'pending')
+    while (!this.#isOver && this.#addresses.includes(address)) {
+      const attempt = new MemberConnection(transport, clock, address, this.#previous?.status?.name ?? null)
+      const ended = this.#complete(attempt).then(onFailure)
+      await this.#wait(jittered(maxBackoffMs), ended)
+      // A balancer may have chosen a member that is silent, so the next attempt does not wait for the timeout of this one.
+      if (attempt.status !== null) await ended
+      if (attempt.error !== null) await this.#wait(jittered(backoffMs))
+      backoffMs = Math.min(2 * backoffMs, maxBackoffMs)
+    }
+    this.#findings.delete(address)
+  }
+
+  async #complete(attempt: MemberConnection): Promise<void> {
+    this.#attempts.add(attempt)
+    await attempt.opened.promise.catch(() => {})
+    this.#attempts.delete(attempt)
+    if (this.#isOver) return
+    const { address, error, status } = attempt
+    const clusterId = (this.#previous ?? attempt).status?.clusterId
+    const isOwn = status !== null && status.clusterId === clusterId
+    if (error?.isRevocation === true && this.#previous !== null)
+      return this.end(new RefusedError('revoked', "The client's certificate has been revoked", null, error))
+    if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
+    if (error !== null) return this.#record(address, isOwn ? 'own-cluster' : 'unreachable', error)
+    if (isOwn) {
+      this.found.resolve(attempt)
+      return this.end(new RefusedError('aborted', 'Another member serves the client'))
+    }
+    // The locks and the data of another cluster are unrelated to those that this client has seen.
+    const { name, clusterId: other } = status as MemberStatus
+    const problem = `${name} belongs to the cluster ${other}, but this client has used ${clusterId}`
+    const refusal = new RefusedError('cluster-replaced', problem)
+    attempt.end(refusal)
+    this.#record(address, 'other-cluster', refusal)
+  }
+
+  #record(address: string, finding: Finding, error: Error): void {
+    if (this.#findings.has(address)) this.#findings.set(address, finding)
+    const findings = new Set(this.#addresses.map((one) => this.#findings.get(one) ?? 'pending'))
+    const mostInformative = (['other-cluster', 'rejection', 'own-cluster'] as const).find((one) =>
+      findings.has(one),
+    )
+    if (finding === (mostInformative ?? finding)) this.problem = error
+    // Another cluster may have taken over just one address. It has replaced this one only if no member of this one responds.
+    const isReplaced =
+      findings.has('other-cluster') && !findings.has('own-cluster') && !findings.has('pending')
+    const isRejected = this.#previous === null && findings.size === 1 && findings.has('rejection')
+    if (isReplaced || isRejected) this.end(this.problem as Error)
+  }
+
+  /** Waits for `ms` milliseconds, for `event`, or for the end of the search, whichever comes first. */
+  async #wait(ms: number, event?: Promise<void>): Promise<void> {
+    if (this.#isOver) return
+    const { promise, resolve } = deferred()
+    void event?.then(resolve)
+    this.#waits.add(resolve)
+    await settlesWithin(this.#options.clock, ms, promise)
+    this.#waits.delete(resolve)
+  }
+}

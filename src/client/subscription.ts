@@ -1,0 +1,81 @@
+/** The stream of events that the watchers of a client share. After a failover, each watcher continues from its position. */
+
+import type { MemberConnection } from './member-connection.ts'
+import { decodeError, type EventBatch, eventWindow, type Progress, type Request } from './protocol.ts'
+
+export interface Subscriber {
+  readonly machine: string
+  readonly request: Request
+  readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
+  onEvent(position: string, data: string): void
+  onError(error: Error): void
+}
+
+interface Registration {
+  /** The id of its `watch` request on the current connection. */
+  id: number
+  /** The subscriber has received all its events up to this position. */
+  after: string | undefined
+}
+
+export class Subscription {
+  readonly #registrations = new Map<Subscriber, Registration>()
+  readonly #byId = new Map<number, Subscriber>()
+  #connection: MemberConnection | null = null
+  #unacknowledged = 0
+
+  /** @param after - with `undefined`, the subscriber starts from the applied state of the member */
+  add(subscriber: Subscriber, after: string | undefined): void {
+    const { request, machine, selection } = subscriber
+    const value = JSON.stringify([machine, { ...selection, after }])
+    const id = this.#connection?.send(request, value, (_, error) => {
+      this.delete(subscriber)
+      subscriber.onError(decodeError(error))
+    })
+    this.#registrations.set(subscriber, { id: id ?? 0, after })
+    if (id !== undefined) this.#byId.set(id, subscriber)
+  }
+
+  delete(subscriber: Subscriber): void {
+    const registration = this.#registrations.get(subscriber)
+    if (registration === undefined) return
+    this.#registrations.delete(subscriber)
+    this.#byId.delete(registration.id)
+    this.#connection?.cancel(registration.id)
+    this.#connection?.forget(registration.id)
+  }
+
+  setConnection(connection: MemberConnection | null): void {
+    this.#connection = connection
+    this.#byId.clear()
+    this.#unacknowledged = 0
+    if (connection === null) return
+    connection.onEvents = (text) => this.#deliver(text)
+    connection.onProgress = (text) => this.#advance(JSON.parse(text) as Progress)
+    for (const [subscriber, { after }] of this.#registrations) this.add(subscriber, after)
+  }
+
+  #deliver(text: string): void {
+    const { events, deliveries } = JSON.parse(text) as EventBatch
+    for (const [id, index] of deliveries) {
+      const subscriber = this.#byId.get(id)
+      if (subscriber === undefined) continue
+      const registration = this.#registrations.get(subscriber) as Registration
+      const [position, data] = events[index] as [string, string]
+      registration.after = position
+      subscriber.onEvent(position, data)
+    }
+    this.#unacknowledged += text.length
+    if (this.#unacknowledged < eventWindow / 4) return
+    this.#connection?.acknowledge(this.#unacknowledged)
+    this.#unacknowledged = 0
+  }
+
+  #advance(progress: Progress): void {
+    const positions = new Map(progress.positions)
+    const behind = new Set(progress.behind)
+    for (const [{ machine }, registration] of this.#registrations)
+      if (registration.id <= progress.lastId && !behind.has(registration.id))
+        registration.after = positions.get(machine)
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * Pushes events to the watchers of one client. They share one window, so that events cannot fill the connection and delay
+ * the responses to calls. Events that do not fit stay in the history of their machine.
+ */
+
+import {
+  type Channel,
+  encodeError,
+  encodeMessage,
+  type EventBatch,
+  eventWindow,
+  type Progress,
+} from '../client/protocol.ts'
+import { Cursor, type Feed } from '../machines/cursor.ts'
+import type { StoredEvent } from '../machines/history.ts'
+import type { TimeSlice } from '../machines/time-slice.ts'
+import { checkWatchOptions, type WatchOptions } from '../machines/watchers.ts'
+import { overloadedError } from '../node/api/errors.ts'
+
+const maxWatcherBytes = 16 * 2 ** 20
+const watcherOverhead = 256
+/** The approximate length of a delivery or a position in a batch. */
+const itemLength = 24
+
+export class EventPublisher {
+  readonly #channel: Channel
+  readonly #slice: TimeSlice
+  /** By the id of the `watch` request. */
+  readonly #cursors = new Map<number, Cursor>()
+  readonly #feeds = new Set<Feed>()
+  /** The watchers that may have unsent events, in the order of their turns. */
+  readonly #behind = new Set<number>()
+  #lastId = 0
+  #bytes = 0
+  #unacknowledged = 0
+  #isPublishing = false
+  #progress = ''
+
+  constructor(channel: Channel, slice: TimeSlice) {
+    this.#channel = channel
+    this.#slice = slice
+  }
+
+  /** @throws OptionsError, PositionError, or RefusedError if the client has too many watchers */
+  add(id: number, feed: Feed, options: WatchOptions): void {
+    checkWatchOptions(options)
+    this.delete(id)
+    if (this.#bytes >= maxWatcherBytes)
+      throw overloadedError(
+        `Cannot watch ${feed.name}, because the client has ${this.#cursors.size} watchers`,
+      )
+    const cursor = new Cursor(feed, options, () => {
+      this.#behind.add(id)
+      if (!this.#isPublishing) void this.#publish()
+    })
+    if (options.after === undefined) cursor.resume(feed.history.last + 1)
+    else cursor.resumeAfter(options.after)
+    this.#cursors.set(id, cursor)
+    this.#feeds.add(feed)
+    this.#bytes += watcherOverhead + cursor.selector.length
+    this.#lastId = id
+  }
+
+  delete(id: number): void {
+    const cursor = this.#cursors.get(id)
+    if (cursor === undefined) return
+    cursor.close()
+    this.#cursors.delete(id)
+    this.#behind.delete(id)
+    this.#bytes -= watcherOverhead + cursor.selector.length
+  }
+
+  close(): void {
+    for (const id of this.#cursors.keys()) this.delete(id)
+  }
+
+  /** Records that the client has received batches of this total length. */
+  acknowledge(length: number): void {
+    this.#unacknowledged -= length
+    if (!this.#isPublishing) void this.#publish()
+  }
+
+  /** Without this, the position of a quiet watcher would leave the history, and it could not continue on another member. */
+  reportProgress(): void {
+    if (this.#cursors.size === 0) return
+    const progress = JSON.stringify({
+      positions: Array.from(this.#feeds, ({ name, history }) => [name, history.positionOf(history.last)]),
+      lastId: this.#lastId,
+      behind: [...this.#behind],
+    } satisfies Progress)
+    if (progress !== this.#progress) this.#channel.send(encodeMessage({ type: 'progress' }, progress))
+    this.#progress = progress
+  }
+
+  async #publish(): Promise<void> {
+    this.#isPublishing = true
+    // The node may be applying entries, whose events then share a batch.
+    await Promise.resolve()
+    while (this.#behind.size > 0 && this.#unacknowledged < eventWindow)
+      if (this.#slice.isOver()) await this.#slice.next()
+      else this.#sendBatch()
+    this.#isPublishing = false
+  }
+
+  /** Takes one event of each watcher in turn, so that a busy watcher does not delay a quiet one. */
+  #sendBatch(): void {
+    const batch: EventBatch = { events: [], deliveries: [] }
+    const indexes = new Map<StoredEvent, number>()
+    let room = eventWindow - this.#unacknowledged
+    // The iterator of a set also visits the ids that are added again.
+    for (const id of this.#behind) {
+      const cursor = this.#cursors.get(id) as Cursor
+      const sequence = this.#take(id, cursor)
+      if (sequence !== null) {
+        const { history } = cursor.feed
+        const event = history.at(sequence) as StoredEvent
+        if (!indexes.has(event)) {
+          indexes.set(event, batch.events.length)
+          batch.events.push([history.positionOf(sequence), event.data])
+          room -= itemLength + event.data.length
+        }
+        batch.deliveries.push([id, indexes.get(event) as number])
+        room -= itemLength
+      }
+      if (room <= 0 || this.#slice.isOver()) break
+    }
+    if (batch.events.length === 0) return
+    const text = JSON.stringify(batch)
+    this.#unacknowledged += text.length
+    this.#channel.send(encodeMessage({ type: 'events' }, text))
+  }
+
+  #take(id: number, cursor: Cursor): number | null {
+    this.#behind.delete(id)
+    try {
+      const sequence = cursor.take()
+      if (!cursor.isWaiting) this.#behind.add(id)
+      return sequence
+    } catch (error) {
+      this.delete(id)
+      this.#channel.send(encodeMessage({ id, outcome: 'error' }, encodeError(error)))
+      return null
+    }
+  }
+}

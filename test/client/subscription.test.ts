@@ -1,0 +1,113 @@
+import { locks, map } from 'quorate/machines'
+import { expect } from 'vitest'
+import type { ClientNetwork } from '../../tools/node-sim/machines/client-network.ts'
+import { start, take } from '../machines/cluster.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { connectTo } from './cluster.ts'
+
+const machines = {
+  values: map<string>(),
+  short: map<string>({ history: { maxBytes: 500_000 } }),
+  locks: locks(),
+}
+const large = 'x'.repeat(100_000)
+const keys = Array.from({ length: 20 }, (_, i) => `large/${i}`)
+
+/** Returns the types of the messages in one direction from now on. */
+function recordTypes(network: ClientNetwork, only: 'request' | 'response'): string[] {
+  const types: string[] = []
+  network.route = (message, direction) => {
+    if (direction === only) types.push(...(/^.*"type":"(\w+)"/.exec(message)?.slice(1) ?? []))
+    return 1
+  }
+  return types
+}
+
+clusterTest(
+  'thousands of idle watchers send no requests, and share the message of an event',
+  async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    const events = Array.from({ length: 2000 }, () => client.machines.values.watch({ key: 'a' }).next())
+    await cluster.sleep(1000)
+    const requests = recordTypes(network, 'request')
+    await on(1).values.set('b', large)
+    await cluster.sleep(3000)
+    expect(requests).toEqual([])
+    const pushes = recordTypes(network, 'response')
+    await on(1).values.set('a', '1'.repeat(1000))
+    await Promise.all(events)
+    expect(pushes.filter((type) => type === 'events')).toHaveLength(1)
+  },
+)
+
+clusterTest('a free lock takes one round trip, and all locks share one watcher', async (cluster) => {
+  await start(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines)
+  await client.machines.values.set('a', '1')
+  const requests = recordTypes(network, 'request')
+  for (const name of ['a', 'b']) await client.machines.locks.acquire(name)
+  await cluster.sleep(2000)
+  expect(requests).toEqual(['watch', 'command', 'command'])
+})
+
+clusterTest(
+  'a slow watcher delays no other, and continues from the history while that has its events',
+  async (cluster) => {
+    await start(cluster, machines)
+    const { values, short } = (await connectTo(cluster, machines)).machines
+    const [slow, expired, fast] = [values.watch(), short.watch(), take(short.watch(), keys.length)]
+    for (const key of keys) await Promise.all([values.set(key, large), short.set(key, large)])
+    expect((await fast).map(({ event }) => event.key)).toEqual(keys)
+    expect((await take(slow, keys.length)).map(({ event }) => event.key)).toEqual(keys)
+    await expect(take(expired, keys.length)).rejects.toMatchObject({ reason: 'expired' })
+  },
+)
+
+clusterTest('a member sends one window of events, and the next member sends the rest', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines)
+  const events = take(client.machines.values.watch(), keys.length)
+  await cluster.sleep(100)
+  let length = 0
+  network.route = (message, direction) => {
+    length += message.length
+    return direction === 'request' ? 10_000 : 1
+  }
+  for (const key of keys) await on(1).values.set(key, large)
+  await cluster.sleep(600)
+  expect(length).toBeLessThan(400_000)
+  cluster.crash(2)
+  network.route = () => 1
+  expect((await events).map(({ event }) => event.key)).toEqual(keys)
+})
+
+clusterTest('a watcher misses no event if its member fails before the request arrives', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines)
+  client.machines.values.watch({ key: 'other' })
+  await cluster.sleep(100)
+  network.route = (message) => (message.includes('"type":"watch"') ? 10_000 : 1)
+  const first = client.machines.values.watch().next()
+  await cluster.sleep(100)
+  await on(1).values.set('a', '1')
+  await cluster.sleep(600)
+  cluster.crash(2)
+  network.route = () => 1
+  await on(1).values.set('b', '2')
+  expect((await first).value).toMatchObject({ event: { key: 'a' } })
+})
+
+clusterTest('the default history outlasts a failover at 4,000 events per second', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { values } = (await connectTo(cluster, machines)).machines
+  const event = values.watch({ key: 'a' }).next()
+  await values.set('b', '')
+  cluster.crash(2)
+  for (let i = 0; i < 12; i++) {
+    await on(1).values.update(Array.from({ length: 1000 }, (_, key) => ({ key: String(key), value: '' })))
+    await cluster.sleep(250)
+  }
+  await on(1).values.set('a', '1')
+  expect((await event).value).toMatchObject({ event: { key: 'a' } })
+})
