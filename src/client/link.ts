@@ -79,8 +79,8 @@ export class Link {
     void this.#search.run(delayMs)
     this.#search.found.promise.then(
       (connection) => this.#use(connection),
-      (error: Error) => {
-        if (!this.#isStopped) this.#listener.onFailure(error)
+      (error: unknown) => {
+        if (!this.#isStopped) this.#listener.onFailure(error as Error)
       },
     )
   }

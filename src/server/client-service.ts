@@ -213,6 +213,8 @@ export class ClientConnection implements ChannelListener {
         }
         return callMachine(machines, 'commands', call, options)
       }
+      case 'open':
+      case 'watch':
       default:
         throw argumentError(`Cannot serve a request of the type ${describeValue(type)}`, '', type)
     }

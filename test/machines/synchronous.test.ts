@@ -80,7 +80,8 @@ for (const kind of ['command', 'query', 'timer', 'step'] as const)
       const part = kinds[kind]((context) => {
         const { state } = context
         const { rows } = state
-        const created = (state.rows = table())
+        const created = table<{ count: number }>()
+ state.rows = created
         writes = [
           () => created.set('b', { count: 1 }),
           () => (state.count = 1),

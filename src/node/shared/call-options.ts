@@ -2,8 +2,8 @@
 
 import { OptionsError, redacted } from '../../core/errors.ts'
 
-const consistencies: readonly unknown[] = [undefined, 'linearizable', 'lease', 'local']
-const priorities: readonly unknown[] = [undefined, 'normal', 'high']
+const consistencies = /* @__PURE__ */ new Set<unknown>([undefined, 'linearizable', 'lease', 'local'])
+const priorities = /* @__PURE__ */ new Set<unknown>([undefined, 'normal', 'high'])
 
 /** @throws OptionsError if one of the options is set and invalid */
 export function checkCallOptions(options: {
@@ -12,9 +12,9 @@ export function checkCallOptions(options: {
   readonly idempotencyKey?: unknown
 }): void {
   const { consistency, priority, idempotencyKey: key } = options
-  if (!consistencies.includes(consistency))
+  if (!consistencies.has(consistency))
     throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
-  if (!priorities.includes(priority)) throw new OptionsError('priority', '"normal" or "high"', priority)
+  if (!priorities.has(priority)) throw new OptionsError('priority', '"normal" or "high"', priority)
   if (key !== undefined && (typeof key !== 'string' || key.length === 0 || key.length > 256))
     throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', redacted)
 }
