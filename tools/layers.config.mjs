@@ -42,7 +42,7 @@ const rules = [
     to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
   })),
   layer('machines/', 'codec/', 'node/'),
-  // The built-in machines use only what the package exports, so that they can be copied.
+  // The built-in machines use only the public parts of machines, and `withoutBarrier`.
   layer(
     'machines/built-in/',
     'machines/(client|definition|errors|handler-types|history|schema|table)',

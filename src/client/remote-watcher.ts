@@ -1,7 +1,8 @@
 /** A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other watcher. */
 
+import { withoutBarrier } from '../machines/history.ts'
 import { WatchStream } from '../machines/watch-stream.ts'
-import { checkWatchOptions, type Watched, type WatchOptions, withoutBarrier } from '../machines/watchers.ts'
+import { checkWatchOptions, type Watched, type WatchOptions } from '../machines/watchers.ts'
 import { parseValue } from '../node/api/codecs.ts'
 import type { VersionRange } from '../node/shared/version-range.ts'
 import { settlesWithin } from '../node/util/async.ts'

@@ -17,6 +17,12 @@ export interface HistoryOptions {
   readonly maxBytes?: number | undefined
 }
 
+/**
+ * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
+ * so a client's next command need not wait for it.
+ */
+export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')
+
 /** An event of a command that has yet to commit. */
 export interface EncodedEvent {
   readonly key: string

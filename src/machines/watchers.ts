@@ -4,7 +4,7 @@ import { OptionsError } from '../core/errors.ts'
 import { assertKnownOptions } from '../core/validate.ts'
 import { checkSignal } from '../node/util/async.ts'
 import { Cursor, type Feed } from './cursor.ts'
-import { eventOf, sequenceOf, type StoredEvent } from './history.ts'
+import { eventOf, sequenceOf, type StoredEvent, withoutBarrier } from './history.ts'
 import type { TimeSlice } from './time-slice.ts'
 import { WatchStream } from './watch-stream.ts'
 
@@ -51,12 +51,6 @@ export interface WatchSource {
   /** Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with the error. */
   onEnd(listener: (error: Error | null) => void): () => void
 }
-
-/**
- * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
- * so a client's next command need not wait for it.
- */
-export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')
 
 /** @throws OptionsError if an option is unknown or invalid */
 export function checkWatchOptions(options: WatchOptions): void {
