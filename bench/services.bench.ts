@@ -6,12 +6,12 @@ import { measureUsage } from './services/usage.ts'
 import { parseTurn } from './node/protocol.ts'
 import { rates } from './node/throughput.ts'
 import { withWorkspace } from './node/workspace.ts'
-import { atMost, type Benchmark, logProgress } from './report.ts'
+import { atLeast, atMost, type Benchmark, logProgress } from './report.ts'
 import { deployEtcd, type Deployment, deployQuorate, prepareEtcd, roles } from './services/deployment.ts'
 import { median, medianRatio, roundTo } from './statistics.ts'
-import { field, parseObject, turnOrder, WorkerError } from './worker.ts'
+import { field, parseObject, turnOrder, type Worker, WorkerError } from './worker.ts'
 
-export const servicesPartNames = ['rates', 'watch', 'idle', 'outage'] as const
+export const servicesPartNames = ['rates', 'client', 'watch', 'idle', 'outage'] as const
 
 export interface ServicesOptions {
   readonly parts: readonly (typeof servicesPartNames)[number][]
@@ -26,6 +26,7 @@ interface ServicesResult {
   readonly etcd: number[]
   /** The target for quorate's value divided by etcd's. */
   readonly maxRatio?: number
+  readonly minRatio?: number | undefined
 }
 
 const full = {
@@ -38,13 +39,14 @@ const full = {
   idleMs: 3000,
 }
 const quick = { turns: 2, warmUpMs: 100, leadInMs: 0, turnMs: 100, events: 3, settleMs: 500, idleMs: 500 }
-const workloads = [
-  ['set', 64],
-  ['set', 1],
-  ['get', 64],
-  ['get', 1],
-  ['lock', 1],
-] as const
+/** The operation, the number in flight, and the targets on a member and through a client. */
+const workloads: readonly [string, number, { rates?: number; client?: number }][] = [
+  ['set', 64, { client: 3 }],
+  ['set', 1, {}],
+  ['get', 64, { client: 6 }],
+  ['get', 1, { client: 2 }],
+  ['lock', 1, {}],
+]
 /** Longer than an election timeout, during which a restarted member may refuse to vote. */
 const rejoinMs = 1500
 
@@ -65,10 +67,11 @@ export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesR
     rows: ({ name, quorate, etcd }) => [
       { Measurement: name, quorate: median(quorate), etcd: median(etcd), Ratio: medianRatio(quorate, etcd) },
     ],
-    targets: ({ name, quorate, etcd, maxRatio }) =>
-      maxRatio === undefined
-        ? []
-        : [atMost(`${name}: quorate vs. etcd`, roundTo(medianRatio(quorate, etcd), 2), maxRatio)],
+    targets({ name, quorate, etcd, minRatio, maxRatio }) {
+      const [label, ratio] = [`${name}: quorate vs. etcd`, roundTo(medianRatio(quorate, etcd), 2)]
+      if (minRatio !== undefined) return [atLeast(label, ratio, minRatio)]
+      return maxRatio === undefined ? [] : [atMost(label, ratio, maxRatio)]
+    },
   }
 }
 
@@ -86,12 +89,21 @@ async function* measure(
     return result
   }
 
-  if (options.parts.includes('rates'))
-    for (const [operation, inFlight] of workloads)
-      yield await alternate(`${operation} per second, ${inFlight} in flight`, async (side, turn) => {
-        await measureRate(side, operation, inFlight, turn === 0 ? plan.warmUpMs : plan.leadInMs)
-        return measureRate(side, operation, inFlight, plan.turnMs)
+  for (const part of (['rates', 'client'] as const).filter((one) => options.parts.includes(one))) {
+    const client =
+      part === 'client' ? await sides.quorate.startClient?.((await roles(sides.quorate)).follower) : undefined
+    for (const [operation, inFlight, targets] of workloads) {
+      const name = `${part === 'client' ? 'client: ' : ''}${operation} per second, ${inFlight} in flight`
+      const result = await alternate(name, async (side, turn) => {
+        const caller =
+          (side === sides.quorate ? client : undefined) ?? (await roles(side)).follower.application
+        await measureRate(caller, operation, inFlight, turn === 0 ? plan.warmUpMs : plan.leadInMs)
+        return measureRate(caller, operation, inFlight, plan.turnMs)
       })
+      yield { ...result, minRatio: targets[part] }
+    }
+    await client?.kill()
+  }
   if (options.parts.includes('watch')) {
     const result = await alternate('watch delay, ms', (side) => measureWatch(side, plan.events))
     yield { ...result, maxRatio: 1 }
@@ -110,7 +122,11 @@ async function* measure(
     for (let turn = 0; turn < plan.turns; turn++) await Promise.all([takeTurn('quorate'), takeTurn('etcd')])
     yield* [{ ...cpu, maxRatio: 1.5 }, memory]
   }
-  if (options.parts.includes('outage')) yield await alternate('outage after a leader kill, ms', measureOutage)
+  if (options.parts.includes('outage'))
+    for (const isClient of [false, true]) {
+      const name = `${isClient ? 'client: ' : ''}outage after a leader kill, ms`
+      yield await alternate(name, (side) => measureOutage(side, isClient))
+    }
 }
 
 function newResult(name: string): ServicesResult {
@@ -118,15 +134,14 @@ function newResult(name: string): ServicesResult {
 }
 
 async function measureRate(
-  side: Deployment,
+  application: Worker,
   operation: string,
   inFlight: number,
   ms: number,
 ): Promise<number> {
-  const { name, application } = (await roles(side)).follower
   const turn = await application.request(`${operation} ${ms} ${inFlight}`, parseTurn)
   if (turn.failures > 0)
-    throw new WorkerError(`${name}: ${turn.failures} operations failed: ${turn.firstError}`)
+    throw new WorkerError(`${operation}: ${turn.failures} operations failed: ${turn.firstError}`)
   return Math.round(rates([turn])[0] as number)
 }
 
@@ -137,13 +152,17 @@ async function measureWatch(side: Deployment, events: number): Promise<number> {
   return follower.application.request(`delay ${events}`, field('ms'))
 }
 
-async function measureOutage(side: Deployment): Promise<number> {
-  await measureRate(side, 'set', 1, 100)
+/** A client of quorate is connected to the leader that is killed. That of etcd always uses a follower. */
+async function measureOutage(side: Deployment, isClient: boolean): Promise<number> {
   const { leader, follower } = await roles(side)
+  const client = isClient ? await side.startClient?.(leader) : undefined
+  const caller = client ?? follower.application
+  await measureRate(caller, 'set', 1, 100)
   const killedAt = performance.now()
   await Promise.all(leader.processes.map((one) => one.kill()))
-  await follower.application.request('probe', parseObject)
+  await caller.request('probe', parseObject)
   const ms = Math.round(performance.now() - killedAt)
+  await client?.kill()
   side.instances[side.instances.indexOf(leader)] = await side.start(leader.name)
   await sleep(rejoinMs)
   return ms

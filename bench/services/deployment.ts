@@ -20,6 +20,8 @@ export interface Deployment {
   readonly instances: Instance[]
   /** Starts an instance that was killed, with its data. */
   readonly start: (name: string) => Promise<Instance>
+  /** Starts a client of this instance's member. The applications of etcd are clients already. */
+  readonly startClient?: (instance: Instance) => Promise<Worker>
 }
 
 const timeoutMs = 60_000
@@ -38,10 +40,19 @@ export function prepareEtcd(): void {
 
 export async function deployQuorate(start: StartNode): Promise<Deployment> {
   const members = named('quorate', await freeAddresses(3))
-  return deploy(members, async (name) => {
+  const deployment = await deploy(members, async (name) => {
     const application = start(bundledScript('embedded-process'), { name, members })
     return { name, application, processes: [application], ...(await application.receive(parseHello)) }
   })
+  const startClient = async ({ name }: Instance): Promise<Worker> => {
+    const client = start(bundledScript('embedded-process'), {
+      name: 'client',
+      members: { [name]: members[name] as string },
+    })
+    await client.receive(parseHello)
+    return client
+  }
+  return { ...deployment, startClient }
 }
 
 /** etcd's defaults match quorate's: an fsync before each acknowledgment, heartbeats of 100 ms and an election timeout of 1 s. */

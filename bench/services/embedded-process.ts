@@ -1,15 +1,21 @@
-/** An application that embeds a quorate node with default options. See service.ts for the requests. */
+/** An application that embeds a quorate node with default options and a secret, or is a client of one. See service.ts for the requests. */
 
+import { connect } from 'quorate/client'
 import { locks, map } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 import { settings, versions } from '../node/serve.ts'
 import { serveApplication } from './service.ts'
 
-const node = await openNode({ ...settings, machines: { values: map<string>(), locks: locks() } })
+const { name, members = {} } = settings
+const common = { machines: { values: map<string>(), locks: locks() }, secret: 'the secret of the benchmark' }
+const node =
+  name in members
+    ? await openNode({ ...settings, ...common })
+    : await connect({ endpoints: Object.values(members), ...common })
 const { values } = node.machines
 
 await serveApplication(versions, {
-  isLeader: () => node.leader === node.id,
+  isLeader: () => 'leader' in node && node.leader === node.id,
   set: values.set,
   get: values.get,
   lock: (name) => node.machines.locks.request(name, () => {}),

@@ -24,6 +24,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     commitIndex: gauge('commit.index', '{entry}', 'Index of the last committed entry'),
     appliedIndex: gauge('applied.index', '{entry}', 'Index of the last applied entry'),
     pendingProposals: gauge('pending.proposals', '{proposal}', 'Proposals that are not applied yet'),
+    clients: gauge('clients', '{client}', 'Clients that this node serves'),
     pendingReads: gauge('pending.reads', '{read}', 'Reads that wait for the leader or the state machine'),
     pendingWrites: gauge('pending.writes', '{write}', 'Log writes in flight'),
     applyBacklog: gauge('apply.backlog', '{entry}', 'Entries that are committed but not applied'),

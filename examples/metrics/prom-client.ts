@@ -33,6 +33,7 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
   gauge('commit_index', 'Index of the last committed entry', (m) => m.commitIndex)
   gauge('applied_index', 'Index of the last applied entry', (m) => m.appliedIndex)
   gauge('pending_proposals', 'Proposals of this node that are not applied yet', (m) => m.pendingProposals)
+  gauge('clients', 'Clients that this node serves', (m) => m.clients)
   gauge('pending_reads', 'Reads that wait for the leader or the state machine', (m) => m.pendingReads)
   gauge('pending_writes', 'Log writes in flight', (m) => m.pendingWrites)
   gauge('apply_backlog_entries', 'Entries that are committed but not applied', (m) => m.applyBacklog)

@@ -44,6 +44,10 @@ export function formatStatus(
       ]),
     )
   }
+  if (views.some(({ clients }) => clients > 0)) {
+    const counts = views.map(({ name, clients }) => `${name} ${clients}`)
+    lines.push('', ...wrap(counts.sort().join(', '), 'Clients: '))
+  }
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
     lines.push('', style('bold', 'What each member that responded believes'))
     for (const view of views) {

@@ -69,7 +69,7 @@ const kinds = Object.keys(maxRequests) as RequestKind[]
 const maxQueueBytes = 64 * 2 ** 20
 const callOverhead = 512
 const retryMs = 100
-/** The cluster evicts the least recently used session. A command in an evicted session would fail with an unknown outcome. */
+/** The cluster closes idle sessions. A command in a closed session would fail with an unknown outcome. */
 const maxSessionIdleMs = 60_000
 const memberFailures: ReadonlySet<string> = new Set(['stopped', 'removed', 'shut-out', 'starting'])
 

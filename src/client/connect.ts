@@ -26,7 +26,7 @@ export interface ConnectOptions<M extends Machines> {
   /** The `secret` of the members. Whoever has it can also join the cluster, vote and administer it. To prevent that, use `tls`. */
   readonly secret?: string | readonly string[] | undefined
   /**
-   * The files for mutual TLS. With a certificate for `URI:quorate-client://<cluster>/<name>`, a process can use the machines, but
+   * The files or PEM text for mutual TLS. With a certificate for `URI:quorate-client://<cluster>/<name>`, a process can use the machines, but
    * can neither join nor administer the cluster. The files are read again whenever the client looks for a member.
    */
   readonly tls?: Omit<TlsFiles, 'reloadIntervalMs'> | undefined

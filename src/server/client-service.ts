@@ -42,6 +42,8 @@ export interface ServingMember {
   readonly machines: MachineHandle
   readonly node: Pick<RaftNode<never, unknown>, 'name' | 'health' | 'members' | 'status' | 'sessions'>
   readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
+  /** Has each connection while it is open. */
+  readonly clients?: Set<object>
 }
 
 export interface Caller {
@@ -91,6 +93,7 @@ export class ClientConnection implements ChannelListener {
     this.#state = 'closed'
     this.#cancelTimer()
     this.#events.close()
+    this.#member.clients?.delete(this)
     for (const controller of [this.#controller, ...this.#abortable.values()]) controller.abort()
   }
 
@@ -252,7 +255,9 @@ export class ClientConnection implements ChannelListener {
     this.#pushStatus()
     await this.#member.machines.barrier(options)
     this.#caller.authorize()
-    if (!this.#controller.signal.aborted) this.#state = 'open'
+    this.#controller.signal.throwIfAborted()
+    this.#state = 'open'
+    this.#member.clients?.add(this)
     return this.#status()
   }
 

@@ -12,7 +12,12 @@ export function serveClients(admin: Pick<AdminService, 'member' | 'node'>): Clie
     const { member, node } = admin
     if (member === null || node === null) return 'starting'
     if (listMachines(member).length === 0) return 'unsupported'
-    const serving = { machines: member as MachineHandle, node: member, config: node.config }
+    const serving = {
+      machines: member as MachineHandle,
+      node: member,
+      config: node.config,
+      clients: node.monitor.clients,
+    }
     return (channel, name, names) =>
       new ClientConnection(serving, channel, {
         name,

@@ -45,6 +45,7 @@ const leader: Reached = {
   failureTolerance: 0,
   voterCount: 3,
   isEvacuated: false,
+  clients: 0,
   toleratesZoneLoss: null,
   version: 1,
   formatLevel: 1,

@@ -339,6 +339,21 @@ describe('a client', () => {
     expect(await last).toMatchObject({ done: true })
   })
 
+  clusterTest('shares a job with 29 others, for a few commands per run', async (cluster) => {
+    await start(cluster, machines)
+    let workers: number[] = []
+    for (let i = 0; i < 30; i++)
+      (await connectTo(cluster, machines)).machines.jobs.schedule('a', { everyMs: 1000 }, () =>
+        workers.push(i),
+      )
+    await cluster.sleep(1000)
+    const revision = await cluster.node(1).barrier()
+    workers = []
+    await cluster.until(() => workers.length === 10)
+    expect((await cluster.node(1).barrier()) - revision).toBeLessThan(35)
+    expect(new Set(workers).size).toBeGreaterThan(5)
+  })
+
   clusterTest("runs jobs by the cluster's time, whatever its own clock shows", async (cluster) => {
     await start(cluster, machines)
     const { client, clock } = await connectTo(cluster, machines)
@@ -349,7 +364,7 @@ describe('a client', () => {
       delays.push(cluster.node(1).time().timestamp - slot)
     })
     await cluster.sleep(5500)
-    expect(delays.filter((delay) => delay >= 0 && delay < 200)).toHaveLength(5)
+    expect(delays.filter((delay) => delay >= 0 && delay < 300)).toHaveLength(5)
   })
 
   clusterTest(

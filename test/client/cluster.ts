@@ -29,7 +29,7 @@ export async function connectTo<M extends Machines>(cluster: TestCluster, machin
     machines,
     transport: network,
     clock,
-    random: seededRandom(1),
+    random: seededRandom(Math.round(cluster.time.now)),
     log,
     timeoutMs: 10_000,
   }

@@ -91,6 +91,15 @@ describe('connect', () => {
     expect((await connectTo(member, { secret })).member).toBe('a')
   })
 
+  test('is counted in the metrics and the status until it closes', async () => {
+    const { member, node } = await startMember()
+    const [client] = [await connectTo(member), await connectTo(member)]
+    expect(node.metrics().clients).toBe(2)
+    await client.close()
+    await until(() => node.metrics().clients === 1, 'the disconnection')
+    expect(JSON.stringify(await quorate('status', '--endpoints', member.address))).toContain('Clients: a 1')
+  })
+
   test('rejects a node without machines', async () => {
     const member = await Member.create('a')
     await member.open()
@@ -124,7 +133,7 @@ describe("a client's certificate", async () => {
   test('can use the machines, but can neither join, vote nor administer', async () => {
     const { member, node } = await startMember({ tls: (await issue('quorate://quorate/a')).files })
     const { files, pem } = await issue('quorate-client://quorate/b')
-    await (await connectTo(member, { tls: files })).machines.values.set('a', '1')
+    await (await connectTo(member, { tls: pem as TlsFiles })).machines.values.set('a', '1')
 
     const credentials = ['--ca', files.ca, '--cert', files.cert, '--key', files.key]
     const { error } = await quorate('status', '--endpoints', member.address, ...credentials)

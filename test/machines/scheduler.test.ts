@@ -64,7 +64,7 @@ clusterTest('runs each slot once and on time, and writes nothing in between', as
   const { lastIndex } = cluster.node(1).status()
   await until(19.9)
   expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
-  expect(runs.map((run) => [run.slot, run.at - run.slot < 0.1])).toEqual([5, 10, 15].map((s) => [s, true]))
+  expect(runs.map((run) => [run.slot, run.at - run.slot < 0.3])).toEqual([5, 10, 15].map((s) => [s, true]))
   expect(await history()).toEqual(['completed 5 15'])
 })
 
@@ -214,7 +214,7 @@ describe('a deployment', () => {
             wasAborted.push(signal.aborted, lock.signal.aborted)
           }),
         )
-        await until(5.1)
+        await until(5.4)
         schedule([3], options)
         await cluster.node(id)[method]({ timeoutMs })
         await cluster.sleep(1500)

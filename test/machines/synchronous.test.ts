@@ -81,7 +81,7 @@ for (const kind of ['command', 'query', 'timer', 'step'] as const)
         const { state } = context
         const { rows } = state
         const created = table<{ count: number }>()
- state.rows = created
+        state.rows = created
         writes = [
           () => created.set('b', { count: 1 }),
           () => (state.count = 1),

@@ -15,7 +15,7 @@ let lastIndex = 20_000
 
 function execute(sessions: SessionTable, session: number, sequence: number, result: Uint8Array) {
   const requestId = { session, sequence, acknowledged: 0 }
-  const cached = sessions.lookUp(requestId, ++lastIndex)
+  const cached = sessions.lookUp(requestId, ++lastIndex, 0)
   if (cached === 'new') sessions.store(requestId, result)
   return cached
 }
@@ -61,7 +61,7 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
 test('a session caches its last 1,000 results', () => {
   const changes: RecordChanges = new Map()
   const original = new SessionTable([], changes)
-  original.open(0, 0)
+  original.open(0, 0, 0)
   for (const i of range(1001)) execute(original, 1, i + 1, first)
   expect(new Map(stored(changes))).toEqual(new Map(original.records()))
   const copy = new SessionTable(stored(changes), null)
@@ -73,16 +73,49 @@ test('a session caches its last 1,000 results', () => {
 test('the least recently used session is evicted, in the same order after a restart', () => {
   const changes: RecordChanges = new Map()
   const original = new SessionTable([], changes)
-  const ids = range(10_000).map((i) => original.open(i, 0))
+  const ids = range(10_000).map((i) => original.open(i, 0, 0))
   execute(original, 1, 1, first)
   for (const sessions of [new SessionTable(stored(changes), null), original]) {
-    sessions.open(++lastIndex, 0)
+    sessions.open(++lastIndex, 0, 0)
     expect(ids.slice(0, 3).map((id) => execute(sessions, id, 1, second))).toEqual([
       first,
       'session-expired',
       'new',
     ])
   }
+})
+
+test('the oldest results beyond 8 MiB are discarded, and their commands are not applied again', () => {
+  const changes: RecordChanges = new Map()
+  const original = new SessionTable([], changes)
+  const ids = range(10).map((i) => original.open(i, 0, 0))
+  const large = new Uint8Array(1_000_000)
+  for (const id of ids.slice(0, 9)) execute(original, id, 2, large)
+  for (const sessions of [new SessionTable(stored(changes), null), original]) {
+    execute(sessions, ids[9]!, 2, large)
+    const retries = ids.map((id) => execute(sessions, id, 2, first))
+    expect(retries.slice(0, 2)).toEqual(['session-expired', 'session-expired'])
+    expect(retries.slice(2).map(({ length }) => length)).toEqual(range(8).map(() => large.length))
+    expect(execute(sessions, ids[0]!, 1, first)).toBe('new')
+  }
+})
+
+clusterTest('a session expires after its idle time, which begins when it is opened', async (cluster) => {
+  const node = await cluster.bootstrap(1, withInternals({ limits: { sessionIdleMs: 6000 } }))
+  const [idle, used] = [await node.sessions.open(), await node.sessions.open()]
+  await cluster.sleep(5900)
+  await node.propose('a', sessionCommand(used))
+  await cluster.sleep(200)
+  await node.propose('b', sessionCommand(used, 2))
+  await expect(node.propose('c', sessionCommand(idle))).rejects.toMatchObject(expired)
+  await cluster.sleep(6100)
+  await node.propose('d', await inNewSession(node))
+})
+
+clusterTest('the ids of consecutive sessions have no common difference', async (cluster) => {
+  const node = await cluster.bootstrap(1)
+  const ids = await Promise.all(range(10).map(() => node.sessions.open()))
+  expect(new Set(range(9).map((i) => ids[i + 1]! - ids[i]!)).size).toBe(9)
 })
 
 describe('idempotency keys', () => {

@@ -72,7 +72,11 @@ describe('certificates', () => {
   test.each([
     ['for another member', () => writeFiles(forB), /got one for quorate:\/\/quorate\/b/],
     ['that are missing', () => pathsIn(temporaryDirectory()), /`tls.ca` to be a readable file.*ENOENT/],
-    ['given as PEM instead of paths', () => forA as TlsFiles, /`tls.ca` to be the path of a PEM file/],
+    [
+      'given as Base64',
+      () => ({ ...forA, key: btoa(String(forA.key)) }) as TlsFiles,
+      /`tls.key` to be a readable file or PEM text(?!.*LS0t)/,
+    ],
   ])('are rejected at startup: %s', async (_, tls, reason) => {
     await expect((await Member.create('a', { tls: tls() })).open()).rejects.toThrow(reason)
   })

@@ -623,7 +623,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N12',
     description: 'a duplicate session command is applied again',
     file: 'src/node/state/session-table.ts',
-    find: "(session.results.get(sequence) ?? 'new')",
+    find: "(cached ?? 'new')",
     replace: "'new'",
   },
   {
@@ -637,8 +637,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N14',
     description: 'an acknowledged session command can be applied again',
     file: 'src/node/state/session-table.ts',
-    find: "sequence <= session.acknowledged ? 'session-expired'",
-    replace: "false ? 'session-expired'",
+    find: 'sequence <= session.acknowledged || ',
+    replace: '',
   },
   // Snapshots.
   {
@@ -776,7 +776,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N34',
     description: 'the results of session commands are not committed to the database',
     file: 'src/node/state/session-table.ts',
-    find: '    this.#changes?.set(`result/${id}/${sequence}`, result)\n',
+    find: '    this.#changes?.set(key, result)\n',
     replace: '',
   },
   {
@@ -854,7 +854,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N82',
     description: 'a session id depends only on the index of its entry',
     file: 'src/node/state/session-table.ts',
-    find: 'BigInt(incarnation)',
+    find: 'BigInt(nonce)',
     replace: '0n',
   },
   {
@@ -999,7 +999,7 @@ export const fullStackMutants: readonly Mutant[] = [
     file: 'src/node/state/session-table.ts',
     find: 'this.#acknowledge(session, Math.min(...session.results.keys()))',
     replace:
-      'const oldest = Math.min(...session.results.keys())\n    session.results.delete(oldest)\n    this.#changes?.set(`result/${id}/${oldest}`, null)',
+      'const oldest = Math.min(...session.results.keys())\n    this.#changes?.set(session.results.get(oldest).key, null)\n    session.results.delete(oldest)',
   },
   {
     id: 'N99',
@@ -1267,7 +1267,7 @@ export const fullStackMutants: readonly Mutant[] = [
     description: 'the leader changes the table of sessions when it checks for a retry',
     file: 'src/node/state/applier.ts',
     find: 'sessions.isNew(requestId)',
-    replace: "sessions.lookUp(requestId, this.#state.revision) === 'new'",
+    replace: "sessions.lookUp(requestId, this.#state.revision, this.#state.elapsed) === 'new'",
   },
   {
     id: 'N329',

@@ -22,9 +22,12 @@ export interface Step extends Envelope {
   readonly keyBytes: number
   /** The id of the session that the entry has opened. */
   readonly session: string
+  /** Whether the session's cached result for this command was discarded, because of the size of all results. */
+  readonly isDiscarded: boolean
 }
 
 interface Session {
+  usedAt: number
   acknowledged: number
   /** The highest sequence number whose result was discarded before the client had acknowledged it. */
   discarded: number
@@ -64,7 +67,8 @@ export class Deduplication {
   /** Returns whether the client session of a command had ended, or no longer waited for it. */
   step(step: Step): boolean {
     const { operation, index, commandId, wasExecuted } = step
-    if (operation.type === 'openSession') this.#open(step.session)
+    this.#expireSessions(step.time)
+    if (operation.type === 'openSession') this.#open(step.session, step.time)
     if (operation.type === 'closeSession') this.#sessions.delete(String(operation.session))
     if (operation.type !== 'command') return false
     const { requestId, idempotencyKey, command } = operation
@@ -88,8 +92,13 @@ export class Deduplication {
     return false
   }
 
-  #open(id: string): void {
-    this.#sessions.set(id, { acknowledged: 0, discarded: 0, results: [] })
+  #expireSessions(now: number): void {
+    for (const [id, { usedAt }] of this.#sessions)
+      if (now - usedAt > this.#world.config.limits.sessionIdleMs) this.#sessions.delete(id)
+  }
+
+  #open(id: string, usedAt: number): void {
+    this.#sessions.set(id, { usedAt, acknowledged: 0, discarded: 0, results: [] })
     if (this.#sessions.size <= this.#world.config.limits.maxSessions) return
     this.#sessions.delete(this.#sessions.keys().next().value as string)
     this.#world.cover('session evicted')
@@ -98,7 +107,7 @@ export class Deduplication {
   /** Returns why the command must be skipped, or `null`. */
   #useSession(
     { session: id, sequence, acknowledged }: RequestId,
-    { commandId, wasExecuted, hasFailed }: Step,
+    { commandId, wasExecuted, hasFailed, time, isDiscarded }: Step,
   ): string | null {
     const session = this.#sessions.get(String(id))
     if (session === undefined) {
@@ -107,9 +116,10 @@ export class Deduplication {
     }
     this.#sessions.delete(String(id))
     this.#sessions.set(String(id), session)
+    session.usedAt = time
     session.acknowledged = Math.max(session.acknowledged, acknowledged)
     session.results = session.results.filter((one) => one > session.acknowledged)
-    if (sequence <= session.discarded) this.expired.set(commandId, 'result')
+    if (sequence <= session.discarded || isDiscarded) this.expired.set(commandId, 'result')
     if (sequence <= session.acknowledged) return acknowledgedBefore
     if (session.results.includes(sequence)) return 'its session has its result'
     if (!wasExecuted || hasFailed) return null

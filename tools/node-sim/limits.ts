@@ -7,6 +7,8 @@ import type { Rng } from '../sim-common/env/rng.ts'
 const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = {
   maxSessions: [1, 2, 4, 8],
   maxResultsPerSession: [1, 2, 4],
+  maxSessionBytes: [100, 500],
+  sessionIdleMs: [500, 3_000],
   maxKeys: [1, 2, 4, 16],
   // The record of one key must fit.
   maxKeyBytes: [150, 400],

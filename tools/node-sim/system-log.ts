@@ -124,8 +124,11 @@ export class SystemLog {
     const keySizes = hasKey ? state.keys.sizes() : []
     const idsOf = (type: string): string[] =>
       [...records.keys()].flatMap((name) => (name.startsWith(`${type}/`) ? name.slice(type.length + 1) : []))
+    const requestId = isCommand ? operation.requestId : null
+    const resultPrefix = `result/${requestId?.session}/${requestId?.sequence}/`
     this.#step({
       ...envelope,
+      isDiscarded: [...records].some(([key, { length }]) => length === 0 && key.startsWith(resultPrefix)),
       index,
       term,
       revision,

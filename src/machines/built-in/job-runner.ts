@@ -49,6 +49,9 @@ type Machine = MachineClient<RunnerHandlers>
 
 /** The longest sleep. The cluster's timestamp jumps with the wall clocks, and other members change the row. */
 const pollMs = 1000
+const maxClaimDelayMs = 250
+/** Up to about this many workers, the number of claims for one run does not depend on theirs. */
+const maxWorkers = 256
 
 export class JobRunner {
   readonly #machine: Machine
@@ -60,6 +63,8 @@ export class JobRunner {
   readonly #cancelled = new AbortController()
   #wake = new AbortController()
   #isBusy = false
+  /** Whether the next poll claims without a delay: it has waited for one, or continues after a run of its own. */
+  #mayClaim = false
   #contestAt = -Infinity
   /** The row as it was last read, so that only news is logged. */
   #known: Job | undefined
@@ -141,6 +146,8 @@ export class JobRunner {
     const job = await this.#retry(signal, () => machine.get(name))
     const time = context.time()
     const now = time.timestamp
+    const mayClaim = this.#mayClaim
+    this.#mayClaim = false
     this.#logNews(job, now)
     if (job === undefined) return pollMs
 
@@ -164,6 +171,10 @@ export class JobRunner {
         `the job ${name} continues from the present, because its last slot is ${aheadSeconds} s in the future; slots may run again`,
         { job: name, slot },
       )
+    }
+    if (hasRun && !mayClaim) {
+      this.#mayClaim = true
+      return claimDelayMs(step, context.random())
     }
     if (hasRun) this.#startAttempt(step, now)
     else if (goesBack || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
@@ -220,6 +231,7 @@ export class JobRunner {
     await context
       .runTask(async (deadline) => finish(...(await runAttempt(context, { ...attempt, deadline }))))
       .finally(() => renewal.end())
+    this.#mayClaim = true
   }
 
   #renew({ token }: Grant, ttlMs: number, sentAt: number): Renewal {
@@ -258,4 +270,14 @@ export class JobRunner {
     const job = this.#name
     this.#context.log('error', `cannot schedule the job ${job}: ${describeCause(err)}`, { job, err })
   }
+}
+
+/**
+ * Returns the time for which a worker waits before it reads the row again and claims the run. Without it, every worker would
+ * write a claim for every slot, and the fastest would get all runs. Short delays are exponentially less likely than long ones,
+ * so the shortest is well ahead of the next for any number of workers, as in the Sift protocol (Jamieson et al., 2006).
+ */
+function claimDelayMs({ schedule }: Step, random: number): number {
+  const windowMs = Math.min(maxClaimDelayMs, ((schedule.next ?? Infinity) - schedule.after) / 2)
+  return (windowMs * Math.log(1 + random * (maxWorkers - 1))) / Math.log(maxWorkers)
 }

@@ -7,6 +7,9 @@ export interface Limits {
   // These limits determine the replicated state, so they must be the same on every node.
   readonly maxSessions: number
   readonly maxResultsPerSession: number
+  /** The size of the results of all sessions. */
+  readonly maxSessionBytes: number
+  readonly sessionIdleMs: number
   readonly maxKeys: number
   readonly maxKeyBytes: number
   readonly keyRetentionMs: number
@@ -63,6 +66,8 @@ const MIB = 1024 * 1024
 export const defaultLimits: Limits = {
   maxSessions: 10_000,
   maxResultsPerSession: 1000,
+  maxSessionBytes: 8_388_608,
+  sessionIdleMs: 600_000,
   maxKeys: 100_000,
   maxKeyBytes: 32 * MIB,
   keyRetentionMs: 24 * 60 * 60 * 1000,

@@ -78,6 +78,8 @@ export interface Metrics {
   readonly pendingProposals: number
   /** The reads that wait for the leader or for the state machine. */
   readonly pendingReads: number
+  /** The clients from `connect` that this node serves. */
+  readonly clients: number
   /** The log writes in flight. */
   readonly pendingWrites: number
   /** The entries that are committed but not applied yet. An entry holds up to 64 commands. */

@@ -23,6 +23,8 @@ interface Parts {
 }
 
 export class Monitor {
+  /** The open connections of clients. */
+  readonly clients: Set<object> = new Set()
   readonly #options: Options
   readonly #parts: Parts
   /** The entries up to this index were committed before the node started. */

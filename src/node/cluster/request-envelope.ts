@@ -35,7 +35,7 @@ export function encodeRequest({
 }: RequestEnvelope<object>): Uint8Array {
   let size = 192
   for (const payload of payloads) size += payload.length + 4
-  const writer = new ByteWriter(size).text(JSON.stringify({ fingerprint, incarnation, ...request }))
+  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint, incarnation }))
   for (const payload of payloads) writer.bytes(payload)
   return writer.view()
 }

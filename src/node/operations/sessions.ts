@@ -6,6 +6,7 @@
 import { assertInteger, assertKnownOptions, checkInteger } from '../../core/validate.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { RequestId, SessionId } from '../state/envelope.ts'
+import { randomId } from '../util/clock.ts'
 import { beginRequest } from './call-options.ts'
 import type { StartedNode } from './start.ts'
 
@@ -22,7 +23,8 @@ export class Sessions {
   /** Above 10,000 sessions, this evicts the least recently used one. */
   async open(options: CallOptions = {}): Promise<SessionId> {
     const context = beginRequest(this.#node, options)
-    const { result } = await this.#node.proposals.propose({ type: 'openSession' }, context)
+    const nonce = randomId(this.#node.config.random)
+    const { result } = await this.#node.proposals.propose({ type: 'openSession', nonce }, context)
     return result as SessionId
   }
 

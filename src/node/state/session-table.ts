@@ -15,15 +15,33 @@ interface SessionState {
   /** No two sessions have the same value, so a node that loads the records evicts in the same order as the others. */
   lastUsed: Revision
   acknowledged: number
+  /** The elapsed time after which the session is closed, or `null` if it was opened by an entry without a time. */
+  expiresAt: number | null
   /** Unacknowledged results by sequence number. */
-  readonly results: Map<number, Uint8Array>
+  readonly results: Map<number, CachedResult>
 }
+
+interface CachedResult {
+  /** The key of its record. */
+  readonly key: string
+  /** Empty once it has been discarded. The record remains, or else a retry would be applied again. */
+  bytes: Uint8Array
+}
+
+/** The size of a record without its value, approximately. */
+const resultOverhead = 64
+const noBytes = /* @__PURE__ */ new Uint8Array(0)
 
 export class SessionTable {
   /** Ordered from least to most recently used. */
   readonly #sessions = new Map<SessionId, SessionState>()
   readonly #changes: RecordChanges | null
   readonly #limits: Limits
+  /** The results that have not been discarded, oldest first. */
+  readonly #results = new Set<CachedResult>()
+  #bytes = 0
+  /** No session expires before this time. */
+  #nextExpiry = 0
 
   /** @param changes - receives every change, unless it is `null` */
   constructor(
@@ -35,18 +53,25 @@ export class SessionTable {
     this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
       const reader = new ByteReader(value, RangeError)
-      return { id, lastUsed: reader.uvarint(), acknowledged: reader.uvarint(), results: new Map() }
+      const [lastUsed, acknowledged] = [reader.uvarint(), reader.uvarint()]
+      return {
+        id,
+        lastUsed,
+        acknowledged,
+        expiresAt: reader.isAtEnd ? null : reader.uvarint(),
+        results: new Map(),
+      }
     })
     for (const session of sessions.sort((a, b) => a.lastUsed - b.lastUsed))
       this.#sessions.set(session.id, session)
-    for (const [[id = 0, sequence = 0], value] of recordsOfType(records, 'result'))
-      this.#sessions.get(id)?.results.set(sequence, new Uint8Array(value))
+    const results = recordsOfType(records, 'result').toSorted(([a], [b]) => (a[2] ?? 0) - (b[2] ?? 0))
+    for (const [ids, value] of results) this.#addResult(ids, new Uint8Array(value))
   }
 
   *records(): Iterable<StateRecord> {
     for (const session of this.#sessions.values()) {
       yield [`session/${session.id}`, encodeSession(session)]
-      for (const [sequence, result] of session.results) yield [`result/${session.id}/${sequence}`, result]
+      for (const { key, bytes } of session.results.values()) yield [key, bytes]
     }
   }
 
@@ -57,15 +82,30 @@ export class SessionTable {
    * revisions. A client of the old cluster would then share a session with a new one, and get that client's cached results
    * for commands that were never applied. A random number alone would not do either, because a second copy of the entry
    * could reopen a session that has been closed.
-   * @param incarnation - the random id of the proposer's process
+   * @param nonce - is drawn for each session, so that a client cannot derive another's id from its own
    */
-  open(revision: Revision, incarnation: number): SessionId {
-    let id = 1 + Number((BigInt(incarnation) + BigInt(revision) * idStride) % BigInt(idRange))
+  open(revision: Revision, nonce: number, elapsed: number | null): SessionId {
+    let id = 1 + Number((BigInt(nonce) + BigInt(revision) * idStride) % BigInt(idRange))
     while (this.#sessions.has(id)) id++
-    this.#touch({ id, lastUsed: revision, acknowledged: 0, results: new Map() })
+    const expiresAt = elapsed === null ? null : elapsed + this.#limits.sessionIdleMs
+    this.#touch({ id, lastUsed: revision, acknowledged: 0, expiresAt, results: new Map() })
     const [oldest = 0] = this.#sessions.keys()
     if (this.#sessions.size > this.#limits.maxSessions) this.close(oldest)
     return id
+  }
+
+  /** Closes the idle sessions. Call it whenever the elapsed time advances. */
+  expire(elapsed: number): void {
+    if (elapsed <= this.#nextExpiry) return
+    this.#nextExpiry = elapsed + this.#limits.sessionIdleMs
+    for (const { id, expiresAt } of this.#sessions.values()) {
+      if (expiresAt === null) continue
+      if (expiresAt >= elapsed) {
+        this.#nextExpiry = expiresAt
+        return
+      }
+      this.close(id)
+    }
   }
 
   close(id: SessionId): void {
@@ -90,23 +130,49 @@ export class SessionTable {
   lookUp(
     { session: id, sequence, acknowledged }: RequestId,
     revision: Revision,
+    elapsed: number,
   ): Uint8Array | 'new' | 'session-expired' {
     const session = this.#sessions.get(id)
     if (session === undefined) return 'session-expired'
     session.lastUsed = revision
+    if (session.expiresAt !== null) session.expiresAt = elapsed + this.#limits.sessionIdleMs
     this.#acknowledge(session, acknowledged)
     this.#touch(session)
-    return sequence <= session.acknowledged ? 'session-expired' : (session.results.get(sequence) ?? 'new')
+    const cached = session.results.get(sequence)?.bytes
+    return sequence <= session.acknowledged || cached?.length === 0 ? 'session-expired' : (cached ?? 'new')
   }
 
   /** Caches the result of a request for which {@link SessionTable.lookUp} has just returned `'new'`. */
   store({ session: id, sequence }: RequestId, result: Uint8Array): void {
     const session = this.#sessions.get(id) as SessionState
-    session.results.set(sequence, result)
-    this.#changes?.set(`result/${id}/${sequence}`, result)
+    const { key } = this.#addResult([id, sequence, session.lastUsed], result)
+    this.#changes?.set(key, result)
+    while (this.#bytes > this.#limits.maxSessionBytes) {
+      const oldest = this.#results.values().next().value as CachedResult
+      this.#discard(oldest)
+      this.#changes?.set(oldest.key, oldest.bytes)
+    }
     if (session.results.size <= this.#limits.maxResultsPerSession) return
     this.#acknowledge(session, Math.min(...session.results.keys()))
     this.#touch(session)
+  }
+
+  /** @param ids - the session, the sequence number, and the revision, by which all nodes discard in the same order */
+  #addResult(ids: readonly number[], bytes: Uint8Array): CachedResult {
+    const [id = 0, sequence = 0] = ids
+    const result = { key: `result/${ids.join('/')}`, bytes }
+    this.#sessions.get(id)?.results.set(sequence, result)
+    if (bytes.length === 0) return result
+    this.#results.add(result)
+    this.#bytes += resultOverhead + bytes.length
+    return result
+  }
+
+  #discard(result: CachedResult): void {
+    if (result.bytes.length === 0) return
+    this.#results.delete(result)
+    this.#bytes -= resultOverhead + result.bytes.length
+    result.bytes = noBytes
   }
 
   #touch(session: SessionState): void {
@@ -119,14 +185,16 @@ export class SessionTable {
   #acknowledge(session: SessionState, sequence: number): void {
     if (sequence <= session.acknowledged) return
     session.acknowledged = sequence
-    for (const cached of session.results.keys()) {
+    for (const [cached, result] of session.results) {
       if (cached > sequence) continue
       session.results.delete(cached)
-      this.#changes?.set(`result/${session.id}/${cached}`, null)
+      this.#discard(result)
+      this.#changes?.set(result.key, null)
     }
   }
 }
 
-function encodeSession({ lastUsed, acknowledged }: SessionState): Uint8Array {
-  return new ByteWriter(16).uvarint(lastUsed).uvarint(acknowledged).view()
+function encodeSession({ lastUsed, acknowledged, expiresAt }: SessionState): Uint8Array {
+  const writer = new ByteWriter(24).uvarint(lastUsed).uvarint(acknowledged)
+  return (expiresAt === null ? writer : writer.uvarint(expiresAt)).view()
 }

@@ -4,12 +4,12 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { describeCause, OptionsError, redacted } from '../../core/errors.ts'
-import { assertInteger, assertKnownOptions } from '../../core/validate.ts'
+import { describeCause, OptionsError, redacted, unknownOptionError } from '../../core/errors.ts'
+import { assertInteger, isObject } from '../../core/validate.ts'
 import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
 import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
 
-/** Paths of the PEM files for mutual TLS. See docs/reference/transport.md for how to create them. */
+/** The credentials for mutual TLS, each as the path of a PEM file or as PEM text. See docs/reference/transport.md for how to create them. */
 export interface TlsFiles {
   /** The trusted CA certificates. Use a CA dedicated to this cluster. */
   readonly ca: string
@@ -30,7 +30,7 @@ type Contents = Readonly<Record<'ca' | 'cert' | 'key', string>>
 const fileOptions = ['ca', 'cert', 'key'] as const
 
 export class TlsLoader {
-  readonly #paths: Contents
+  readonly #sources: Contents
   readonly #intervalMs: number
   readonly #cluster: string
   readonly #name: string | null
@@ -41,21 +41,22 @@ export class TlsLoader {
    * @throws OptionsError if an option is invalid
    */
   constructor(files: TlsFiles, cluster: string, name: string | null) {
-    assertKnownOptions('tls', files, [...fileOptions, 'reloadIntervalMs'])
+    // No error shows a value, because it may be the private key.
+    if (!isObject(files)) throw new OptionsError('tls', 'an object', redacted)
+    const names = [...fileOptions, 'reloadIntervalMs']
+    for (const option in files) if (!names.includes(option)) throw unknownOptionError(option, names, redacted)
     for (const option of fileOptions) {
-      const path: unknown = files[option]
-      // The value is omitted because it may be the private key itself.
-      if (typeof path !== 'string' || path === '' || path.includes('-----BEGIN'))
+      const source: unknown = files[option]
+      if (typeof source !== 'string' || source === '')
         throw new OptionsError(
           `tls.${option}`,
-          'the path of a PEM file',
-          path === undefined ? path : redacted,
-          'Pass the path of the file, not its contents',
+          'the path of a PEM file, or PEM text',
+          source === undefined ? source : redacted,
         )
     }
     const { ca, cert, key, reloadIntervalMs = 5000 } = files
     assertInteger('tls.reloadIntervalMs', reloadIntervalMs, 1)
-    this.#paths = { ca: resolve(ca), cert: resolve(cert), key: resolve(key) }
+    this.#sources = { ca: toSource(ca), cert: toSource(cert), key: toSource(key) }
     this.#intervalMs = Math.min(reloadIntervalMs, 2 ** 31 - 1)
     this.#cluster = cluster
     this.#name = name
@@ -77,7 +78,7 @@ export class TlsLoader {
       throw new OptionsError(
         'tls.cert',
         `a certificate for node ${this.#name}`,
-        this.#paths.cert,
+        subjectAltName,
         error.message,
       )
     this.#current = next
@@ -116,11 +117,23 @@ export class TlsLoader {
   }
 
   async #read(option: keyof Contents): Promise<string> {
-    const path = this.#paths[option]
+    const path = this.#sources[option]
+    if (isPem(path)) return path
     try {
       return await readFile(path, 'utf8')
     } catch (error) {
+      // A key in another encoding, such as Base64, is taken for a path.
+      if (/[A-Za-z\d+/]{64}/.test(path))
+        throw new OptionsError(`tls.${option}`, 'a readable file or PEM text', redacted)
       throw new OptionsError(`tls.${option}`, 'a readable file', path, describeCause(error))
     }
   }
+}
+
+function isPem(source: string): boolean {
+  return source.includes('-----BEGIN')
+}
+
+function toSource(option: string): string {
+  return isPem(option) ? option : resolve(option)
 }

@@ -107,7 +107,7 @@ test('has no fault routes without the flag, and refuses the flag off loopback', 
   for (const method of ['GET', 'PATCH'])
     expect((await cluster.request(1, method, '/faults')).status).toBe(404)
 
-  cluster.env = { QUORATE_KV_TOKEN: 'token-of-the-clients' }
+  cluster.env = { ...cluster.env, QUORATE_KV_TOKEN: 'token-of-the-clients' }
   const node = cluster.startNode(2, '--faults', `--http=0.0.0.0:${cluster.httpPort(2)}`)
   expectExit({ code: await node.exited, output: node.output }, 2, '--faults requires a loopback HTTP address')
 })

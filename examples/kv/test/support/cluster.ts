@@ -91,7 +91,7 @@ export class TestCluster {
   program = bundle
   transport: TransportName = 'tcp'
   /** Additional environment variables of the nodes. */
-  env: NodeJS.ProcessEnv = {}
+  env: NodeJS.ProcessEnv = { QUORATE_SECRET: 'the secret of the test cluster' }
   host: (id: number) => Host = () => ({ http: '127.0.0.1', raft: '127.0.0.1', commandPrefix: [] })
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-kv-test-'))
   readonly #voters: readonly number[]
