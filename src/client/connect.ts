@@ -54,6 +54,12 @@ export interface ConnectOptions<M extends Machines> {
   readonly logger?: Logger | false | undefined
 }
 
+/**
+ * When hundreds of clients reconnect, a handshake waits for seconds. A client that gave up would lose its place in the queue,
+ * and none might ever reach the front. Failover does not depend on this timeout, because attempts run in parallel.
+ */
+const connectTimeoutMs = 10_000
+
 const optionNames = [
   'endpoints',
   'machines',
@@ -111,7 +117,14 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
   const log = createLog(name, systemClock, options.logger)
   const loader = tls === undefined ? null : new TlsLoader(tls, cluster, null)
   const context = new TransportContext(
-    resolveTcpOptions({ cluster, listen: { port: 0 }, secret, insecure, tls: await loader?.load() }),
+    resolveTcpOptions({
+      cluster,
+      listen: { port: 0 },
+      connectTimeoutMs,
+      secret,
+      insecure,
+      tls: await loader?.load(),
+    }),
   )
   for (const endpoint of endpoints)
     checkSecure(context.options, parseAddress(endpoint).host, `connect to ${endpoint}`)

@@ -104,12 +104,16 @@ export class MemberSearch {
     let backoffMs = minBackoffMs
     this.#findings.set(address, 'pending')
     while (!this.#isOver && this.#addresses.includes(address)) {
+      const startedAt = clock.now()
       const attempt = new MemberConnection(transport, clock, address, this.#previous?.status?.name ?? null)
       const ended = this.#complete(attempt).then(onFailure)
-      await this.#wait(jittered(maxBackoffMs), ended)
-      // A balancer may have chosen a member that is silent, so the next attempt does not wait for the timeout of this one.
-      if (attempt.status !== null) await ended
-      if (attempt.error !== null) await this.#wait(jittered(backoffMs))
+      // An endpoint may be a balancer that has chosen a silent member, so its next attempt does not wait for a timeout. The
+      // endpoints share one rate, or else slow handshakes would cause ever more of them.
+      await this.#wait(jittered(maxBackoffMs * this.endpoints.length), ended)
+      if (attempt.status !== null || !this.endpoints.includes(address)) await ended
+      // A slow failure may be due to overload.
+      const pauseMs = Math.max(backoffMs, Math.min(3 * maxBackoffMs, 4 * (clock.now() - startedAt)))
+      if (attempt.error !== null) await this.#wait(jittered(pauseMs))
       backoffMs = Math.min(2 * backoffMs, maxBackoffMs)
     }
     this.#findings.delete(address)

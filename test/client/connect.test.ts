@@ -1,9 +1,10 @@
 /** Clients on real sockets, and in real processes. */
 
 import { writeFileSync } from 'node:fs'
-import type { Socket } from 'node:net'
+import { connect as connectTcp, type Socket } from 'node:net'
 import { join } from 'node:path'
-import type { TLSSocket } from 'node:tls'
+import { Duplex } from 'node:stream'
+import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { locks, type MachineNode, map } from 'quorate/machines'
 import type { TlsFiles } from 'quorate/node'
 import { connect, type ConnectOptions } from 'quorate/client'
@@ -298,6 +299,19 @@ describe('a member', () => {
     socket.write(Buffer.concat(Array.from({ length: 100 }, (_, id) => request(id, 'query', query))))
     await until(() => responses.length === 100, 'all responses')
     expect(turns.size).toBeLessThan(20)
+  })
+
+  test('starts no TLS handshake for a connection that has already ended', async () => {
+    const { member } = await startMember({ secret })
+    const hello = await new Promise<Buffer>((write) => {
+      const client = connectTls({ socket: new Duplex({ read() {}, write }) })
+      onTestFinished(() => void client.destroy())
+    })
+    const [ended, open] = [connectTcp(parseAddress(member.address)), connectTcp(parseAddress(member.address))]
+    ended.end(hello).resume()
+    open.resume().write(hello)
+    await Promise.all([closed(ended), closed(open)])
+    expect([ended.bytesRead > 0, open.bytesRead > 0]).toEqual([false, true])
   })
 
   test('buffers few results for a client that does not read', async () => {

@@ -2,6 +2,7 @@
 
 import nodeCluster from 'node:cluster'
 import { createServer as createTcp, type Server, type Socket } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createServer as createTls, type Server as TlsServer, type TLSSocket } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
@@ -44,7 +45,8 @@ import {
 } from './tls.ts'
 import { connectionError, handshakeError, TransportError } from './errors.ts'
 
-const maxPendingHandshakes = 64
+/** The clients of a member that has stopped all reconnect at once. */
+const maxPendingHandshakes = 512
 
 const tlsHandshakeRecord = 22
 
@@ -66,6 +68,7 @@ export class Listener {
   readonly #pendingHandshakes = new Map<string, PendingHandshake>()
   readonly #clients: ClientConnections
   #adminConnections = 0
+  #lastHandshake = Promise.resolve()
 
   constructor(
     context: TransportContext,
@@ -155,7 +158,23 @@ export class Listener {
       const problem = `${hostOf(socket)} connected without TLS, but the listening node requires ${option}`
       return this.#reject(socket, rejection('identity', problem, sameCredentialsFix))
     }
-    socket.pause().unshift(chunk)
+    void this.#queueHandshake(tlsServer, socket, chunk)
+  }
+
+  /**
+   * Starts one handshake per turn of the event loop, because a hundred of them would delay the heartbeats. It skips the
+   * connections that have ended meanwhile. A client tries several members, and closes all connections but one.
+   */
+  async #queueHandshake(tlsServer: TlsServer, socket: Socket, first: Buffer): Promise<void> {
+    // Only a socket that is being read notices its end.
+    const putBack = (chunk: Buffer): void => socket.pause().unshift(chunk)
+    socket.once('data', putBack)
+    await nextTurn()
+    this.#lastHandshake = this.#lastHandshake.then(() => nextTurn())
+    await this.#lastHandshake
+    if (!socket.readable) return
+    socket.off('data', putBack)
+    putBack(first)
     tlsServer.emit('connection', socket)
   }
 

@@ -258,7 +258,7 @@ export class TcpTransport implements Transport, ClusterTransport {
       )
     checkTls(tls)
     this.#listener?.setTls(tls)
-    this.#context.credentials = tls
+    this.#context.credentials = { ...tls }
   }
 
   /** @internal Sets the function that serves the `quorate` command. Without one, its connections are refused. */

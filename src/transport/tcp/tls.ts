@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import {
   type ConnectionOptions,
   createSecureContext,
+  type SecureContext,
   type SecureContextOptions,
   type TlsOptions,
   TLSSocket,
@@ -121,19 +122,28 @@ export function certificateOptions({ ca, cert, key }: TcpTlsOptions): SecureCont
   return { ca: authorities, cert, key, minVersion: 'TLSv1.3' }
 }
 
+const dialerContexts = new WeakMap<Credentials, SecureContext>()
+
+/** Creating a context costs more than a handshake, and hundreds of clients may reconnect at once. */
+function dialerContext(credentials: Credentials): SecureContext {
+  const context =
+    dialerContexts.get(credentials) ??
+    createSecureContext('keys' in credentials ? { ...pskOptions, ca: [] } : certificateOptions(credentials))
+  dialerContexts.set(credentials, context)
+  return context
+}
+
 export function dialerOptions(credentials: Credentials): ConnectionOptions {
   // Certificates identify members, not hosts, so SNI and the host name check are disabled. The handshake checks
   // the name once the peer has stated it.
-  const common = { servername: '', rejectUnauthorized: true }
-  if (!('keys' in credentials))
-    return { ...common, ...certificateOptions(credentials), checkServerIdentity: () => undefined }
+  const common = { servername: '', rejectUnauthorized: true, secureContext: dialerContext(credentials) }
+  if (!('keys' in credentials)) return { ...common, checkServerIdentity: () => undefined }
   const { keys } = credentials
   const identity = [identityPrefix, ...keys.map(({ id }) => id)].join(' ')
   return {
     ...common,
-    ...pskOptions,
     pskCallback: () => ({ psk: keys[0].psk, identity }),
-    // An impostor can ignore the key and present a certificate from a public CA. Node trusts those by default, so the
+    // An impostor can ignore the key and present a certificate. If that were trusted, the
     // handshake would succeed without the secret. Node calls this function only if the server presented a certificate.
     checkServerIdentity: () => new Error('The peer did not use the pre-shared key'),
   }

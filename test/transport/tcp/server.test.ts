@@ -72,12 +72,12 @@ describe('before the handshake', () => {
 
   test('limits the number of pending handshakes', async () => {
     const node = await startNode(1, noTimeouts)
-    const clients = Array.from({ length: 100 }, () => new RawClient(node.port))
+    const clients = Array.from({ length: 548 }, () => new RawClient(node.port))
     await until(() => clients.filter(({ isClosed }) => isClosed).length >= 36, 'evictions')
     await expectRejected(
       node,
       clients.find(({ isClosed }) => isClosed)!,
-      /more than 64 pending handshakes/,
+      /more than 512 pending handshakes/,
     )
   })
 })
@@ -259,7 +259,7 @@ test.each([
   const member = await startNode(3, { tls: tls[2], peers })
   await expectDelivery(member, node, 1)
 
-  const flood = await startFlood(node.port, 70)
+  const flood = await startFlood(node.port, 520)
   await until(() => flood.evicted > 100, 'evictions')
   const newcomer = await startNode(2, { tls: tls[1], peers })
   await expectDelivery(newcomer, node, 2)
@@ -268,6 +268,6 @@ test.each([
   await expectDelivery(member, node, 3)
   expect(member.recorder.unreachables).toEqual([])
   expect(node.errors[0]?.message).toMatch(
-    /^Closed a connection from 127\.0\.0\.1: more than 64 pending handshakes/,
+    /^Closed a connection from 127\.0\.0\.1: more than 512 pending handshakes/,
   )
 })
