@@ -1,4 +1,4 @@
-/** One connection of a client. It ends as soon as its member cannot serve the client. */
+/** One connection of a client. It waits until its member is ready, and ends once the member no longer is. */
 
 import { parseValue } from '../node/api/codecs.ts'
 import { RefusedError } from '../node/api/errors.ts'
@@ -26,7 +26,7 @@ export interface ClientTransport {
 type Responder = (outcome: Outcome, value: string) => void
 
 /** If all clients left their members at each election, their handshakes could keep the members from completing it. */
-const electionGraceMs = 2000
+export const electionGraceMs = 2000
 
 export class MemberConnection {
   readonly address: string
@@ -38,29 +38,28 @@ export class MemberConnection {
   /** Why the connection has ended. Its requests then get no response. */
   error: ChannelError | null = null
   onEnd: (error: Error) => void = () => {}
+  /** Called for each status of a member that is not ready, before the connection has opened. */
+  onWaiting: (problem: Error) => void = () => {}
   onEvents: (text: string) => void = () => {}
   onProgress: (text: string) => void = () => {}
   readonly #clock: Clock
   readonly #channel: Channel
   readonly #responders = new Map<number, Responder>()
-  #failedMember: string | null
   #nextId = 1
-  #readyAt: number
+  /** `null` until the connection has opened. */
+  #readyAt: number | null = null
 
-  /** @param failedMember - gets no time for an election, because the client has just left it. A balancer may choose it again */
-  constructor(transport: ClientTransport, clock: Clock, address: string, failedMember: string | null) {
+  constructor(transport: ClientTransport, clock: Clock, address: string) {
     this.address = address
     this.#clock = clock
-    this.#failedMember = failedMember
-    this.#readyAt = clock.now()
     this.#channel = transport.dial(address, {
       onMessage: (message) => this.#receive(message),
       onClose: (error) => this.end(error),
     })
     this.send({ type: 'open' }, '', (outcome, value) => {
       if (outcome === 'error') throw decodeError(value)
+      this.#readyAt = clock.now()
       this.#setStatus(value)
-      this.#failedMember = null
       this.opened.resolve()
     })
   }
@@ -116,9 +115,9 @@ export class MemberConnection {
     this.status = parseValue(text) as MemberStatus
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
-    const graceMs = name === this.#failedMember ? 0 : electionGraceMs
+    const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
+    if (this.#readyAt === null) return health === 'ready' ? undefined : this.onWaiting(problem())
     if (health === 'ready') this.#readyAt = this.statusAt
-    else if (health !== 'electing' || this.statusAt - this.#readyAt >= graceMs)
-      throw new RefusedError('unreachable', `The health of ${name} is ${health}`)
+    else if (health !== 'electing' || this.statusAt - this.#readyAt >= electionGraceMs) throw problem()
   }
 }

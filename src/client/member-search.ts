@@ -8,7 +8,7 @@ import { RefusedError, withoutFix } from '../node/api/errors.ts'
 import type { Log } from '../node/api/logger.ts'
 import { type Deferred, deferred, settlesWithin } from '../node/util/async.ts'
 import type { Clock } from '../node/util/clock.ts'
-import { type ClientTransport, MemberConnection } from './member-connection.ts'
+import { type ClientTransport, electionGraceMs, MemberConnection } from './member-connection.ts'
 import type { ChannelError, MemberStatus } from './protocol.ts'
 
 export interface SearchOptions {
@@ -25,6 +25,7 @@ type Finding = 'pending' | 'unreachable' | 'rejection' | 'own-cluster' | 'other-
 const staggerMs = 250
 export const minBackoffMs = 50
 const maxBackoffMs = 1000
+const maxRedialMs = 30_000
 
 export class MemberSearch {
   /** Rejects if the client can never work again, or if every endpoint rejects a new client. */
@@ -98,25 +99,52 @@ export class MemberSearch {
     }
   }
 
+  /**
+   * A connection to a member that is not ready stays open. If hundreds of clients kept reconnecting instead, their handshakes
+   * would keep the members from reaching each other, and the outage would never end.
+   */
   async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
     const { transport, clock, random } = this.#options
     const jittered = (ms: number): number => ms * (0.5 + random() / 2)
-    let backoffMs = minBackoffMs
+    const waiting = new Map<string, MemberConnection>()
     this.#findings.set(address, 'pending')
-    while (!this.#isOver && this.#addresses.includes(address)) {
-      const startedAt = clock.now()
-      const attempt = new MemberConnection(transport, clock, address, this.#previous?.status?.name ?? null)
+    for (let count = 0; !this.#isOver && this.#addresses.includes(address); count++) {
+      const attempt = new MemberConnection(transport, clock, address)
+      const responded = deferred()
+      attempt.onWaiting = (problem) => {
+        const { name } = attempt.status as MemberStatus
+        if (waiting.get(name) !== attempt) waiting.get(name)?.end(problem)
+        waiting.set(name, attempt)
+        this.#record(address, this.#isOwn(attempt) ? 'own-cluster' : 'unreachable', problem)
+        responded.resolve()
+      }
       const ended = this.#complete(attempt).then(onFailure)
-      // An endpoint may be a balancer that has chosen a silent member, so its next attempt does not wait for a timeout. The
-      // endpoints share one rate, or else slow handshakes would cause ever more of them.
-      await this.#wait(jittered(maxBackoffMs * this.endpoints.length), ended)
-      if (attempt.status !== null || !this.endpoints.includes(address)) await ended
-      // A slow failure may be due to overload.
-      const pauseMs = Math.max(backoffMs, Math.min(3 * maxBackoffMs, 4 * (clock.now() - startedAt)))
-      if (attempt.error !== null) await this.#wait(jittered(pauseMs))
-      backoffMs = Math.min(2 * backoffMs, maxBackoffMs)
+      // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout. The endpoints share one rate.
+      await this.#wait(
+        jittered(maxBackoffMs * this.endpoints.length),
+        Promise.race([ended, responded.promise]),
+      )
+      const { status } = attempt
+      const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
+      if (isMemberAddress) await ended
+      else if (status !== null) await this.#wait(jittered(this.#redialMs(status, count)), ended)
+      if (attempt.error !== null)
+        await this.#wait(jittered(Math.min(minBackoffMs * 2 ** count, maxBackoffMs)))
     }
     this.#findings.delete(address)
+  }
+
+  /** Returns the time after which a balancer gets to choose again. The member that has just failed needs none for an election. */
+  #redialMs({ name }: MemberStatus, count: number): number {
+    const isUrgent = name === this.#previous?.status?.name && this.endpoints.length === 1
+    return Math.min(
+      (isUrgent ? minBackoffMs : electionGraceMs * this.endpoints.length) * 2 ** count,
+      maxRedialMs,
+    )
+  }
+
+  #isOwn({ status }: MemberConnection): boolean {
+    return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
 
   async #complete(attempt: MemberConnection): Promise<void> {
@@ -125,8 +153,7 @@ export class MemberSearch {
     this.#attempts.delete(attempt)
     if (this.#isOver) return
     const { address, error, status } = attempt
-    const clusterId = (this.#previous ?? attempt).status?.clusterId
-    const isOwn = status !== null && status.clusterId === clusterId
+    const isOwn = this.#isOwn(attempt)
     if (error?.isRevocation === true && this.#previous !== null)
       return this.end(new RefusedError('revoked', "The client's certificate has been revoked", null, error))
     if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
@@ -137,7 +164,7 @@ export class MemberSearch {
     }
     // The locks and the data of another cluster are unrelated to those that this client has seen.
     const { name, clusterId: other } = status as MemberStatus
-    const problem = `${name} belongs to the cluster ${other}, but this client has used ${clusterId}`
+    const problem = `${name} belongs to the cluster ${other}, but this client has used ${this.#previous?.status?.clusterId}`
     const refusal = new RefusedError('cluster-replaced', problem)
     attempt.end(refusal)
     this.#record(address, 'other-cluster', refusal)

@@ -15,7 +15,6 @@ import type { MachineHandle } from '../machines/call.ts'
 import type { WatchOptions } from '../machines/watchers.ts'
 import { parseValue, stringifyValue } from '../node/api/codecs.ts'
 import { overloadedError, withoutFix } from '../node/api/errors.ts'
-import type { CallOptions } from '../node/api/options.ts'
 import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
@@ -185,7 +184,7 @@ export class ClientConnection implements ChannelListener {
   #run(request: Request, value: string, signal: AbortSignal): Promise<unknown> {
     const { machines, node } = this.#member
     const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
-    if (type === 'open' && this.#state === 'new') return this.#open({ signal, timeoutMs })
+    if (type === 'open' && this.#state === 'new') return this.#open(signal)
     const argument = this.#parse(value)
     const call = argument as readonly unknown[]
     switch (type) {
@@ -250,10 +249,15 @@ export class ClientConnection implements ChannelListener {
    * After the barrier, this member has applied everything that the client has seen on other members. Otherwise a `local` query
    * after a failover could miss the client's own writes, and a job would repeat a slot that it has recorded.
    */
-  async #open(options: CallOptions): Promise<MemberStatus> {
+  async #open(signal: AbortSignal): Promise<MemberStatus> {
+    const { machines, node, config } = this.#member
     this.#state = 'opening'
     this.#pushStatus()
-    await this.#member.machines.barrier(options)
+    for (;;) {
+      await machines.barrier({ signal, timeoutMs: Infinity })
+      if (node.health() === 'ready') break
+      await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
+    }
     this.#caller.authorize()
     this.#controller.signal.throwIfAborted()
     this.#state = 'open'

@@ -1,7 +1,7 @@
 import { UsageError } from 'quorate'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
 import { defineMachine, locks, map, scheduler } from 'quorate/machines'
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
 import type { ClientNetwork } from '../../tools/node-sim/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'
@@ -280,9 +280,9 @@ describe('a client', () => {
         const { client, network } = await connectTo(cluster, machines, [1, 2, 3])
         const dial = network.dial.bind(network)
         const choices = ['host-1', 'host-1', 'host-1']
-        network.resolve = () => new Promise(() => {})
+        network.resolve = () => Promise.resolve(['balancer'])
         network.dial = (address, listener) =>
-          address === 'host-1'
+          address === 'balancer'
             ? dial(choices.pop() ?? 'host-2', listener)
             : { queuedBytes: 0, send() {}, close() {} }
         const lock = await client.machines.locks.acquire('a')
@@ -294,6 +294,21 @@ describe('a client', () => {
         expect([client.member, lock.signal.aborted]).toEqual(['n2', false])
       },
     )
+
+  clusterTest(
+    'waits on its connections while there is no quorum, even without a name server',
+    async (cluster) => {
+      await start(cluster, machines)
+      const { client, network } = await connectTo(cluster, machines)
+      const dial = vi.spyOn(network, 'dial')
+      network.resolve = () => new Promise(() => {})
+      cluster.filter = () => false
+      await cluster.sleep(30_000)
+      cluster.filter = () => true
+      await client.machines.counter.add(1)
+      expect(dial).toHaveBeenCalledTimes(3)
+    },
+  )
 
   clusterTest('cannot connect without a quorum', async (cluster) => {
     await start(cluster, machines)

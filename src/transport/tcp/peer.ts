@@ -40,16 +40,21 @@ export class Peer {
     this.#streams = [this.#control, this.#bulk, this.#snapshots]
   }
 
-  /** Keeps the control stream connected even when idle, so that a restarted peer is found sooner. */
+  /**
+   * Keeps two streams connected even when idle, so that a restarted peer is found sooner. After a failover, the handshake for
+   * the new leader's entries would also wait behind those of the clients.
+   */
   keepConnected(): void {
     this.#isReleased = false
     this.#control.keepConnected()
+    this.#bulk.keepConnected()
   }
 
   /** Connects only on demand from now on. */
   release(): void {
     this.#isReleased = true
     this.#control.release()
+    this.#bulk.release()
   }
 
   /** Whether the peer has been released and has disconnected. */

@@ -173,6 +173,7 @@ export class Listener {
     this.#lastHandshake = this.#lastHandshake.then(() => nextTurn())
     await this.#lastHandshake
     if (!socket.readable) return
+    this.#pendingHandshakes.get(keyOf(socket))?.timer.refresh()
     socket.off('data', putBack)
     putBack(first)
     tlsServer.emit('connection', socket)

@@ -197,7 +197,7 @@ describe('a secret', () => {
     const port = Number(address.split(':')[1])
     // `ca` stands in for the public CAs that Node trusts by default.
     const options = { ...dialerOptions(deriveKeys(secret)), ca: shared.ca as string }
-    const socket = connectTls({ host: '127.0.0.1', port, ...options })
+    const socket = connectTls({ host: '127.0.0.1', port, ...options, secureContext: undefined })
     onTestFinished(() => void socket.destroy())
     await expect(once(socket, 'secureConnect')).rejects.toThrow('did not use the pre-shared key')
   })

@@ -41,7 +41,7 @@ describe('connections', () => {
     const { node1, proxy } = await startWithProxy({ pingIntervalMs: 200 })
     // This is longer than the idle timeout of four intervals.
     await setTimeout(1200)
-    expect(proxy.connectionCount).toBe(1)
+    expect(proxy.connectionCount).toBe(2)
     expect(node1.recorder.unreachables).toEqual([])
     await until(() => (node1.transport.status()[0]?.rttMs ?? 0) > 0, 'a round-trip time')
   })
