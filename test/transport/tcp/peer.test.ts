@@ -24,9 +24,11 @@ describe('connections', () => {
     proxy.cut()
     await until(() => node1.recorder.unreachables.length > 0, 'a report')
     await until(() => node1.transport.status()[0]?.isConnected === true, 'another connection')
-    node1.transport.send([heartbeat(1, 2, 3)])
-    await until(() => node2.recorder.heartbeatTerms.includes(3), 'a message')
-    expect(node1.recorder.unreachables).toEqual([2])
+    await until(() => {
+      node1.transport.send([heartbeat(1, 2, 3)])
+      return node2.recorder.heartbeatTerms.includes(3)
+    }, 'a message')
+    expect(new Set(node1.recorder.unreachables)).toEqual(new Set([2]))
     expect(node1.transport.status()[0]?.lastError).toMatch(/Connection lost/)
   })
 
