@@ -160,7 +160,7 @@ export class Client {
       for (const endpoint of unasked) asked.add(endpoint)
       await Promise.all(
         unasked.map(async (endpoint) => {
-          // `--timeout` may be minutes, for the sake of an evacuation. A member that is down must not delay every command that long.
+          // `--timeout` may be minutes, for the sake of a backup. A member that is down must not delay every command that long.
           const view = await this.ask(endpoint, maxSurveyMs)
           if (view instanceof CommandError) return void errors.set(endpoint, view)
           // A member may respond at several addresses, and a copy of it at another.
@@ -247,5 +247,7 @@ function byReliability(a: Reached, b: Reached): number {
     if (health === 'removed' || health === 'shut-out' || members.length === 0) return 3
     return leader === null ? 2 : Number(leader !== name)
   }
-  return rank(a) - rank(b) || b.term - a.term || a.name.localeCompare(b.name)
+  // A member that has missed a change may have the same term as those that have not.
+  const byConfiguration = a.leader === null ? b.confIndex - a.confIndex : 0
+  return rank(a) - rank(b) || byConfiguration || b.term - a.term || a.name.localeCompare(b.name)
 }

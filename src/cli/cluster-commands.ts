@@ -6,7 +6,7 @@ import type { MemberView } from '../server/admin-protocol.ts'
 import { saveBackup } from './backup-file.ts'
 import { Client, type Reached } from './client.ts'
 import { type Commands, connectionOptions, type Outcome } from './command.ts'
-import { connect, findMember, firstEndpoint, reach } from './connect.ts'
+import { connect, findMember, firstEndpoint } from './connect.ts'
 import { diagnose } from './diagnosis.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
@@ -110,7 +110,7 @@ export const clusterCommands: Commands = {
     options: connectionOptions,
     summary: 'Make a learner a voter',
     details:
-      "The autopilot chooses the voters by itself, and allows no more than their declared number; see `voters`. Use this command with `autopilot: false`, or for a member with `role: 'learner'`.",
+      'The autopilot chooses the voters by itself, and allows no more than their declared number; see `voters`. Use this command with `autopilot: false`.',
     example: 'member promote app-3',
     async run(invocation) {
       const [name] = invocation.args
@@ -130,12 +130,12 @@ export const clusterCommands: Commands = {
     async run(invocation) {
       const [name] = invocation.args
       const { client, views } = await connect(invocation)
-      const { role } = findMember(views[0], name)
+      const { role, isAlive } = findMember(views[0], name)
       const voters = votersOf(views[0]).length - 1
       const effect =
         role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
       await invocation.terminal.confirm(
-        `${name} will be removed, and can return only with an empty directory.${effect}`,
+        `${name} is ${isAlive ? 'running' : 'down'}. It will be removed, and can return only with an empty directory.${effect}`,
         invocation.values.yes === true,
       )
       await client.call(await handOver(client, views, name), { type: 'removeMember', name })
@@ -187,51 +187,6 @@ export const clusterCommands: Commands = {
         lines: wrap(sentences.join(' ')),
         isFailure: voters.length > count,
       }
-    },
-  },
-
-  evacuate: {
-    args: ['NAMES'],
-    options: connectionOptions,
-    summary: 'Move all votes off members, before a scale-down',
-    details:
-      'NAMES are separated by commas. The members keep running, and are given no votes until a restart or `undrain`. Stop them for good only after the command has succeeded.',
-    example: 'evacuate app-3,app-4',
-    async run(invocation) {
-      const names = invocation.args[0].split(',')
-      const { client, views } = await connect(invocation)
-      const endpoints = names.map((name) => reach(views, name))
-      if (
-        views[0].members.every(
-          ({ name, isAlive, isLeaving }) => names.includes(name) || isLeaving || !isAlive,
-        )
-      )
-        throw new CommandError(
-          'ERR_REFUSED',
-          `Cannot evacuate ${names.join(', ')}: no running member would stay`,
-        )
-      await invocation.terminal.showProgress('Evacuating', () =>
-        Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'evacuate' }))),
-      )
-      return {
-        json: { evacuated: names },
-        lines: wrap(`No vote is left on ${names.join(', ')}, which may now be stopped for good.`),
-      }
-    },
-  },
-
-  undrain: {
-    args: ['NAMES'],
-    options: connectionOptions,
-    summary: 'Undo `evacuate`',
-    details: 'NAMES are separated by commas.',
-    example: 'undrain app-0',
-    async run(invocation) {
-      const names = invocation.args[0].split(',')
-      const { client, views } = await connect(invocation)
-      const endpoints = names.map((name) => reach(views, name))
-      await Promise.all(endpoints.map((endpoint) => client.call(endpoint, { type: 'undrain' })))
-      return { json: { undrained: names }, lines: wrap(`${names.join(', ')} may vote again.`) }
     },
   },
 

@@ -41,17 +41,6 @@ export function findMember({ members }: Reached, name: string): MemberStatus {
   )
 }
 
-/** @throws CommandError if no member has the name, or that member has not responded */
-export function reach(views: Views, name: string): string {
-  const { isAlive } = findMember(views[0], name)
-  const view = views.find((candidate) => candidate.name === name)
-  if (view !== undefined) return view.endpoint
-  const advice = isAlive
-    ? "If the members' addresses do not work from here, pass one that does in --endpoints"
-    : 'The other members cannot either. See `quorate status`'
-  throw new CommandError('ERR_TRANSPORT_CONNECTION', `Cannot reach ${name}. ${advice}`)
-}
-
 export function firstEndpoint(client: Client): string {
   return client.endpoints[0] as string
 }

@@ -23,7 +23,7 @@ export interface Diagnosis {
   readonly members: readonly MemberStatus[]
   /** The most urgent first. */
   readonly findings: readonly Finding[]
-  /** Differences between the data of machines and a member's release. They do not affect the verdict. */
+  /** Risks that do not affect the verdict, such as differences between the data of machines and a member's release. */
   readonly warnings: readonly string[]
 }
 
@@ -53,6 +53,10 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
     nextStep: 'Check its outbound connections.',
   },
   lagging: { problem: 'is far behind the others', nextStep: 'Check its CPU, disk and network.' },
+  split: {
+    problem: 'was restored, but one of its peers belongs to another cluster',
+    nextStep: 'Its log names that peer. Stop one of the two clusters.',
+  },
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
 
@@ -79,10 +83,15 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     )
     return isJoining ? { ...member, health: 'starting' as const } : member
   })
-  const evacuated = new Set(own.filter(({ isEvacuated }) => isEvacuated).map(({ name }) => name))
+  // During a rollout, only the members of one release may have a pause or a warning.
+  const machines = own.flatMap((view) => view.machines)
+  const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings))]
+  // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
   const conflicts = otherClusters(views)
+  if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
+  const rollback = best.leader === null ? ofRollback(ofCluster, members) : []
+  if (rollback.length > 0) return { verdict: 'unavailable', members, findings: rollback, warnings }
   const findings = [
-    ...conflicts,
     ...copies.map((copy) => ofCopy(copy, members)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
@@ -90,9 +99,9 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     })),
     ...(best.leader === null
       ? withoutLeader(best, members)
-      : members.flatMap((member) => ofMember(best, member, evacuated.has(member.name)))),
+      : members.flatMap((member) => ofMember(best, member))),
     ...ofVersions(best),
-    ...(best.leader === null ? [] : ofJobs(best)),
+    ...(best.leader === null ? [] : [...ofVoterCount(best), ...ofJobs(best)]),
   ]
   const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
   if (diverged.length > 0)
@@ -107,11 +116,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
   findings.push(...best.machines.flatMap(ofMachine))
-  // During a rollout, only the members of one release may have a pause or a warning.
-  const machines = own.flatMap((view) => view.machines)
   const pauses = new Map(machines.flatMap(({ name, pause }) => (pause === null ? [] : [[name, pause]])))
   for (const { problem, fix } of pauses.values()) findings.push({ problem, nextStep: fix })
-  const warnings = [...new Set(machines.flatMap((machine) => machine.warnings))]
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
   if (overloaded.length > 0)
     findings.push({
@@ -125,7 +131,6 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
         problem: `${name} has been removed, but is still running.`,
         nextStep: addAgain,
       })
-  if (conflicts.length > 0) return { verdict: 'split', members, findings, warnings }
   if (best.leader === null) return { verdict: 'unavailable', members, findings, warnings }
   return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings, warnings }
 }
@@ -137,14 +142,43 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
     if (clusterId !== null) clusters.set(clusterId, [...(clusters.get(clusterId) ?? []), name])
   if (clusters.size < 2) return []
   const list = Array.from(clusters, ([id, names]) => {
-    const createdAt = views.find(({ clusterId }) => clusterId === id)?.createdAt ?? 0
-    return `${id} (${names.join(', ')}; created ${formatTime(createdAt)})`
+    const side = views.filter(({ clusterId }) => clusterId === id)
+    const age = formatDuration(Math.max(0, Date.now() - (side[0]?.createdAt ?? 0)))
+    const writtenAt = Math.max(...side.map(({ lastWriteAt }) => lastWriteAt))
+    return `${id} (${names.join(', ')}; created ${age} ago; ${writtenAt === 0 ? 'no write' : `last write ${formatTime(writtenAt)}`})`
   }).join(' and ')
   const latest = views.reduce((a, b) => (b.term > a.term ? b : a))
   return [
     {
       problem: `The members that responded belong to different clusters: ${list}.`,
       nextStep: `Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of ${latest.name}.`,
+    },
+  ]
+}
+
+/** A member that is shut out can rejoin only through a leader, so emptying too many of them would only lose their copies. */
+function ofRollback(views: readonly Reached[], members: readonly MemberStatus[]): Finding[] {
+  const voters = members.filter(({ role }) => role === 'voter')
+  const shutOut = voters.filter(({ health }) => health === 'shut-out').map(({ name }) => name)
+  if (shutOut.length === 0 || 2 * shutOut.length < voters.length) return []
+  const { name } = views.reduce((a, b) =>
+    (b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex) > 0 ? b : a,
+  )
+  return [
+    {
+      problem: `The quorum is lost, because the data of ${shutOut.join(', ')} was rolled back. Of the members that responded, ${name} has the newest copy.`,
+      nextStep: `Stop all members, and run \`quorate recover DIRECTORY\` on ${name}.`,
+    },
+  ]
+}
+
+function ofVoterCount({ members, voterCount, mostVoters }: Reached): Finding[] {
+  const { length } = members.filter(({ role }) => role === 'voter')
+  if (voterCount === null || length >= voterCount || mostVoters < voterCount) return []
+  return [
+    {
+      problem: `The cluster has only ${length} of its ${voterCount} voters.`,
+      nextStep: `Start more members. If that number is intended, run \`quorate voters ${length}\`.`,
     },
   ]
 }
@@ -177,16 +211,19 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
       'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
     return [
       {
-        problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} do not respond (${down.join(', ')}).`,
+        problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} are missing (${down.join(', ')}).`,
         nextStep: `Start them again or restore their network; nothing is lost then. If their disks are gone for good, ${recovery}.`,
       },
     ]
   }
+  const missing = down.length === 0 ? '' : ` These voters are missing: ${down.join(', ')}.`
   if (best.health !== 'no-quorum')
-    return [{ problem: 'The members have no leader yet.', nextStep: 'Check again in a few seconds.' }]
+    return [
+      { problem: `The members have no leader yet.${missing}`, nextStep: 'Check again in a few seconds.' },
+    ]
   return [
     {
-      problem: 'A majority of the voters is running, but they have not elected a leader.',
+      problem: `A majority of the voters is running, but they have not elected a leader.${missing}`,
       nextStep: 'Check the network between them, their disks and their logs.',
     },
   ]
@@ -195,15 +232,14 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
 function ofMember(
   best: Reached,
   { name, role, health, silenceMs, clockOffsetMs, isLeaving }: MemberStatus,
-  isEvacuated: boolean,
 ): Finding[] {
   if (health === null) {
-    const replace = role === 'voter' ? 'start a new member, and then run' : 'run'
+    const replace = role === 'voter' ? 'start a member with another name, and then run' : 'run'
     const isLast = role === 'voter' && best.failureTolerance <= 0
     return [
       {
         problem: `${name} has been down for ${formatDuration(silenceMs)}.${isLast ? ' One more failure stops the cluster.' : ''}`,
-        nextStep: `Start it again. If it is gone for good, ${replace} \`quorate member remove ${name}\`.`,
+        nextStep: `Start it again. If its disk is lost, start it under the same name ${startEmpty}, and remove nothing. If it is gone for good, ${replace} \`quorate member remove ${name}\`.`,
       },
     ]
   }
@@ -212,12 +248,7 @@ function ofMember(
     const { problem, nextStep } = healthFindings[health]
     findings.push({ problem: `${name} ${problem}.`, nextStep })
   }
-  if (isEvacuated)
-    findings.push({
-      problem: `${name} has been evacuated, and is given no vote.`,
-      nextStep: `Stop it for good, or run \`quorate undrain ${name}\`.`,
-    })
-  else if (isLeaving) {
+  if (isLeaving) {
     const isLast = best.members.every((other) => other.role === 'learner' || other.isLeaving)
     findings.push(
       isLast && role === 'voter'

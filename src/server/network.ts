@@ -3,6 +3,7 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import type { ClusterTransport } from '../transport/cluster-transport.ts'
@@ -22,7 +23,8 @@ import type { TlsFiles } from '../transport/tcp/tls-files.ts'
 export interface NetworkOptions {
   /**
    * The address to listen on. Use `0.0.0.0:7100` for all interfaces.
-   * @defaultValue the advertised address, or a free port on 127.0.0.1 for a node without `members` and `join`
+   * @defaultValue the advertised address. If that has a host name other than `localhost`, its port on all interfaces, except
+   * with `insecure`. A free port on 127.0.0.1 for a node without `members` and `join`
    */
   readonly listen?: string | undefined
   /**
@@ -91,12 +93,14 @@ interface Setting extends PeerAddress {
 }
 
 /**
+ * @param recordedPeers - the addresses of the other members at the previous start, or `null` for a new member
  * @throws OptionsError if an address is invalid, or peers could not reach this node
  * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without authentication
  */
 export async function resolveAddresses(
   name: string,
   options: NetworkOptions,
+  recordedPeers: readonly string[] | null,
 ): Promise<Pick<TcpOptions, 'listen' | 'advertise'>> {
   // The port for the `quorate` command is not published.
   if (isObject(options.transport)) return { listen: bare(parse('listen', options.listen, false)) }
@@ -119,7 +123,12 @@ export async function resolveAddresses(
     throw new OptionsError('listen', 'set on a node that joins a cluster', undefined, fix)
   }
   if (advertise === undefined && isWildcard(listen.host) && listen.port !== 0 && peers[0] !== undefined) {
-    const host = await sourceAddress(listen.host, peers[0].host)
+    const known = [...peers, ...(recordedPeers ?? []).map(parseAddress)]
+    const resolved = await Promise.all(known.map(({ host }) => lookupAll(host).catch(() => [])))
+    // The names may have no records until the first node is up. The addresses for documentation select the default route,
+    // which is only a guess. It must not replace the address at which the members have reached this one.
+    const guesses = recordedPeers === null ? ['192.0.2.1', '2001:db8::1'] : []
+    const host = await sourceAddress(listen.host, [...resolved.flat(), ...guesses])
     if (host !== null) advertise = { ...listen, host }
   }
   if (advertise === undefined && isWildcard(listen.host))
@@ -148,14 +157,24 @@ export async function resolveAddresses(
         'Listen on an address of this machine, or pass `advertise` if a proxy forwards the connections',
       )
   }
-  return { listen: bare(listen), advertise: advertise && bare(advertise) }
+  // On its own machine, a host name may resolve to a loopback address, to a former address, or not at all.
+  const isHostName = isIP(listen.host) === 0 && !isLoopback(listen.host)
+  const usesAll = options.listen === undefined && isHostName && options.insecure !== true
+  return {
+    listen: usesAll ? { host: allInterfaces(), port: listen.port } : bare(listen),
+    advertise: advertise && bare(advertise),
+  }
 }
 
-/** Returns the local address of the route to a peer, or `null` if there is no route. */
-async function sourceAddress(wildcard: string, peer: string): Promise<string | null> {
-  const resolved = await lookupAll(peer).catch(() => [])
-  // The name may have no records until the first node is up. The addresses for documentation select the default route.
-  for (const target of [...resolved, '192.0.2.1', '2001:db8::1']) {
+/** A socket on `::` also accepts IPv4. */
+function allInterfaces(): string {
+  const addresses = Object.values(networkInterfaces()).flat()
+  return addresses.some((address) => address?.family === 'IPv6') ? '::' : '0.0.0.0'
+}
+
+/** Returns the local address of the route to the first target that has one, or `null`. */
+async function sourceAddress(wildcard: string, targets: readonly string[]): Promise<string | null> {
+  for (const target of targets) {
     if (isIP(wildcard) === 4 && isIP(target) !== 4) continue
     // Connecting a UDP socket sends nothing.
     const socket = createSocket(isIP(target) === 4 ? 'udp4' : 'udp6')

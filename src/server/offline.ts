@@ -1,8 +1,9 @@
 /** Disaster recovery on the directory or the storage of a stopped member. */
 
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { Readable } from 'node:stream'
-import { OptionsError } from '../core/errors.ts'
+import { argumentError, OptionsError } from '../core/errors.ts'
 import type { ConfState } from '../core/types.ts'
 import { assertKnownOptions, isObject } from '../core/validate.ts'
 import type { BackupInfo } from '../node/snapshots/backup-format.ts'
@@ -140,10 +141,21 @@ async function withStorage<Value>(
       options.directory,
       `${walOptions.directory} does not exist`,
     )
+  assertKeepsOwner(walOptions.directory)
   const storage = await openStorage(walOptions)
   try {
     return await action(storage)
   } finally {
     await storage.close()
   }
+}
+
+/** The service could not open the files that root has created in its directory. */
+function assertKeepsOwner(path: string): void {
+  if (process.geteuid?.() !== 0) return
+  if (!existsSync(path)) return assertKeepsOwner(dirname(path))
+  const { uid } = statSync(path)
+  const fix = `Run this as its owner, as with \`sudo -u '#${uid}'\``
+  if (uid !== 0)
+    throw argumentError(`Cannot write to ${path} as root, because its owner is the user ${uid}`, fix, path)
 }

@@ -13,6 +13,7 @@ import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../no
 import type { Embedding } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
+import { runAsync } from '../storage/fs/steps.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { ClusterTransport } from '../transport/cluster-transport.ts'
@@ -23,8 +24,10 @@ import {
   directoryOptionNames,
   openStorage,
   toWalOptions,
+  volatileFileSystem,
   withAdvanced,
 } from './directory.ts'
+import { readRecord, recordFile } from './member-record.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { MemberDirectory } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
@@ -51,7 +54,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
   const admin = new AdminService(name, options.admin ?? true, log)
-  const network = await createNetwork(options, walOptions.cluster, log, admin)
+  const network = await createNetwork(options, walOptions, log, admin)
   const { transport } = network
   // Invalid options must not leave a directory behind.
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
@@ -80,6 +83,13 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     async open() {
       const onWarning = (err: Error): void => void log('warn', err.message, { err })
       const storage = await openStorage({ ...walOptions, onWarning })
+      const volatile =
+        walOptions.fileSystem === undefined ? volatileFileSystem(walOptions.directory) : undefined
+      if (volatile !== undefined) {
+        const warning = `The directory of ${name}, ${directory}, is on ${volatile}. Put it on a persistent volume`
+        admin.warnings.push(warning)
+        log('warn', warning)
+      }
       if (storage.torn !== null)
         log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
       return storage
@@ -143,7 +153,7 @@ interface Network {
 
 async function createNetwork(
   options: MemberOptions,
-  cluster: string,
+  { cluster, directory, fileSystem = nodeFileSystem }: ReturnType<typeof toWalOptions>,
   log: Log,
   admin: AdminService,
 ): Promise<Network> {
@@ -157,7 +167,9 @@ async function createNetwork(
         throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
     if (listen === undefined) return { transport: custom, usesDefaultAddress: false }
   }
-  const addresses = await resolveAddresses(name, options)
+  // Opening the log reports a directory that cannot be read.
+  const record = await runAsync(fileSystem, readRecord(`${directory}/${recordFile}`)).catch(() => 'missing')
+  const addresses = await resolveAddresses(name, options, typeof record === 'string' ? null : record.peers)
   const advertisedPort = addresses.advertise?.port
   if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
     log(

@@ -50,7 +50,10 @@ test('status names the next step as members fail, and works without a quorum', a
   await nodes[2].stop()
   // The others have not noticed the failure yet.
   expect((await run('status')).code).toBe(1)
-  const degraded = await untilStatus(run, 'start a new member, and then run `quorate member remove c`')
+  const degraded = await untilStatus(
+    run,
+    'start a member with another name, and then run `quorate member remove c`',
+  )
   expect(degraded).toMatchObject({
     code: 1,
     out: expect.stringMatching(/^DEGRADED: .* no failure/) as string,
@@ -62,7 +65,7 @@ test('status names the next step as members fail, and works without a quorum', a
   expect(await at(members[0], members[2])('health')).toMatchObject({ code: 1 })
 
   await nodes[1].stop({ transfer: false })
-  const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters do not respond (b, c)')
+  const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters are missing (b, c)')
   expect(flat(out)).toMatch(
     /^UNAVAILABLE.* a at \S+: no leader in term \d+; hears from nobody .*quorate recover/,
   )

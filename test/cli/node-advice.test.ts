@@ -1,5 +1,6 @@
 /** Brings nodes into each situation that `quorate status` has advice for, and follows that advice. */
 
+import { chownSync, cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { counter } from '../server/nodes.ts'
@@ -7,6 +8,8 @@ import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
 
 const checkAgain = 'Check again in a few seconds.'
+const startAgain =
+  'Start it again. If its disk is lost, start it under the same name with an empty directory, and with a running member in `join`, and remove nothing.'
 
 describe('a member that is not ready', () => {
   async function withLearner() {
@@ -114,7 +117,7 @@ describe('a member that is not ready', () => {
       expect(out).toContain('b has been stopped. Next: Start it again.')
       expect(out).toContain(`have not heard from it recently. Next: ${checkAgain}`)
     }, 30_000)
-    const advice = 'Start it again. If it is gone for good, run `quorate member remove b`.'
+    const advice = `${startAgain} If it is gone for good, run \`quorate member remove b\`.`
     await cluster.untilAdvice('b has been down', advice)
     await b.start()
     await cluster.untilHealthy()
@@ -150,44 +153,109 @@ test('`voters` returns once the excess voters have been demoted', async () => {
   expect(await cluster.run('voters 3')).toContain('The leader promotes more when enough learners are ready')
 })
 
-test('an evacuated node is stopped for good, or undrained', async () => {
+test('a cluster that has lost a voter is degraded until it has enough members, or fewer are declared', async () => {
   const cluster = new Deployment()
-  const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
-  expect(await cluster.run('evacuate c')).toContain('No vote is left on c')
-  await cluster.untilAdvice('c has been evacuated', 'Stop it for good, or run `quorate undrain c`.')
-  await cluster.follow('undrain')
-  await vi.waitFor(() => expect(a.instance.status().confState.voters).toHaveLength(3), 30_000)
-
-  await cluster.run('evacuate b,c')
-  await cluster.run('undrain b,c')
-  expect([b.instance.isEvacuated, c.instance.isEvacuated]).toEqual([false, false])
-
-  await cluster.run('evacuate b,c')
-  await Promise.all([b.stop(), c.stop()])
-  await vi.waitFor(() => expect(a.instance.members()).toHaveLength(1), 30_000)
+  await cluster.bootstrap('a', 'b', 'c').then(async ([, , c]) => {
+    expect(await cluster.run('member remove c')).toContain('c is running. It will be removed')
+    await c.stop()
+  })
+  const advice = 'Start more members. If that number is intended, run `quorate voters 2`.'
+  await cluster.untilAdvice('only 2 of its 3 voters', advice)
+  await cluster.follow('voters')
+  await cluster.untilHealthy()
+  await cluster.run('voters 3')
+  await cluster.untilAdvice('only 2 of its 3 voters', advice)
+  await cluster.join('d')
+  await cluster.untilHealthy()
 })
 
-test('`evacuate` does not blame the endpoints for a member that is down', async () => {
+test('a voter that has lost its disk is replaced under its name', async () => {
   const cluster = new Deployment()
-  const [, , c] = await cluster.bootstrap('a', 'b', 'c')
+  const [a, , c] = await cluster.bootstrap('a', 'b', 'c')
   await c.stop()
-  await vi.waitFor(
-    () => expect(cluster.run('evacuate c')).rejects.toThrow('The other members cannot either'),
-    30_000,
-  )
+  await cluster.untilAdvice('c has been down', startAgain)
+  c.emptyDirectory()
+  await c.start({ join: [a.member.address] })
+  await cluster.untilHealthy()
+  expect(await cluster.run('status')).toContain('tolerates the failure of 1 voter')
 })
 
-test('the member that stays after an evacuation may restart while the others stop', async () => {
+test('members whose volumes were restored from different times are recovered from the newest', async () => {
   const cluster = new Deployment()
   const machines = await cluster.bootstrap('a', 'b', 'c')
-  const [a] = machines
-  await a.instance.transferLeadership('c')
-  await a.instance.propose(7)
-  await cluster.run('voters 1')
-  await cluster.run('evacuate b,c')
+  const [a, b, c] = machines
+  const copies = new Map([a, c].map((machine) => [machine, temporaryDirectory()]))
+  for (const [machine, copy] of copies) {
+    await machine.stop()
+    cpSync(machine.member.directory, copy, { recursive: true })
+    for (let i = 0; i < 2; i++) {
+      await machine.restart()
+      await machine.instance.propose(1, { timeoutMs: 30_000 })
+      await cluster.untilHealthy()
+    }
+  }
+  await b.instance.propose(1)
   await Promise.all(machines.map((machine) => machine.stop()))
-  await a.start()
-  expect(await a.instance.read(null)).toBe(7)
+  await b.start()
+  for (const [machine, copy] of copies) {
+    machine.emptyDirectory()
+    cpSync(copy, machine.member.directory, { recursive: true })
+    await machine.start()
+    await vi.waitFor(() => expect(machine.instance.health()).toBe('shut-out'), 30_000)
+  }
+  await cluster.untilAdvice(
+    'the data of a, c was rolled back',
+    'Stop all members, and run `quorate recover DIRECTORY` on b.',
+  )
+  expect((await cluster.run('status')).split('Next:')).toHaveLength(2)
+  await Promise.all(machines.map((machine) => machine.stop()))
+  await cluster.follow('recover', { DIRECTORY: b.member.directory })
+  expect(await (await b.start()).read(null)).toBe(5)
+})
+
+test('a restored member is not ready while the old members run', async () => {
+  const cluster = new Deployment()
+  const [a, ...others] = await cluster.bootstrap('a', 'b', 'c')
+  const backup = join(temporaryDirectory(), 'backup')
+  await a.instance.propose(1)
+  await cluster.run(`backup ${backup}`)
+  await Promise.all([a, ...others].map((machine) => machine.stop()))
+  a.emptyDirectory()
+  await cluster.run(`restore ${backup} ${a.member.directory} --name a`)
+  for (const machine of [a, ...others]) await machine.start()
+  await vi.waitFor(() => expect(a.instance.health()).toBe('split'), 30_000)
+  const out = await cluster.run('status')
+  expect(out).toMatch(/^SPLIT.*\(a; created .* ago; last write /)
+  expect(out).not.toContain('member remove')
+  cluster.endpoints = [a.member.address]
+  await cluster.untilAdvice('a was restored', 'Its log names that peer. Stop one of the two clusters.')
+  await Promise.all(others.map((machine) => machine.stop()))
+  await vi.waitFor(() => expect(a.instance.health()).toBe('ready'), 30_000)
+})
+
+test.runIf(process.platform === 'linux')(
+  'a directory on tmpfs gets a warning, and the cluster is healthy',
+  async () => {
+    const cluster = new Deployment()
+    const [a] = await cluster.plan('a')
+    const directory = mkdtempSync('/dev/shm/quorate-')
+    onTestFinished(() => rmSync(directory, { recursive: true }))
+    await a.start({ directory, wal: { segmentSize: 65_536 } })
+    await cluster.untilHealthy()
+    for (const text of [await cluster.run('status'), a.member.logs.warn.join()])
+      expect(text).toContain('is on tmpfs')
+  },
+)
+
+test.runIf(process.geteuid?.() === 0)("root does not write to another user's directory", async () => {
+  const cluster = new Deployment()
+  const [a] = await cluster.bootstrap('a')
+  const [backup, empty] = [join(temporaryDirectory(), 'backup'), temporaryDirectory()]
+  await cluster.run(`backup ${backup}`)
+  await a.stop()
+  for (const path of [join(a.member.directory, 'raft'), empty]) chownSync(path, 1000, 1000)
+  for (const command of [`recover ${a.member.directory}`, `restore ${backup} ${empty}/a --name a`])
+    await expect(cluster.run(command)).rejects.toThrow(/owner\s+is\s+the\s+user\s+1000/)
 })
 
 test('a voter that is gone for good is replaced', async () => {
@@ -196,7 +264,7 @@ test('a voter that is gone for good is replaced', async () => {
   await c.stop()
   await cluster.untilAdvice(
     'c has been down',
-    'Start it again. If it is gone for good, start a new member, and then run `quorate member remove c`.',
+    `${startAgain} If it is gone for good, start a member with another name, and then run \`quorate member remove c\`.`,
   )
   await cluster.join('d')
   await cluster.follow('member remove')
@@ -211,7 +279,10 @@ test('a cluster gets a leader once its members run and reach each other', async 
     'a has not bootstrapped',
     'Start the other members. If they are running, its log says what it waits for.',
   )
-  await vi.waitFor(() => expect(a.member.logs.warn.join()).toContain('waiting for a majority'), 30_000)
+  await vi.waitFor(
+    () => expect(a.member.logs.warn.join()).toContain('waiting for the initial members b'),
+    30_000,
+  )
   await b.start()
   await cluster.untilHealthy()
 

@@ -111,14 +111,18 @@ describe('an upgrade of quorate', () => {
   })
 })
 
-describe('a new cluster starts at the level that its running members share', () => {
+describe('a new cluster starts at the level that its members share', () => {
   for (const [second, level] of [
     [next, nextLevel],
     [{}, supportedFormatLevel],
   ] as const)
     clusterTest(`level ${level}`, async (cluster) => {
       cluster.initialMembers = [1, 2, 3]
-      const [node] = await Promise.all([cluster.start(1, next), cluster.start(2, second)])
+      const [node] = await Promise.all([
+        cluster.start(1, next),
+        cluster.start(2, second),
+        cluster.start(3, next),
+      ])
       await node.barrier()
       expect(node.status().formatLevel).toBe(level)
     })

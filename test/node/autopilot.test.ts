@@ -106,6 +106,25 @@ describe('voters', () => {
     expect(new Set(sizes)).toEqual(new Set([3, 5]))
   })
 
+  for (const fault of ['a crash', 'a partition'])
+    clusterTest(
+      `a vote returns after ${fault}, even from a leader, and its member is ready only then`,
+      async (cluster) => {
+        await bootstrap(cluster, 4, {})
+        if (fault === 'a crash') cluster.crash(3)
+        else cluster.partition([1, 2, cluster.node(4).id], [3])
+        await expectAfter(cluster, 3000, '124|3')
+        await cluster.node(1).transferLeadership('n4')
+        if (fault === 'a crash') await cluster.start(3, { name: 'n3', members })
+        else cluster.network.heal()
+        await expectAfter(cluster, 500, '124|3')
+        await cluster.until(() => cluster.node(3).health() === 'ready')
+        expect(roles(cluster, 3)).toBe('123|4')
+        await cluster.sleep(500)
+        expect(cluster.node(4).health()).toBe('ready')
+      },
+    )
+
   clusterTest('a lone voter goes straight to three', async (cluster) => {
     const leader = await cluster.start(1, { name: 'n1' })
     await add(cluster, 2)
@@ -135,12 +154,12 @@ describe('voters', () => {
     expect(cluster.host(1).eventsOf('clusterMismatch')[0]?.message).toContain('`voterCount` 3')
   })
 
-  clusterTest('a manual change may exchange voters, but not add one', async (cluster) => {
+  clusterTest('a manual change may not add a voter, and an exchange is undone', async (cluster) => {
     const leader = await bootstrap(cluster, 4)
     const { id } = cluster.node(4)
     expect(await outcomeOf(cluster.node(2).changeMembership({ promote: 'n4' }))).toBe('too-many-voters')
     await leader.changeMembership({ replace: { voters: [1, 2, id], learners: [3] } })
-    await expectAfter(cluster, 5000, '124|3')
+    await expectAfter(cluster, 5000, '123|4')
   })
 
   clusterTest('the voters spread over the zones, and survive the loss of one', async (cluster) => {
@@ -228,52 +247,25 @@ describe('stop', () => {
     await expectAfter(cluster, 500, '123|4')
   })
 
-  for (const hosts of [
-    [1, 2],
-    [2, 3],
-    [1, 2, 3],
-  ])
-    for (const isConcurrent of [true, false])
-      clusterTest(
-        `the rest serve after ${hosts.join(', ')} stop ${isConcurrent ? 'at once' : 'in turn'}`,
-        async (cluster) => {
-          await bootstrap(cluster, hosts.length + 3)
-          if (isConcurrent) await Promise.all(hosts.map((host) => cluster.node(host).stop()))
-          else for (const host of hosts) await cluster.node(host).stop()
-          await cluster.node(4).propose('b')
-          await cluster.sleep(4000)
-          expect(roles(cluster, 4).split('|')[1]).toBe(hosts.join(''))
-        },
-      )
+  clusterTest(
+    'a majority that stops keeps its votes, so the first three can return alone',
+    async (cluster) => {
+      await bootstrap(cluster, 5)
+      for (const host of cluster.ids) await cluster.node(host).stop()
+      for (const host of cluster.ids) cluster.crash(host)
+      await Promise.all([1, 2, 3].map((host) => add(cluster, host, { members })))
+      expect(roles(cluster)).toBe('123|45')
+    },
+  )
 
-  for (const [size, kept] of [
-    [3, [1]],
-    [3, [3]],
-    [5, [1, 2, 3]],
-    [5, [3, 4, 5]],
-  ] as const)
-    clusterTest(
-      `${kept.join(', ')} of ${size} vote if the rest stop as the count is lowered`,
-      async (cluster) => {
-        const leader = await bootstrap(cluster, size, { autopilot, voterCount: size })
-        await expectAfter(cluster, 1000, `${cluster.ids.join('')}|`)
-        const stopping = cluster.ids.filter((host) => !kept.some((one) => one === host))
-        await leader.changeMembership({ voterCount: kept.length })
-        await Promise.all(stopping.map((host) => cluster.node(host).stop()))
-        await cluster.node(kept[0]).propose('b')
-        await expectAfter(cluster, 500, `${kept.join('')}|${stopping.join('')}`, kept[0])
-      },
-    )
-
-  clusterTest('a lone voter that stops leaves its only learner with a quorum', async (cluster) => {
+  clusterTest('a cluster of two pauses while its voter restarts', async (cluster) => {
     await (await cluster.start(1, { name: 'n1' })).propose('a')
     await add(cluster, 2)
     await cluster.node(1).stop()
     cluster.crash(1)
-    await cluster.node(2).propose('b')
+    expect(await outcomeOf(cluster.node(2).barrier())).toBe('timeout')
     await add(cluster, 1)
-    await expectAfter(cluster, 3000, '2|1')
-    expect(await cluster.converged()).toEqual(['a', 'b'])
+    await expectAfter(cluster, 3000, '1|2')
   })
 
   clusterTest('a cluster that is stopped as a whole does not wait, and starts again', async (cluster) => {
@@ -323,7 +315,7 @@ describe('an evicted learner', () => {
       await cluster.sleep(7000)
       cluster.network.heal()
       if (restarts) await add(cluster, 4)
-      await expectAfter(cluster, 3000, '567|4', 4)
+      await expectAfter(cluster, 3000, '456|7', 4)
       expect(cluster.node(4).id).toBe(id)
       expect(await cluster.converged()).toEqual(['a', 'b'])
     })

@@ -57,19 +57,6 @@ describe('initial states', () => {
       await expect(cluster.node(id).barrier()).rejects.toThrow('the initial state of node')
   })
 
-  for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
-    numericIdTest(
-      `a late initial member with a different state stays out (bootstrap: ${bootstrap !== undefined})`,
-      async (cluster) => {
-        cluster.initialMembers = [1, 2, 3]
-        await Promise.all([2, 3].map((id) => cluster.start(id, { machine })))
-        await cluster.node(2).propose('a')
-        const late = await cluster.start(1, { machine, bootstrap })
-        await expect(late.barrier()).rejects.toThrow('the initial state of node')
-        expect(cluster.host(1).machine.items).toEqual(['existing'])
-      },
-    )
-
   clusterTest(
     'an initial member that restarts with another state before it has stored its first does not start',
     async (cluster) => {

@@ -35,7 +35,6 @@ test.each(['before', 'after'])(
       bootstrap,
       initialState: null,
       voterCount: 3,
-      lastTerm: 2,
       incarnations: { lineage: [], accepted: [], hasLeader: false, challenger: null },
       recipient,
     }

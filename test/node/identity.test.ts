@@ -50,9 +50,11 @@ describe('bootstrapping', () => {
     expect((await cluster.bootstrap(3)).status().clusterId).not.toBe(clusterId)
   })
 
-  clusterTest('a minority of the initial members waits, and timeouts say why', async (cluster) => {
-    cluster.initialMembers = [1, 2, 3, 4]
+  clusterTest('a majority of the initial members waits, and says for whom', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
     await startAll(cluster, [1, 2])
+    await cluster.sleep(10_000)
+    expect(cluster.host(1).warnings.join()).toContain('waiting for the initial members n3: ')
     await expect(cluster.node(1).propose('a', { timeoutMs: 1000 })).rejects.toThrow(
       'has not bootstrapped or joined',
     )
@@ -64,7 +66,6 @@ describe('bootstrapping', () => {
   for (const [name, size, early] of [
     ['a sole initial member', 1, []],
     ['one of three initial members', 3, [2, 3]],
-    ['one of a bare majority', 3, [2]],
   ] as const)
     test(`${name} may lose power at any step`, async () => {
       const progress = { step: 0, hasCrashed: true }
@@ -92,43 +93,6 @@ describe('bootstrapping', () => {
         cluster.network.heal()
         await expectOneCluster(cluster)
       })
-  })
-
-  clusterTest('overlapping majorities that bootstrap concurrently become one cluster', async (cluster) => {
-    cluster.initialMembers = [1, 2, 3, 4, 5]
-    cluster.partition([1, 2], [4, 5])
-    await startAll(cluster, cluster.initialMembers)
-    await cluster.sleep(1500)
-    cluster.network.heal()
-    await expectOneCluster(cluster)
-  })
-
-  for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
-    numericIdTest(
-      `a late initial member joins ${bootstrap ? 'with' : 'without'} bootstrap, and the cluster id stays`,
-      async (cluster) => {
-        cluster.initialMembers = [1, 2, 3]
-        cluster.options = { snapshots: false }
-        await startAll(cluster, [1, 2])
-        const leader = await cluster.elect(1)
-        await fill(leader, 3)
-        await leader.snapshot()
-        const { clusterId, term } = leader.status()
-        await cluster.start(3, { bootstrap })
-        await expectOneCluster(cluster)
-        expect(cluster.node(3).status()).toMatchObject({ clusterId, term })
-      },
-    )
-
-  clusterTest('a late initial member forms a quorum with one surviving initial member', async (cluster) => {
-    cluster.initialMembers = [1, 2, 3]
-    await startAll(cluster, [1, 2])
-    await cluster.node(1).propose('a')
-    cluster.crash(2)
-    await cluster.start(3)
-    expect(await cluster.converged()).toEqual(['a'])
-    await cluster.start(2)
-    await expectOneCluster(cluster)
   })
 
   numericIdTest(
@@ -163,26 +127,6 @@ describe('bootstrapping', () => {
     ])
     expect(cluster.node(2).status().state).toBe('starting')
   })
-
-  for (const corrected of ['its', 'their'])
-    numericIdTest(
-      `an unreachable initial member that disagreed blocks the others until ${corrected} options are corrected`,
-      async (cluster) => {
-        cluster.initialMembers = [1, 2, 3]
-        await cluster.start(3, { bootstrap: { voters: [3, 4, 5] } })
-        await startAll(cluster, [1, 2])
-        await cluster.sleep(500)
-        cluster.crash(3)
-        const waiting = /waiting for an unreachable initial member.*\[3, 4, 5\]/
-        await expect(cluster.node(1).propose('a')).rejects.toThrow(waiting)
-        for (const id of [1, 2]) await cluster.restart(id)
-        await expect(cluster.node(1).propose('a')).rejects.toThrow(waiting)
-        if (corrected === 'its') await cluster.start(3)
-        else for (const id of [1, 2]) await cluster.restart(id, { bootstrap: { voters: [1, 2, 6] } })
-        await cluster.node(1).propose('b')
-        expect(await cluster.converged()).toEqual(['b'])
-      },
-    )
 })
 
 describe('wiped storage', () => {
@@ -214,35 +158,6 @@ describe('wiped storage', () => {
     },
   )
 
-  numericIdTest(
-    'a wiped initial member waits for the slower peer that knows its storage',
-    async (cluster) => {
-      cluster.initialMembers = [1, 2, 3]
-      await startAll(cluster, [1, 2])
-      await cluster.node(1).propose('a')
-      cluster.wipe(2)
-      cluster.intercept = ({ from, to }, send) =>
-        from === 1 || to === 1 ? cluster.sleep(200).then(send) : send()
-      await startAll(cluster, [2, 3])
-      expect(await cluster.failure(2)).toBeInstanceOf(LogLostError)
-      expect(await cluster.converged()).toEqual(['a'])
-    },
-  )
-
-  numericIdTest(
-    'a late initial member is recognized when it is wiped, by peers that have restarted',
-    async (cluster) => {
-      cluster.initialMembers = [1, 2, 3]
-      await startAll(cluster, [1, 2])
-      await cluster.leader()
-      await cluster.start(3)
-      await cluster.converged()
-      cluster.wipe(3)
-      await Promise.all([1, 2, 3].map((id) => cluster.restart(id)))
-      expect(await cluster.failure(3)).toBeInstanceOf(LogLostError)
-    },
-  )
-
   for (const source of ['log', 'snapshot'])
     numericIdTest(`a wiped joiner is recognized from the ${source}, and can be replaced`, async (cluster) => {
       await cluster.bootstrap(3, { snapshots: false })
@@ -256,36 +171,14 @@ describe('wiped storage', () => {
       await cluster.join(5)
     })
 
-  clusterTest(
-    'a wiped late initial member that reaches only an uninformed member cannot merge the histories',
-    async (cluster) => {
-      cluster.initialMembers = [1, 2, 3]
-      await startAll(cluster, [1, 2])
-      await cluster.node(2).propose('common')
-      await cluster.converged()
-      cluster.crash(1)
-      await (await cluster.start(3)).propose('first')
-      await cluster.converged([2, 3])
-      cluster.crash(2)
-      cluster.wipe(3)
-      await startAll(cluster, [1, 3])
-      await cluster.node(1).propose('second')
-      const old = await cluster.start(2)
-      await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
-      expect(await cluster.converged([1, 3])).toEqual(['common', 'second'])
-      expect(cluster.host(2).machine.items).not.toContain('second')
-      expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[2], [1, 3], [2]])
-    },
-  )
-
-  /** Wipes two of three members, and starts them a second before they can reach the third. */
+  /** Wipes two of three members, and starts them long before they can reach the third. */
   async function wipeTwo(cluster: TestCluster): Promise<void> {
     await (await cluster.bootstrap(3)).propose('old')
     await cluster.converged()
     for (const id of [1, 2]) cluster.wipe(id)
     cluster.partition([1, 2], [3])
     await startAll(cluster, [1, 2])
-    await cluster.sleep(1000)
+    await cluster.sleep(20_000)
     cluster.network.heal()
   }
 
@@ -302,23 +195,6 @@ describe('wiped storage', () => {
     await wipeTwo(cluster)
     for (const id of [1, 2]) expect(await cluster.failure(id)).toMatchObject({ code: 'ERR_LOG_LOST' })
   })
-
-  clusterTest(
-    'two wiped initial members that start a new history never merge with the third',
-    async (cluster) => {
-      await (await cluster.bootstrap(3)).propose('old')
-      await cluster.converged()
-      cluster.crash(3)
-      for (const id of [1, 2]) cluster.wipe(id)
-      await startAll(cluster, [1, 2])
-      await fill(cluster.node(1), 5)
-      const old = await cluster.start(3)
-      await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
-      expect(await cluster.converged([1, 2])).toEqual(range(5))
-      expect(cluster.host(3).machine.items).not.toContain(1)
-      expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[3], [3], [1, 2]])
-    },
-  )
 })
 
 describe('joining', () => {

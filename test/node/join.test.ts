@@ -54,13 +54,6 @@ clusterTest('a node that is not among the initial members joins through them', a
   expect(await roles(cluster)).toContain('n4 learner host-4')
 })
 
-clusterTest('a late initial member takes its own place', async (cluster) => {
-  await Promise.all([start(cluster, 1), start(cluster, 2)])
-  await cluster.node(1).propose('a')
-  expect((await start(cluster, 3)).id).toBe(3)
-  expect(await cluster.converged()).toEqual(['a'])
-})
-
 clusterTest('each node in turn loses its storage and returns under its name', async (cluster) => {
   await bootstrapNamed(cluster)
   const ids = new Set([1, 2, 3])
@@ -199,7 +192,7 @@ clusterTest(
     await start(cluster, 2)
     await cluster.sleep(1000)
     expect(cluster.host(2).warnings).toEqual([
-      expect.stringMatching(/waiting for a majority.*host-1.*host-3/),
+      expect.stringMatching(/waiting for the initial members n1, n3.*host-1.*host-3/),
     ])
     await (await start(cluster, 1, {})).propose('a')
     await ready(cluster)
@@ -227,7 +220,7 @@ clusterTest('a node does not choose between two clusters', async (cluster) => {
   )
 })
 
-clusterTest('a mismatch of `members` that changes the ids is remembered too', async (cluster) => {
+clusterTest('a mismatch of `members` that changes the ids is reported', async (cluster) => {
   await start(cluster, 3, { members: { n3: 'host-3', n4: 'host-4', n5: 'host-5' } })
   // As over TCP, a hello does not reach a node that has another id than its sender expects.
   cluster.intercept = (request, send) => (request.to === 3 ? Promise.reject(new Error('refused')) : send())
@@ -238,15 +231,6 @@ clusterTest('a mismatch of `members` that changes the ids is remembered too', as
   await cluster.sleep(5000)
   expect(cluster.node(2).status().state).toBe('starting')
   expect(cluster.host(2).warnings).toContainEqual(expect.stringContaining('`members` must be the same'))
-})
-
-clusterTest('a late initial member joins although an address in `members` has changed', async (cluster) => {
-  for (const host of [1, 2]) await start(cluster, host)
-  await cluster.until(() => cluster.node(1).leader !== null)
-  await start(cluster, 3, { members: { ...members, n3: 'moved' }, address: 'moved' })
-  await ready(cluster)
-  await cluster.sleep(5000)
-  expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter moved'])
 })
 
 clusterTest('a node asks again if the leader evicts it before it is admitted', async (cluster) => {

@@ -150,7 +150,6 @@ describe('forged input', () => {
     const { hello } = hellos.at(-1)!
     const forged = {
       ...hello,
-      lastTerm: 99,
       cluster: { ...hello.cluster!, id: 1 },
       recipient: { storageId: 1, isRemoved: true },
     }

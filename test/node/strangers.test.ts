@@ -50,7 +50,6 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
       bootstrap: null,
       initialState: null,
       voterCount: 3,
-      lastTerm: 1,
       incarnations: {
         lineage: [],
         accepted: [[to, { progress: 1e6, generation: 1, startedAt: 0, token: 0 }]],

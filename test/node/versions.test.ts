@@ -118,22 +118,16 @@ describe('an upgrade', () => {
 })
 
 describe('a new cluster', () => {
-  for (const ids of [
-    [1, 2, 3],
-    [1, 2],
-  ])
-    clusterTest(
-      `of ${ids.length} running members serves its first requests at their version`,
-      async (cluster) => {
-        cluster.initialMembers = [1, 2, 3]
-        const nodes = await Promise.all(ids.map((id) => cluster.start(id, at(3))))
-        const reads = nodes.map((node) => node.read(null))
-        await Promise.all(nodes.map((node) => node.propose('v3')))
-        for (const read of reads) expect(await read).toContain('migrated to 3')
-        expect(await cluster.converged()).toEqual(['migrated to 2', 'migrated to 3', ...ids.map(() => 'v3')])
-        await expect(cluster.node(1).propose('v4')).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
-      },
-    )
+  clusterTest("serves its first requests at its members' version", async (cluster) => {
+    const ids = [1, 2, 3]
+    cluster.initialMembers = ids
+    const nodes = await Promise.all(ids.map((id) => cluster.start(id, at(3))))
+    const reads = nodes.map((node) => node.read(null))
+    await Promise.all(nodes.map((node) => node.propose('v3')))
+    for (const read of reads) expect(await read).toContain('migrated to 3')
+    expect(await cluster.converged()).toEqual(['migrated to 2', 'migrated to 3', ...ids.map(() => 'v3')])
+    await expect(cluster.node(1).propose('v4')).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+  })
 })
 
 describe('after activation, earlier code', () => {

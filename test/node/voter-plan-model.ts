@@ -12,6 +12,7 @@ export const voter: Kind = { isVoter: true }
 export function memberOf(kind: Kind, id: number, isVoter = kind.isVoter ?? false): MemberFacts {
   return {
     id,
+    precedence: kind.precedence ?? String(id),
     zone: kind.zone ?? null,
     state: kind.state ?? 'serving',
     departure: kind.departure ?? null,
@@ -19,7 +20,6 @@ export function memberOf(kind: Kind, id: number, isVoter = kind.isVoter ?? false
     mayVote: kind.mayVote ?? true,
     isStable: kind.isStable ?? true,
     isAwaitingVote: kind.isAwaitingVote ?? false,
-    lag: 0,
   }
 }
 
@@ -57,8 +57,8 @@ function settle(start: ClusterFacts): ClusterFacts | string {
     }
     if (next === null) return facts
     if (!next.includes(facts.leader)) {
-      if (before.length > 1 || next.length > 1) return 'the leader demotes itself'
-      facts = { ...facts, leader: next[0]! }
+      if (before.some((one) => next.includes(one.id) && works(one))) return 'the leader demotes itself'
+      facts = { ...facts, leader: facts.members.find((one) => next.includes(one.id) && works(one))!.id }
     }
     const after = facts.members.filter(({ id }) => next.includes(id))
     if (after.some((one) => !one.isVoter && !(works(one) && one.mayVote)))
@@ -70,12 +70,13 @@ function settle(start: ClusterFacts): ClusterFacts | string {
     if (!isAsked && toleranceOf(after, isUp) < toleranceOf(before, isUp))
       return 'fewer failures are tolerated'
     if (!hasDeparture && after.length < Math.min(before.length, facts.voterCount)) return 'the voters shrink'
-    if (!hasDeparture && before.length === 1 && after.length === 2 && facts.voterCount > 2)
-      return 'two voters'
     const hasSpare = facts.members.some((one) => !next.includes(one.id) && one.mayVote && works(one))
-    if (!hasDeparture && after.length > before.length && after.length % 2 === 0)
-      if (!after.every(isUp) && !hasSpare) return 'the successor of a voter that is down is used up'
     facts = { ...facts, members: facts.members.map((one) => memberOf(one, one.id, next.includes(one.id))) }
+    // A leader keeps its vote beside that of its successor for one step.
+    if (hasDeparture || planVoters(facts).successors.length > 0) continue
+    if (before.length === 1 && after.length === 2 && facts.voterCount > 2) return 'two voters'
+    if (after.length > before.length && after.length % 2 === 0 && !after.every(isUp) && !hasSpare)
+      return 'the successor of a voter that is down is used up'
   }
   return 'there is no fixed point'
 }
@@ -88,7 +89,8 @@ function checkOutcome(facts: ClusterFacts): string | null {
   // Too many voters are about to stop for any change to help.
   if (toleranceOf(voters, works) < 0) return null
   if (spare.length > 0 && voters.some(({ state }) => state === 'dead')) return 'a dead voter has a successor'
-  if (voters.length > facts.voterCount) return 'there are too many voters'
+  // The demotions wait while the first members are restarting.
+  if (voters.length > facts.voterCount && voters.every(works)) return 'there are too many voters'
   const sizeOf = (zone: string | null) => voters.filter((one) => one.zone === zone).length
   const isUneven = spare.some(
     ({ zone, isStable }) => isStable && voters.some((one) => sizeOf(one.zone) > sizeOf(zone) + 1),
@@ -120,6 +122,38 @@ function checkAll(
   return count
 }
 
+/** Settles a cluster from every set of voters and every leader. */
+function checkPredictable(kinds: readonly Kind[], voterCount: number): void {
+  const eligible = kinds.map((kind, i) => memberOf(kind, i + 1)).filter(({ mayVote }) => mayVote)
+  // The first member of each zone precedes the second of any.
+  const roundOf = ({ id, zone }: MemberFacts) =>
+    eligible.filter((one) => one.zone === zone && one.id < id).length
+  const order = eligible.toSorted((a, b) => roundOf(a) - roundOf(b)).map(({ id }) => id)
+  for (let mask = 1; mask < 2 ** order.length; mask++) {
+    const ids = order.filter((_, i) => (mask >> i) % 2 === 1)
+    // An even number below `voterCount` is never chosen, but is kept.
+    const count = Math.min(voterCount, Math.max(ids.length, order.length - 1 + (order.length % 2)))
+    const members = kinds.map((kind, i) => memberOf(kind, i + 1, ids.includes(i + 1)))
+    for (const leader of ids) {
+      const settled = settle({ voterCount, suspectsExpire: true, leader, members })
+      const outcome =
+        typeof settled === 'string'
+          ? settled
+          : votersOf(settled)
+              .map(({ id }) => id)
+              .join()
+      if (
+        outcome !==
+        order
+          .slice(0, count)
+          .toSorted((a, b) => a - b)
+          .join()
+      )
+        expect.fail(`${outcome}: ${JSON.stringify({ kinds, voterCount, ids, leader })}`)
+    }
+  }
+}
+
 /** Defines the tests for clusters of up to `size` members. Each further member triples their time. */
 export function testEveryCluster(size: number): void {
   const departures = [null, 'stopping', 'leaving'] as const
@@ -137,6 +171,16 @@ export function testEveryCluster(size: number): void {
     ]
     const leaders = departures.map((departure) => ({ departure }))
     expect(checkAll(size, leaders, [...voters, ...learners], [1, 3, 4, 5, 7])).toBeGreaterThan(30_000)
+  })
+
+  test('with stable members, the voters depend only on their order, zones and roles', () => {
+    const kinds: Kind[] = [{ zone: 'a' }, { zone: 'b' }, { zone: 'c' }, { zone: 'a', mayVote: false }]
+    let clusters: Kind[][] = [[]]
+    for (let length = 1; length < size; length++) {
+      clusters = clusters.flatMap((rest) => kinds.map((kind) => [...rest, kind]))
+      for (const cluster of clusters)
+        for (const voterCount of [1, 3, 5]) checkPredictable(cluster, voterCount)
+    }
   })
 
   test('in three zones', () => {

@@ -890,8 +890,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N61',
     description: 'a replacement is ready before it has taken over the vote of a dead member',
     file: 'src/node/operations/voter-plan.ts',
-    find: 'isAwaitingVote && !awaited.includes(id)',
-    replace: 'isAwaitingVote',
+    find: ' && !awaited.includes(id)',
+    replace: '',
   },
   {
     id: 'N160',
@@ -909,10 +909,10 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   {
     id: 'N162',
-    description: 'a voter stops without handing over a vote that the quorum needs',
+    description: 'a vote stays with the member that has stood in',
     file: 'src/node/operations/voter-plan.ts',
-    find: '!(one.isVoter && needsVoters)',
-    replace: 'true',
+    find: '      member.precedence,',
+    replace: '      Number(!member.isVoter),',
   },
   // Leader tasks, backups and named nodes.
   {
@@ -2270,8 +2270,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'N69a',
     description: 'new initial members bootstrap before an invitation can arrive',
     file: 'src/node/formation/handshake.ts',
-    find: 'contacts.length > 0 ? electionTimeoutMs / 2 : 0',
-    replace: 'contacts.length > 0 ? 0 : 0',
+    find: 'initialMembers.length > 1 ? electionTimeoutMs / 2 : 0',
+    replace: 'false ? 0 : 0',
     suites: ['test/node/after-recovery.test.ts'],
   },
   {

@@ -40,8 +40,6 @@ export class Computer {
   contacts: readonly Computer[] | null = null
   /** The latest failure to join, until the node has started. */
   joinError: JoinError | null = null
-  /** Whether the node has reported a mismatch with another of its initial members before it had a cluster. */
-  knowsMismatch = false
   /** The names that the previous process had revoked, until the computer leaves its history. */
   revoked: readonly string[] = []
   /** The process that sent each read context. */
@@ -120,7 +118,6 @@ export class Computer {
   /** Detaches a stopped computer from its history, because its disk is about to be wiped or recovered. */
   leaveHistory(): void {
     this.#history = null
-    this.knowsMismatch = false
     this.revoked = []
     this.repairing = null
   }

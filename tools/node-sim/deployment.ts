@@ -81,12 +81,11 @@ export class Deployment {
   }
 
   /** Checks that a computer was entitled to be the first one with this identity. */
-  #checkBootstrap({ initialMembers }: Cluster, { number, knowsMismatch }: Computer): void {
-    const { world } = this
-    if (knowsMismatch && world.faults.isActive && initialMembers.length > 1)
-      world.violated(
+  #checkBootstrap({ initialMembers }: Cluster, { number }: Computer): void {
+    if (new Set(initialMembers.map(({ storageId }) => storageId)).size < initialMembers.length)
+      this.world.violated(
         'ClusterIsolation',
-        `node ${number} bootstrapped, although an initial member had disagreed`,
+        `node ${number} bootstrapped without the storage of each initial member`,
       )
   }
 }

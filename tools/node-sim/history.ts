@@ -141,7 +141,7 @@ export function haveSameOrigin(a: Cluster, b: Cluster): boolean {
     a.initialMembers.length === b.initialMembers.length &&
     a.initialMembers.every(({ id, storageId }, i) => {
       const other = b.initialMembers[i]
-      return other?.id === id && (storageId === null || (other.storageId ?? storageId) === storageId)
+      return other?.id === id && other.storageId === storageId
     })
   )
 }

@@ -276,16 +276,7 @@ export class Operator {
     const peers = all.filter((computer) => computer.history === history)
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
-    // A node that has never heard of an initial member's storage cannot tell its loss from a late start (ADR 0016).
-    const isUnknownToPeer = ({ id }: Computer): boolean =>
-      peers.some(({ disk }) => disk.cluster?.initialMembers.find((one) => one.id === id)?.storageId === null)
     const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as Computer)
-    // An initial member that has exchanged hellos, but has not stored the identity, may yet store one that lacks the victims.
-    const isBootstrapping = ({ id, history: own, wasWiped }: Computer): boolean =>
-      own === null &&
-      !wasWiped &&
-      history?.cluster.initialMembers.some((one) => one.id === id && one.storageId !== null) === true
-    if (victims.some(isUnknownToPeer) || all.some(isBootstrapping)) return
     this.#deployment.hasOperatorMistake = true
     for (const computer of victims) {
       this.#world.note(`the operator wipes the disk of node ${computer.number}`)
@@ -295,7 +286,7 @@ export class Operator {
       computer.wasWiped = true
     }
     if (rng.below(3) === 0) return
-    // Without the survivors, a wiped majority bootstraps a new cluster.
+    // Without the survivors, a wiped majority must not create a cluster.
     const { network } = this.#deployment.wire
     const survivors = peers.filter((computer) => computer.history !== null).map(({ number }) => number)
     const ms = rng.between(1_000, count > 1 ? 8_000 : 4_000)

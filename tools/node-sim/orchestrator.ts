@@ -11,7 +11,7 @@ import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import type { Operator } from './operator.ts'
 import type { RunningProcess } from './process.ts'
-import { fewestPerZone } from './voters.ts'
+import { fewestPerZone, inVotingOrder } from './voters.ts'
 import { limitMs, type World } from './world.ts'
 
 /** No further action begins once a run has this many computers. */
@@ -38,8 +38,6 @@ export class Orchestrator {
   #minReplicas = 0
   /** Whether the operator is running a command of the procedure for scaling down. No other action begins meanwhile. */
   #isPreparingScaleIn = false
-  /** The replicas that a scale-in has stopped without an evacuation. They may still have to hand over their votes. */
-  #unevacuated: readonly Computer[] = []
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
   /** Whether the documented assumptions have held, so that the quorum must survive. */
@@ -133,16 +131,11 @@ export class Orchestrator {
     return this.#replicas.every(this.#isReplicaReady)
   }
 
-  /** Whether votes may still have to move to the replicas that stay. If those stopped too, no member could tell which will return. */
-  get #isHandingOver(): boolean {
-    return this.#unevacuated.length > 0
-  }
-
   readonly #isReplicaReady = (replica: Computer): boolean =>
     !this.#terminating.has(replica) && replica.running?.node.health() === 'ready'
 
   #adopt(computers: readonly Computer[]): void {
-    this.#replicas = [...computers]
+    this.#replicas = inVotingOrder(computers, this.#operator.voters.working ?? undefined)
     this.#retained = []
     this.#minReplicas = Math.min(computers.length, this.#operator.voters.declaredCount)
   }
@@ -172,39 +165,39 @@ export class Orchestrator {
     const count = isLarge && length < 20 ? 20 : rng.pick(counts)
     const excess = length - count
     // A StatefulSet removes its highest ordinals. Otherwise the oldest replicas go, which are the most likely to vote.
-    const first = isPersistent && rng.below(3) === 0 ? count : 0
-    const kept = this.#replicas.toSpliced(first, excess)
-    // `stop()` does not wait for a successor to catch up.
-    if (isPersistent && excess > 0 && !this.#assume(kept.every(this.#isReplicaReady))) return
+    const first = isPersistent ? count : 0
+    const hasZones = new Set(this.#replicas.map(({ zone }) => zone)).size > 1
+    const isPrepared = isPersistent && isPlanned && (hasZones || rng.below(3) === 0)
+    // Zones or a stand-in may have put votes on the replicas that go. The member of a stand-in must not be ready.
+    const hasStandIn = this.#replicas
+      .slice(0, Math.min(count, this.#minReplicas))
+      .some((one) => !this.#isReplicaReady(one) && one.history?.isVoter(one.id ?? 0) !== true)
+    if (isPersistent && excess > 0 && !this.#assume(isPrepared || !(hasZones || hasStandIn))) return
     this.#world.note(`the orchestrator scales from ${length} to ${count} replicas`)
     if (excess < 0) return this.#add(-excess)
     this.#change = 'scale-in'
     if (isPersistent && count < this.#minReplicas && !(await this.#lowerVoters(count, rng))) return
-    const isEvacuated = isPersistent && isPlanned && rng.below(2) === 0
-    if (isEvacuated && !(await this.#evacuate(this.#replicas.slice(first, first + excess)))) return
+    if (isPrepared) await this.#removeMembers(this.#replicas.slice(count))
     const removed = this.#replicas.splice(first, excess)
-    if (isPersistent && !isEvacuated) this.#unevacuated = [...this.#unevacuated, ...removed]
-    if (isPersistent) this.#retained.unshift(...removed)
+    if (isPersistent && !isPrepared) this.#retained.unshift(...removed)
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
-    // One edit of a StatefulSet may change both the number of replicas and the image.
-    if (isEvacuated && rng.below(2) === 0) await this.#rollOut(rng)
+    // One edit of a StatefulSet may change both the number of replicas and the image. A machine may also be drained meanwhile.
+    if (isPersistent && rng.below(2) === 0) await this.#rollOut(rng)
+    else if (isPersistent && this.#isReady && rng.below(2) === 0) this.#recreate(rng.pick(this.#replicas))
   }
 
-  /** Takes the second step of the procedure for scaling down, and returns whether it has succeeded. */
-  async #evacuate(replicas: readonly Computer[]): Promise<boolean> {
-    const { voters } = this.#operator
-    const processes = replicas.map(({ running }) => running as RunningProcess)
-    this.#world.note(`the operator evacuates the nodes [${replicas.map(({ number }) => number).join()}]`)
+  /** Takes the second step of the procedure for scaling down. */
+  async #removeMembers(replicas: readonly Computer[]): Promise<void> {
+    const process = this.#replicas[0]?.running as RunningProcess
     this.#isPreparingScaleIn = true
-    const outcomes = await Promise.all(
-      processes.map((process) => this.#operator.attempt(voters.evacuate(process, this.#settings.graceMs))),
-    )
+    for (const { running, number } of replicas) {
+      this.#world.note(`the operator removes node ${number}`)
+      const removal = this.#operator.voters.remove(process, running as RunningProcess, this.#settings.graceMs)
+      if (!(await this.#operator.attempt(removal)))
+        this.#world.violated('Availability', 'a removal has failed without a fault')
+    }
     this.#isPreparingScaleIn = false
-    if (outcomes.every(Boolean)) return true
-    if (this.#isGuaranteed) this.#world.violated('Availability', 'an evacuation has failed without a fault')
-    for (const { node } of processes) node.undrain()
-    return false
   }
 
   /** Takes the first step of the procedure for scaling down, and returns whether it has succeeded. */
@@ -231,9 +224,8 @@ export class Orchestrator {
     const old = this.#replicas.slice(0, 5)
     const isDuringFaults = this.#world.faults.isActive
     const isCancelled = (): boolean => isDuringFaults && !this.#world.faults.isActive
-    const mayProceed = (): boolean => this.#isReady && !(this.#minReplicas < 3 && this.#isHandingOver)
     const proceed = async (): Promise<boolean> =>
-      (await this.#world.waitFor(() => mayProceed() || isCancelled(), 2 * limitMs)) && !isCancelled()
+      (await this.#world.waitFor(() => this.#isReady || isCancelled(), 2 * limitMs)) && !isCancelled()
     this.#world.note(`the orchestrator begins a rollout (${strategy})`)
     while (old.length > 0 && (await proceed())) {
       const batch = old.splice(0, batchSize).filter((replica) => this.#replicas.includes(replica))
@@ -251,8 +243,8 @@ export class Orchestrator {
   #deleteAll(rng: Rng): void {
     const { isPersistent, graceMs } = this.#settings
     const delayMs = rng.below(8) === 0 ? graceMs : rng.between(0, graceMs / 3)
-    // With ephemeral disks, the successors must arrive in time. With persistent ones, a handover needs them running.
-    if (!this.#assume(isPersistent ? !this.#isHandingOver : delayMs < graceMs)) return
+    // With ephemeral disks, the successors must arrive in time.
+    if (!this.#assume(isPersistent || delayMs < graceMs)) return
     this.#world.note(`the orchestrator deletes all replicas, and replaces them after ${delayMs} ms`)
     this.#world.cover('all replicas deleted')
     this.#mayBeUnavailable = isPersistent
@@ -369,7 +361,6 @@ export class Orchestrator {
         await Promise.race([handler, world.sleep(graceMs)])
       }
       this.#terminating.delete(replica)
-      this.#unevacuated = this.#unevacuated.filter((other) => other !== replica)
       this.#turnOff(replica, 'crash')
     }
     world.spawn(run())

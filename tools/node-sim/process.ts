@@ -391,13 +391,8 @@ export class Process implements MessageObserver {
       if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(this.id)))
         world.after(0, () => this.#checkRemoval())
     })
-    node.on('clusterMismatch', ({ peer, message }) => {
-      const { computer } = this
+    node.on('clusterMismatch', ({ message }) => {
       world.cover('cluster mismatch reported')
-      if (message.startsWith('waiting for an unreachable'))
-        world.cover('mismatch with an unreachable initial member')
-      if (computer.history === null && this.name === undefined && computer.initialMembers?.includes(peer))
-        computer.knowsMismatch = true
       this.hasReportedMismatch = true
       if (!this.#deployment.hasOperatorMistake)
         world.violated(

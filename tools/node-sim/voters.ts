@@ -14,7 +14,7 @@ export class VoterChecks {
   readonly #world: World
   /** The cluster that works after the faults, once that is known. */
   working: History | null = null
-  /** The processes that have called `leave()` or `evacuate()`. Their computers may have other ids by the end of the run. */
+  /** The processes that have called `leave()`. Their computers may have other ids by the end of the run. */
   readonly #leavers = new Set<RunningProcess>()
   #hasSetCount = false
 
@@ -33,13 +33,16 @@ export class VoterChecks {
     return member?.node.clusterStatus().voterCount ?? atBootstrap
   }
 
-  /** Declares the number of voters. It does not wait for the votes to move. */
+  /** Declares the number of voters. Like `quorate voters`, it waits for the demotions. */
   async setCount(process: RunningProcess, voterCount: number): Promise<void> {
     const timeoutMs = 10 * this.#world.config.node.electionTimeoutMs
     this.#hasSetCount = true
     await process.call('changeMembership()', timeoutMs, () =>
       process.node.changeMembership({ voterCount }, { timeoutMs }),
     )
+    const voters = (): number => process.node.members().filter(({ role }) => role === 'voter').length
+    if (!(await this.#world.waitFor(() => voters() <= voterCount)))
+      this.#deployment.failLiveness('the excess voters are not demoted')
   }
 
   /** Calls `leave()`, and checks that the cluster no longer needs the node if that resolves. */
@@ -56,12 +59,13 @@ export class VoterChecks {
     this.#checkVoteEnded(process, 'leave()')
   }
 
-  /** Calls `evacuate()`, and makes the same check. */
-  async evacuate(process: RunningProcess, timeoutMs: number): Promise<void> {
-    this.#leavers.add(process)
-    await process.call('evacuate()', timeoutMs, () => process.node.evacuate({ timeoutMs }))
-    this.#world.cover('node evacuated')
-    this.#checkVoteEnded(process, 'evacuate()')
+  /** Has `process` remove another member. */
+  async remove(process: RunningProcess, member: RunningProcess, timeoutMs: number): Promise<void> {
+    await process.call('changeMembership()', timeoutMs, () =>
+      process.node.changeMembership({ remove: member.id }, { timeoutMs }),
+    )
+    this.#world.cover('node removed before a scale-in')
+    this.#checkVoteEnded(member, 'the removal')
   }
 
   #checkVoteEnded({ id, history, number }: RunningProcess, call: string): void {
@@ -158,6 +162,12 @@ export class VoterChecks {
     // A second or fourth voter adds no fault tolerance.
     const target = eligible.length >= count ? count : eligible.length - 1 + (eligible.length % 2)
     if (voters.length < target) return `the cluster does not reach ${target} voters`
+    const hasZones = new Set(eligible.map(({ zone }) => zone)).size > 1
+    const first = inVotingOrder(
+      eligible.filter(({ role }) => role === 'voter'),
+      history,
+    ).slice(0, voters.length)
+    if (!hasZones && first.some(({ id }) => spares.includes(id ?? 0))) return 'a vote does not return'
     return voters.some(isLost) ||
       fewestPerZone(computersOf(voters), voters.length) <= fewestPerZone(eligible, voters.length)
       ? null
@@ -202,4 +212,11 @@ export function fewestPerZone(computers: readonly Computer[], count: number): nu
     ({ zone }, i) => computers.slice(0, i + 1).filter((other) => other.zone === zone).length,
   )
   return ranks.sort((a, b) => a - b)[count - 1] ?? Infinity
+}
+
+/** Sorts the initial members first, and then by number. */
+export function inVotingOrder(computers: readonly Computer[], history: History | undefined): Computer[] {
+  const rankOf = ({ name, number }: Computer): number =>
+    number + (history?.cluster.initialMembers.some((initial) => initial.name === name) === true ? 0 : 1000)
+  return computers.toSorted((a, b) => rankOf(a) - rankOf(b))
 }

@@ -30,7 +30,6 @@ interface StartOptions
     >,
     Partial<TimingOptions> {
   readonly data: string
-  readonly joinOnly?: true
   readonly learner?: true
   readonly voters?: number
   readonly transport: TransportName
@@ -64,11 +63,6 @@ export function addStartCommand(program: Command): Command {
         .argParser(membersArg),
     )
     .option('--join <host:port,...>', 'Raft addresses of running members to join', list)
-    .addOption(
-      new Option('--join-only', 'never create a cluster, even if --members lists this node').env(
-        'QUORATE_KV_JOIN_ONLY',
-      ),
-    )
     .option('--learner', 'never become a voter automatically')
     .option(
       '--voters <count>',
@@ -192,20 +186,6 @@ function advertisedHttpAddress({
   return address
 }
 
-/** For `--join-only`, turns the initial members into peers to join. */
-function peerOptions({
-  name,
-  members,
-  join,
-  advertise,
-  joinOnly,
-}: StartOptions): Pick<ServiceOptions, 'members' | 'join' | 'advertise'> {
-  if (!joinOnly) return { members, join, advertise }
-  const peers = [...(join ?? []), ...Object.values(members ?? {})]
-  if (peers.length === 0) throw new Error('--join-only requires --members or --join')
-  return { join: peers, advertise: advertise ?? members?.[name] }
-}
-
 function toServiceOptions(options: StartOptions): ServiceOptions {
   const { name, cluster, listen, secretFile } = options
   // Not an argument, because other users of the machine can read the command line.
@@ -218,7 +198,9 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
   return {
     name,
     cluster,
-    ...peerOptions(options),
+    members: options.members,
+    join: options.join,
+    advertise: options.advertise,
     listen,
     tls,
     secret: secrets?.length === 1 ? secrets[0] : secrets,

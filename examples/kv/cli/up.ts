@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync } from 'node:fs'
+import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -7,7 +7,6 @@ import type { Command } from 'commander'
 import { integerArg } from '../../arguments.ts'
 import { formatAddress } from '../address.ts'
 import {
-  dataDirectory,
   httpAddress,
   type LocalClusterOptions,
   nodeIds,
@@ -56,16 +55,10 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
     `For the quorate command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
   )
 
-  const joiners = await findJoiners(directory, nodes)
   const thisProgram = [...process.execArgv, process.argv[1] as string]
   const exitCodes = await Promise.all(
     nodeIds(nodes).map(async (id) => {
-      const child = spawnNode(
-        thisProgram,
-        { ...options, directory },
-        id,
-        joiners.includes(id) ? ['--join-only'] : [],
-      )
+      const child = spawnNode(thisProgram, { ...options, directory }, id)
       createInterface(child.stdout).on('line', console.log)
       createInterface(child.stderr).on('line', console.error)
       void shutdownRequested.then(() => child.kill('SIGTERM'))
@@ -79,21 +72,4 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
     }),
   )
   if (exitCodes.some((code) => code !== 0)) process.exitCode = exitCodes.includes(2) ? 2 : 1
-}
-
-/** Returns the nodes with an empty directory if another node already belongs to a cluster, as after a restore. */
-export async function findJoiners(directory: string, nodes: number): Promise<number[]> {
-  const empty = nodeIds(nodes).filter((id) => {
-    const path = dataDirectory(directory, id)
-    return !existsSync(path) || readdirSync(path).length === 0
-  })
-  if (empty.length === 0 || empty.length === nodes) return []
-  const { inspectLog } = await import('quorate/node')
-  for (const id of nodeIds(nodes).filter((node) => !empty.includes(node))) {
-    const options = { name: nodeName(id), cluster: defaultCluster, directory: dataDirectory(directory, id) }
-    // An initial member that was still waiting for the others has files but no entries. A node reports an unreadable log itself.
-    const log = await inspectLog(options).catch(() => null)
-    if (log !== null && log.lastIndex > 0) return empty
-  }
-  return []
 }

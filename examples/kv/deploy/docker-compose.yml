@@ -15,12 +15,10 @@ x-node: &node
   environment:
     QUORATE_SECRET: ${QUORATE_SECRET:?Set it to a random string of at least 16 characters}
     QUORATE_KV_TOKEN: ${QUORATE_KV_TOKEN:?Set it to another random string of at least 16 characters}
-    # A node listens for peers on its own entry. The host names are aliases that exist only on the `raft` network.
+    # The host names are aliases that exist only on the `raft` network. `--listen` keeps the port off the other one.
     QUORATE_KV_MEMBERS: kv-0=raft-0:9000,kv-1=raft-1:9000,kv-2=raft-2:9000,kv-3=raft-3:9000,kv-4=raft-4:9000
     # For the `quorate` command.
     QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000
-    # Passed on from the shell. If it is set, a node with an empty volume can join but never create a cluster.
-    QUORATE_KV_JOIN_ONLY:
   healthcheck:
     test:
       - CMD
@@ -37,35 +35,35 @@ services:
     build:
       context: ../../..
       dockerfile: examples/kv/deploy/Dockerfile
-    command: start --name kv-0 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8000 --allow-host kv-0 --data /data --verbose
+    command: start --name kv-0 --listen raft-0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8000 --allow-host kv-0 --data /data --verbose
     networks: { clients: {}, raft: { aliases: [raft-0] } }
     ports: ['127.0.0.1:8000:8000']
     volumes: ['kv-0:/data']
 
   kv-1:
     <<: *node
-    command: start --name kv-1 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8001 --allow-host kv-1 --data /data --verbose
+    command: start --name kv-1 --listen raft-1:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8001 --allow-host kv-1 --data /data --verbose
     networks: { clients: {}, raft: { aliases: [raft-1] } }
     ports: ['127.0.0.1:8001:8000']
     volumes: ['kv-1:/data']
 
   kv-2:
     <<: *node
-    command: start --name kv-2 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8002 --allow-host kv-2 --data /data --verbose
+    command: start --name kv-2 --listen raft-2:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8002 --allow-host kv-2 --data /data --verbose
     networks: { clients: {}, raft: { aliases: [raft-2] } }
     ports: ['127.0.0.1:8002:8000']
     volumes: ['kv-2:/data']
 
   kv-3:
     <<: *node
-    command: start --name kv-3 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8003 --allow-host kv-3 --data /data --verbose
+    command: start --name kv-3 --listen raft-3:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8003 --allow-host kv-3 --data /data --verbose
     networks: { clients: {}, raft: { aliases: [raft-3] } }
     ports: ['127.0.0.1:8003:8000']
     volumes: ['kv-3:/data']
 
   kv-4:
     <<: *node
-    command: start --name kv-4 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8004 --allow-host kv-4 --data /data --verbose
+    command: start --name kv-4 --listen raft-4:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8004 --allow-host kv-4 --data /data --verbose
     networks: { clients: {}, raft: { aliases: [raft-4] } }
     ports: ['127.0.0.1:8004:8000']
     volumes: ['kv-4:/data']

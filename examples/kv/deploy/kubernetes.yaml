@@ -99,13 +99,10 @@ spec:
               valueFrom: { secretKeyRef: { name: kv, key: secret } }
             - name: QUORATE_KV_TOKEN
               valueFrom: { secretKeyRef: { name: kv, key: token } }
-            # Set only during the first start. Without it, a pod with an empty volume can join but never create a cluster.
-            - name: QUORATE_KV_MEMBERS
-              valueFrom: { configMapKeyRef: { name: kv-bootstrap, key: members, optional: true } }
           args:
             - start
             - --name=$(POD)
-            - --join=kv-0.kv-nodes:9000,kv-1.kv-nodes:9000,kv-2.kv-nodes:9000
+            - --members=kv-0=kv-0.kv-nodes:9000,kv-1=kv-1.kv-nodes:9000,kv-2=kv-2.kv-nodes:9000,kv-3=kv-3.kv-nodes:9000,kv-4=kv-4.kv-nodes:9000
             - --voters=5
             - --listen=0.0.0.0:9000
             - --advertise=$(POD).kv-nodes:9000

@@ -53,6 +53,6 @@ done
 # A violation of the restricted Pod Security Standard causes a warning, as does a deprecated API.
 "${kubectl[@]}" label namespace kv pod-security.kubernetes.io/warn=restricted >/dev/null
 "${kubectl[@]}" apply --namespace kv --validate=strict --warnings-as-errors \
-  -f kubernetes-bootstrap.yaml -f kubernetes.yaml -f kubernetes-restore.yaml ||
+  -f kubernetes.yaml -f kubernetes-restore.yaml ||
   fail 1 'The Kubernetes manifests are invalid'
 echo "The manifests are valid for $(kube-apiserver --version)"

@@ -90,8 +90,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',
-  'too-many-voters':
-    'Raise the count with `changeMembership({ voterCount })`, or exchange two members with `replace`',
+  'too-many-voters': 'Raise the count with `changeMembership({ voterCount })`',
   'no-voters-left': 'Start another member, and wait until it is a voter. With `autopilot: false`, promote it',
   'not-a-voter': 'Choose a voter; see members()',
   'transferee-not-ready': 'Retry later, or choose another voter',

@@ -18,6 +18,8 @@ export type Health =
   | 'network-stalled'
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
+  /** The member was restored from a backup, and an address in its `members` or `join` responds for another cluster. */
+  | 'split'
   /** The member was removed from the cluster. */
   | 'removed'
   /** The member's data was cloned or rolled back. See {@link ShutOutError}. */

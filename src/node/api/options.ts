@@ -170,7 +170,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /** Connects the node to its peers. With `id`, `RaftNode.start` also accepts a {@link MinimalClusterTransport}. */
   readonly transport: ClusterTransport
   /**
-   * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none is known to disagree. Ignored if
+   * With `id`: bootstraps a new cluster, once all initial members have reached each other and agree. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
   readonly bootstrap?:

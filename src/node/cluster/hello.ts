@@ -1,6 +1,5 @@
 /** The message by which two nodes compare their identities. `formation/handshake.ts` has the rules. */
 
-import type { Term } from '../../core/types.ts'
 import { isObject, isUint } from '../../core/validate.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, isCluster, isId, isInitialMembers } from './cluster-record.ts'
@@ -21,10 +20,6 @@ export interface Hello {
   readonly formatLevel?: number | undefined
   /** The number of voters with which the sender would bootstrap a cluster. */
   readonly voterCount: number
-  /** Whether the sender knows of an initial member that disagrees, so that it must not count toward a majority. */
-  readonly hasMismatch?: boolean
-  /** The term of the sender's last entry. */
-  readonly lastTerm: Term
   readonly incarnations: IncarnationReport
   /** What the sender's cluster has recorded about the recipient. */
   readonly recipient: {
@@ -46,11 +41,10 @@ export function isHello(value: unknown): value is Hello {
     version = 1,
     formatLevel = 1,
     voterCount,
-    lastTerm,
     incarnations,
     recipient,
   } = value as Record<keyof Hello, unknown>
-  if (!isId(storageId) || !isUint(lastTerm) || !isUint(version) || !isObject(recipient)) return false
+  if (!isId(storageId) || !isUint(version) || !isObject(recipient)) return false
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
     isIncarnationReport(incarnations) &&

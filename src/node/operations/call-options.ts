@@ -11,8 +11,7 @@ import type { StartedNode } from './start.ts'
 /** Options of {@link RaftNode.stop}. */
 export interface StopOptions {
   /**
-   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout, and whether
-   * a voter that the quorum needs waits for a learner to take over. That takes at most five election timeouts, or five times `timeoutMs`.
+   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout. A voter keeps its vote.
    * @defaultValue true
    */
   readonly transfer?: boolean | undefined

@@ -10,7 +10,8 @@ export async function catchUp(parts: MemberParts): Promise<void> {
   const { config, lifecycle, tasks, peers } = parts
   while (lifecycle.isServing) {
     try {
-      return await attempt(parts)
+      await attempt(parts)
+      return watchOwnVote(parts)
     } catch (error) {
       if (error instanceof InvariantError) return lifecycle.fail(error)
       if (!(lifecycle.isServing as boolean)) return
@@ -34,11 +35,41 @@ async function attempt(parts: MemberParts): Promise<void> {
   const address = config.transport.advertisedAddress ?? self.address
   if (address !== null && address !== self.address)
     await admin.changeMembership({ update: self.id, address }, null, context())
-  if (config.role === 'voter' && self.role === 'learner') {
+  if (mayAwaitVote(parts)) {
     if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
     await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity))
     // The node's own view then shows whether it has become a voter.
     await reads.barrier('linearizable', context())
   }
   lifecycle.enter('started')
+}
+
+function mayAwaitVote({ config, applier }: MemberParts): boolean {
+  return (
+    config.role === 'voter' &&
+    config.name !== null &&
+    applier.membership.confState.learners.includes(config.id)
+  )
+}
+
+/** A member also loses its vote without a restart, while it is cut off. It is then not ready until the vote has returned. */
+function watchOwnVote(parts: MemberParts): void {
+  const { lifecycle, tasks, events } = parts
+  let isAsking = false
+  const ask = async (): Promise<void> => {
+    isAsking = true
+    // The request fails only if the node no longer serves.
+    await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity), () => {
+      if (isAsking && lifecycle.state === 'started' && lifecycle.departure === null)
+        lifecycle.enter('awaiting-vote')
+    }).catch(() => {})
+    isAsking = false
+    if (lifecycle.state === 'awaiting-vote') lifecycle.enter('started')
+  }
+  let wasLearner = mayAwaitVote(parts)
+  events.listen('on', 'membershipChanged', () => {
+    const isLearner = mayAwaitVote(parts)
+    if (isLearner && !wasLearner && !isAsking && lifecycle.departure === null) void ask()
+    wasLearner = isLearner
+  })
 }

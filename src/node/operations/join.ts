@@ -9,7 +9,7 @@ import { assertSupported } from '../api/cluster-version.ts'
 import { JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
-import { haveSameMembers, initialMemberOf, isSameCluster } from '../cluster/cluster-record.ts'
+import { initialMemberOf, isSameCluster } from '../cluster/cluster-record.ts'
 import { readMetadata } from '../cluster/metadata.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
@@ -54,10 +54,7 @@ export function isExpected(
   const initial = initialMemberOf(cluster, id)
   if (initial === undefined || !members.some((member) => member.id === id && member.name === name))
     return false
-  // If an address has changed since the bootstrap, the cluster refuses a late initial member, so that one must join.
-  return initial.storageId === null
-    ? haveSameMembers(cluster.initialMembers, initialMembers)
-    : initial.storageId === readMetadata(storage, {})?.storageId
+  return initial.storageId === readMetadata(storage, {})?.storageId
 }
 
 /**

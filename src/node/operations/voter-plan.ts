@@ -9,6 +9,8 @@ import type { Departure } from '../runtime/lifecycle.ts'
 /** What the leader knows about one member. */
 export interface MemberFacts {
   readonly id: NodeId
+  /** Members with lower values get the votes. See {@link precedenceOf}. */
+  readonly precedence: string
   readonly zone: string | null
   /** A member that cannot serve is `suspect` at first, and `dead` after `voterTimeoutMs`. */
   readonly state: 'serving' | 'suspect' | 'dead'
@@ -20,7 +22,6 @@ export interface MemberFacts {
   readonly isStable: boolean
   /** Whether it has caught up, and remains `starting` until the plan clears it. */
   readonly isAwaitingVote: boolean
-  readonly lag: number
 }
 
 export interface ClusterFacts {
@@ -34,53 +35,66 @@ export interface ClusterFacts {
 }
 
 export interface VoterPlan {
-  /** The voters after the next change, or `null` if they stay. They always include the leader. */
+  /** The voters after the next change, or `null` if they stay. */
   readonly next: readonly NodeId[] | null
-  /** If only the leader's own vote is left to move: the voters that may take over its leadership. */
+  /** If the leader's own vote is the next to move: the voters that may take over its leadership. */
   readonly successors: readonly NodeId[]
-  /** The members that may become `ready`, stop, and leave. Each list has only members that have asked for that. */
-  readonly cleared: Readonly<Record<'start' | 'stop' | 'leave', readonly NodeId[]>>
+  /** The members that may be `ready`, and those that may complete their `leave()`. */
+  readonly cleared: Readonly<Record<'start' | 'leave', readonly NodeId[]>>
+}
+
+/**
+ * Puts the initial members first, and then orders by name, with `app-2` before `app-10`. An orchestrator that scales down stops
+ * the members with the highest numbers. If votes stayed wherever a restart had moved them, that could end the quorum.
+ */
+export function precedenceOf(name: string, isInitial: boolean): string {
+  return `${isInitial ? 0 : 1} ${name.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'))} ${name}`
 }
 
 export function planVoters(facts: ClusterFacts): VoterPlan {
   const { leader, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
   const target = chooseVoters(facts)
-  // A leader that demotes itself leaves the cluster without one for an election timeout (thesis §4.2.2). It therefore keeps
-  // its vote and transfers leadership, and its successor demotes it.
   const keepsLeader = target.some(({ id }) => id === leader)
-  // A lone voter that is stopping must demote itself, though. Its successor would otherwise find two voters, of which one
-  // seems to be restarting, and would keep both. The cluster would then have no quorum after the stop.
-  const demotesItself =
-    voters.length === 1 && voters[0]?.departure === 'stopping' && target.length === 1 && facts.voterCount > 1
-  const next = keepsLeader || demotesItself ? idsOf(target) : [...idsOf(target), leader]
+  const next = keepsLeader ? idsOf(target) : stepWithoutLeader(facts, target)
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
-  // The next voters count too. If three voters become one, a leader that is stopping is one of two until it has been demoted.
-  const canCommit = hasQuorum(voters) && hasQuorum(members.filter(({ id }) => next.includes(id)))
-  const needsVoters = (isChange || !keepsLeader) && !canCommit
-  const awaited = awaitedMembers(facts)
+  // A vote has returned only once the leader that stood in has given up its own.
+  const awaited = [...awaitedMembers(facts), ...(voters.length > target.length ? idsOf(voters) : [])]
   return {
     next: isChange ? next : null,
-    successors: isChange || keepsLeader ? [] : idsOf(target.filter(works)),
+    successors: isChange || keepsLeader ? [] : idsOf(target.filter(canLead)),
     cleared: {
-      start: idsOf(members.filter(({ id, isAwaitingVote }) => isAwaitingVote && !awaited.includes(id))),
-      stop: idsOf(members.filter((one) => one.departure === 'stopping' && !(one.isVoter && needsVoters))),
+      start: idsOf(members.filter(({ id, state }) => state === 'serving' && !awaited.includes(id))),
       leave: idsOf(members.filter((one) => one.departure === 'leaving' && !one.isVoter)),
     },
   }
+}
+
+/**
+ * Returns the next voters on the way to a target without the leader. A leader that demotes itself leaves the cluster without one
+ * for an election timeout (thesis §4.2.2). It therefore keeps its vote and transfers leadership, and its successor demotes it.
+ */
+function stepWithoutLeader(
+  { leader, members, voterCount }: ClusterFacts,
+  target: readonly MemberFacts[],
+): readonly NodeId[] {
+  const isLeaving = members.some(({ id, departure }) => id === leader && departure === 'leaving')
+  if (isLeaving || target.length >= voterCount) return [...idsOf(target), leader]
+  // Below `voterCount`, the successor would keep the additional voter. Leadership thus moves first, if any voter can take it.
+  return idsOf(target.some(canLead) ? members.filter(({ isVoter }) => isVoter) : target)
 }
 
 /** Returns the voters that the cluster should have. Unless they are the present ones, they can commit a change. */
 function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const { leader, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
-  // A voter that is only restarting keeps its vote, unless the others would have no quorum without it.
+  // A voter that is only restarting keeps its vote, even if the cluster pauses without it.
   const withoutDead = select(facts, ({ state }) => state === 'dead')
   if (hasQuorum(withoutDead)) return withoutDead
-  const withoutAbsent = select(facts, (member) => !works(member))
-  if (hasQuorum(withoutAbsent)) return withoutAbsent
   const staying = voters.filter(({ departure }) => departure !== 'leaving')
   if (staying.length === voters.length) return voters
+  const withoutAbsent = select(facts, (member) => !works(member))
+  if (hasQuorum(withoutAbsent)) return withoutAbsent
   // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so the one
   // that is down must give up its vote as well.
   const working = withoutAbsent.filter(works)
@@ -92,14 +106,13 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
 
 /** Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that should go. */
 function select(
-  { voterCount, leader, members }: ClusterFacts,
+  { voterCount, members }: ClusterFacts,
   isReplaceable: (voter: MemberFacts) => boolean,
 ): readonly MemberFacts[] {
   const voters = members.filter(({ isVoter }) => isVoter)
   const staying = voters.filter(({ departure }) => departure !== 'leaving')
   const working = staying.filter(works)
   const absent = staying.filter((voter) => !works(voter) && !isReplaceable(voter))
-  const replaceable = staying.filter(isReplaceable)
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
 
   // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both. An even
@@ -109,18 +122,17 @@ function select(
   const present = Math.min(voters.length, staying.length + learners.length)
   const size = Math.min(voterCount, Math.max(grown, present))
 
-  const chosen = absent.slice(0, Math.max(0, size - working.length))
-  const pool = new Set([...working, ...learners, ...replaceable])
+  const chosen: MemberFacts[] = []
+  const pool = new Set([...staying, ...learners])
   while (chosen.length < size) {
     // In order of importance; lower is better.
-    const rank = (member: MemberFacts): readonly number[] => [
+    const rank = (member: MemberFacts): Rank => [
       Number(member.state === 'dead'),
-      Number(!works(member)),
-      Number(member.id !== leader),
+      Number(isReplaceable(member)),
       Number(!member.isVoter && !member.isStable),
+      Number(!member.mayVote),
       chosen.filter(({ zone }) => zone === member.zone).length,
-      Number(!member.isVoter),
-      member.lag,
+      member.precedence,
     ]
     const best = [...pool].reduce((a, b) => (isLess(rank(b), rank(a)) ? b : a))
     pool.delete(best)
@@ -143,12 +155,20 @@ function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {
   })
   const due = chooseVoters({ ...facts, members }).filter(({ isVoter }) => !isVoter)
   if (due.length === 0) return []
-  return idsOf(due.some(({ isAwaitingVote }) => isAwaitingVote) ? due : members)
+  return idsOf(
+    due.some(({ isAwaitingVote }) => isAwaitingVote)
+      ? due
+      : [...due, ...members.filter(({ isAwaitingVote }) => isAwaitingVote)],
+  )
 }
 
 /** Returns whether a member can be counted on: it serves, and has not announced its departure. */
 function works({ state, departure }: MemberFacts): boolean {
   return state === 'serving' && departure === null
+}
+
+function canLead(member: MemberFacts): boolean {
+  return member.isVoter && works(member)
 }
 
 function hasQuorum(voters: readonly MemberFacts[]): boolean {
@@ -159,7 +179,9 @@ function idsOf(members: readonly MemberFacts[]): readonly NodeId[] {
   return members.map(({ id }) => id)
 }
 
-function isLess(a: readonly number[], b: readonly number[]): boolean {
+type Rank = readonly (number | string)[]
+
+function isLess(a: Rank, b: Rank): boolean {
   const i = a.findIndex((value, position) => value !== b[position])
-  return i >= 0 && (a[i] as number) < (b[i] as number)
+  return i >= 0 && (a[i] as Rank[number]) < (b[i] as Rank[number])
 }

@@ -13,7 +13,7 @@ import { rejoinIfEvicted } from './leave.ts'
 
 /** Runs until the node no longer serves. */
 export async function watchPeers(parts: MemberParts): Promise<void> {
-  const { config, lifecycle, identity, tasks } = parts
+  const { config, lifecycle, identity, tasks, health } = parts
   const { clock, electionTimeoutMs } = config
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
@@ -23,22 +23,30 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
-      locateMembers(parts, identity.cluster, discovery)
+      const { cluster, isFromBackup } = identity
+      // The old members may start after a restored one, and form their own quorum. Both sides would then be given traffic.
+      health.isSplit = isFromBackup && discovery.responses.some((one) => !isSameCluster(cluster, one.cluster))
+      locateMembers(parts, cluster, discovery)
       await rejoinIfEvicted(parts, discovery)
     }
-    // A peer may be invited, or join a running cluster, while this node waits to bootstrap without that peer.
-    await tasks.sleep(lifecycle.state === 'bootstrapping' ? electionTimeoutMs / 2 : intervalMs)
+    // A peer may be invited, or join a running cluster, while this node waits for it.
+    const isWaiting =
+      lifecycle.state === 'bootstrapping' || (identity.isFromBackup && identity.invitees !== null)
+    await tasks.sleep(isWaiting ? electionTimeoutMs / 2 : intervalMs)
   }
 }
 
-function addressesToAsk({ config, core, applier, peers }: MemberParts, isFirst: boolean): readonly string[] {
+function addressesToAsk(
+  { config, core, applier, peers, health }: MemberParts,
+  isFirst: boolean,
+): readonly string[] {
   const isLeaderless = peers.activeLeader === null
   // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !peers.isActive(id)))
   const isAlone = watched.length === 1
   // A silent member may have moved together with the leader, so that neither has the other's address.
-  const seeds = isFirst || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  const seeds = isFirst || health.isSplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 
@@ -49,19 +57,22 @@ function checkBootstrap(
   isOverdue: boolean,
 ): void {
   const initialMembers = identity.initialMembers as readonly InitialMember[]
-  // The remaining initial members would otherwise bootstrap without the one that has been invited.
+  // The remaining initial members would otherwise wait for the one that has been invited.
   const [inviter] = nonMembers.flatMap((nonMember) => nonMember.inviter ?? [])
   if (inviter !== undefined) return formation.acceptInvitation(inviter)
   for (const { advertised, initialMembers: theirs } of nonMembers) {
     const peer = initialMembers.find(({ address }) => address === advertised)?.id
-    if (peer !== undefined && theirs !== null) void tasks.spawn(formation.compareMembers(peer, theirs))
+    if (peer !== undefined && theirs !== null) formation.compareMembers(peer, theirs)
   }
   // No hello reports this if the other initial members have been replaced, or have never been part of that cluster.
   const running = responses.find((response) => !isExpected(config, initialMembers, response))
   if (running !== undefined)
     void tasks.spawn(formation.takeNewId(`the cluster at ${running.address} is running without this storage`))
   else if (isOverdue && responses.length === 0)
-    config.log('warn', `waiting for a majority of the initial members: ${problems}`)
+    config.log(
+      'warn',
+      `waiting for the initial members ${formation.awaitedMembers().join(', ')}: ${problems}`,
+    )
 }
 
 /** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */

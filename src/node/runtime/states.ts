@@ -23,8 +23,8 @@
  * If it is new, it takes its position in `members`, unless a running cluster does not expect it there, and otherwise a random
  * id. If the log is corrupt, `server/repair.ts` starts the node on an empty one, with a random id.
  *
- * `bootstrapping`: An initial member exchanges hellos with the others (`formation/formation.ts`), until they agree on the initial
- * members and state, or it finds a running cluster that has been waiting for it (`formation/handshake.ts`). It takes a new id
+ * `bootstrapping`: An initial member exchanges hellos with the others (`formation/formation.ts`), until all agree on the initial
+ * members and state, or it finds a cluster that the others have created with it (`formation/handshake.ts`). It takes a new id
  * if a peer knows its id with another storage, a cluster is running without it, or a recovered node invites it.
  *
  * `joining`: The leader adds the node as a learner. A named node asks for that (`operations/join.ts`), and replaces a silent
@@ -40,7 +40,7 @@
  * `awaiting-vote`: A learner that may vote waits until the leader has promoted it or has no vote for it. A rolling update would
  * otherwise stop the next member while this one is still a learner.
  *
- * `started`: The node may report that it is ready.
+ * `started`: The node may report that it is ready. It returns to `awaiting-vote` if a vote that is due to it has moved.
  *
  * `RaftNode.start` (`operations/start.ts`) waits for the admission of a named node that begins in `joining`. It waits for no
  * quorum otherwise, because the peers may start much later.
@@ -71,7 +71,7 @@ export const startTransitions: Transitions<StartState> = {
   loading: ['catching-up'],
   'catching-up': ['awaiting-vote', 'started'],
   'awaiting-vote': ['started'],
-  started: [],
+  started: ['awaiting-vote'],
 }
 
 /**

@@ -88,6 +88,8 @@ export interface Membership {
   readonly confIndex: LogIndex
   /** The declared number of voters. */
   readonly voterCount: number
+  /** The most voters of any earlier configuration. */
+  readonly mostVoters?: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
   /** The addresses of the members, including evicted ones. */
@@ -183,6 +185,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     confState,
     confIndex: change === null ? before.confIndex : index,
     voterCount,
+    mostVoters: Math.max(before.mostVoters ?? 0, before.confState.voters.length),
     vacancies: vacanciesAfter(before, stepsOf(change), context),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),

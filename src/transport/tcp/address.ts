@@ -28,14 +28,16 @@ export function evictOldest<Key>(map: Map<Key, unknown>, capacity: number): void
 }
 
 /**
- * Chooses a peer's address from three sources, in order: the cluster's membership (`setPeer`), the `peers`
- * option, and the peer's own handshake. It also holds the names that `setPeer` has bound to ids.
+ * Chooses a peer's address from these, in order: the cluster's membership (`setPeer`), the source of its connections,
+ * the `peers` option, and the peer's own handshake. It also holds the names that `setPeer` has bound to ids.
  */
 export class AddressBook {
   readonly #configured: Map<NodeId, PeerAddress>
   readonly #resolve: (id: NodeId) => PeerAddress | undefined
   readonly #fromMembership = new Map<NodeId, PeerAddress>()
   readonly #advertised = new Map<NodeId, PeerAddress>()
+  /** The source of each member's latest connection. A DNS cache may return its former IP address for a while. */
+  readonly #sources = new Map<NodeId, PeerAddress>()
   readonly #names = new Map<NodeId, string>()
   /** The peers that have left the cluster. Their addresses and names still apply. */
   readonly #released = new Set<NodeId>()
@@ -66,9 +68,12 @@ export class AddressBook {
     // Rotate through all sources, because the membership comes from the local log. If the leader moved while this node
     // was down, the log has its old address. This node could not respond to the leader, and so would never receive the
     // entry with the new address.
-    const candidates = [fromMembership, this.#tryFindConfigured(id), advertised].filter(
-      (address) => address !== undefined,
-    )
+    const candidates = [
+      fromMembership,
+      this.#sources.get(id),
+      this.#tryFindConfigured(id),
+      advertised,
+    ].filter((address) => address !== undefined)
     return candidates[failures % candidates.length]
   }
 
@@ -148,11 +153,26 @@ export class AddressBook {
     this.#advertised.set(id, address)
   }
 
+  /** Returns whether the next dial goes there. It does if the source is new, and the recorded address has failed. */
+  setSource(id: NodeId, source: PeerAddress): boolean {
+    const previous = this.#sources.get(id) ?? this.#fromMembership.get(id)
+    if (
+      previous === undefined ||
+      !isAddress(source, false) ||
+      formatAddress(previous) === formatAddress(source)
+    )
+      return false
+    this.#sources.set(id, source)
+    if (this.#dialFailures.has(id)) this.#dialFailures.set(id, 1)
+    return this.#dialFailures.has(id)
+  }
+
   remove(id: NodeId): void {
     for (const map of [
       this.#configured,
       this.#fromMembership,
       this.#advertised,
+      this.#sources,
       this.#names,
       this.#released,
       this.#dialFailures,

@@ -79,6 +79,12 @@ export class Peer {
     for (const stream of this.#streams) stream.skipBackoff()
   }
 
+  /** Abandons the dials in progress, which may be waiting for a former IP address. */
+  redial(): void {
+    for (const stream of this.#streams)
+      if (!stream.isOpen) stream.reset(connectionError(`Node ${this.id} has moved`, 'No action is needed'))
+  }
+
   /** Drops the connections that were established under another name. */
   enforceName(name: string): void {
     for (const stream of this.#streams)

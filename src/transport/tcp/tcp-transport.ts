@@ -315,9 +315,13 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   #onAccept(hello: Hello, remoteAddress: string): void {
-    const host = hello.host === '' ? remoteAddress.replace(/^::ffff:/i, '') : hello.host
-    this.#context.addresses.setAdvertised(hello.from, { host, port: hello.port })
-    this.#peers.get(hello.from)?.onInboundConnection(hello.incarnation)
+    const { addresses } = this.#context
+    const { from, host, port } = hello
+    const source = { host: remoteAddress.replace(/^::ffff:/i, ''), port }
+    addresses.setAdvertised(from, host === '' ? source : { host, port })
+    this.#peers.get(from)?.onInboundConnection(hello.incarnation)
+    const hasMoved = addresses.setSource(from, source)
+    if (hasMoved) this.#peers.get(from)?.redial()
   }
 
   #peerFor(id: NodeId): Peer {

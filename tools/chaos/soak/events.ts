@@ -90,14 +90,11 @@ export const events = {
       return
     }
     await deployment.quorate('voters', '3')
-    const names = extraMembers.map(nodeName)
-    await deployment.quorate('evacuate', names.join())
     deployment.members = deployment.ids
-    await Promise.all(extraMembers.map((id) => deployment.stop(id, 'SIGTERM')))
-    await deployment.waitUntil(`the eviction of ${names.join(' and ')}`, async () => {
-      const list = await deployment.quorate('member', 'list')
-      return !names.some((name) => list.includes(name))
-    })
+    for (const id of extraMembers) {
+      await deployment.quorate('member', 'remove', nodeName(id), '--yes')
+      await deployment.stop(id, 'SIGTERM')
+    }
     for (const id of extraMembers) await deployment.wipe(id)
   },
   /** A member calls `leave()`, and returns with an empty disk. */

@@ -7,7 +7,6 @@ import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { TestProcess } from '../../../../test/support/child.ts'
 import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
-import { findJoiners } from '../../cli/up.ts'
 import { fetchStatus } from '../../client.ts'
 import { startService } from '../../server/service.ts'
 import {
@@ -30,7 +29,6 @@ test.each([
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
   ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
-  ['start --name a --join-only --data x', '--join-only requires --members or --join'],
   ['start --name a --advertise-http 0.0.0.0:1 --data x', 'clients cannot connect to 0.0.0.0:1'],
   ['get a --keys-only', '--keys-only and --limit require --prefix'],
 ])('"%s" exits with 2', async (commandLine, message) => {
@@ -122,19 +120,6 @@ describe('up', () => {
       await eventually(
         async () => (await fetchStatus({ host: '127.0.0.1', port: port + id - 1 }, 5000)) === null,
       )
-  })
-
-  test('still creates the cluster if the first start was interrupted', async () => {
-    const [cluster, directory] = [await TestCluster.create(2), temporaryDirectory()]
-    const { node } = await startService({
-      name: 'n1',
-      cluster: 'kv',
-      directory: join(directory, 'n1'),
-      members: { n1: cluster.raftAddress(1), n2: cluster.raftAddress(2) },
-      wal: { segmentSize: 2 ** 20 },
-    })
-    await node.stop()
-    expect(await findJoiners(directory, 2)).toEqual([])
   })
 
   test('exits with 2 if a node cannot start', async () => {

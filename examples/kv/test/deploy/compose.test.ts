@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
-import { eventually, type TestCluster } from '../support/cluster.ts'
+import type { TestCluster } from '../support/cluster.ts'
 import {
   type Container,
   containerName,
@@ -16,7 +16,7 @@ import {
 
 interface Service {
   readonly command: string
-  readonly environment: Record<string, string | null>
+  readonly environment: Record<string, string>
   readonly networks: { readonly raft: { readonly aliases: [string] } }
   readonly ports: string[]
   readonly volumes: [string]
@@ -29,21 +29,16 @@ const { services, networks } = parse(readDeployFile('docker-compose.yml'), { mer
 const ids = nodeIds(Object.keys(services).length)
 const serviceOf = (id: number): Service => services[containerName(id)]!
 
-function containerOf(cluster: TestCluster, id: number, variables: Record<string, string> = {}): Container {
+function containerOf(cluster: TestCluster, id: number): Container {
   const { command, environment, volumes } = serviceOf(id)
   const shell: Record<string, string> = {
     QUORATE_SECRET: credentials.secret,
     QUORATE_KV_TOKEN: credentials.token,
-    ...variables,
   }
   // Only the form `${NAME:?message}`, which has no default.
   const interpolate = (value: string): string =>
     value.replace(/^\$\{(\w+):\?.*\}$/, (_, name: string) => shell[name]!)
-  // A variable without a value is passed on only if the shell has it.
-  const env = Object.entries(environment).flatMap(([name, value]) => {
-    const resolved = value === null ? shell[name] : interpolate(value)
-    return resolved === undefined ? [] : [[name, resolved] as const]
-  })
+  const env = Object.entries(environment).map(([name, value]) => [name, interpolate(value)] as const)
   const addresses: Record<string, string> = { '0.0.0.0:8000': `0.0.0.0:${cluster.httpPort(id)}` }
   for (const peer of ids) {
     addresses[`${serviceOf(peer).networks.raft.aliases[0]}:9000`] = cluster.raftAddress(peer)
@@ -87,17 +82,4 @@ test('the services form a cluster that requires the token and accepts peers only
     const socket = connect(Number(cluster.raftAddress(id).split(':')[1]), '127.0.0.2')
     await expect(once(socket, 'connect').finally(() => socket.destroy())).rejects.toThrow('ECONNREFUSED')
   }
-})
-
-test('with QUORATE_KV_JOIN_ONLY, a majority of empty nodes does not create a cluster', async () => {
-  const cluster = await createCluster(ids.length)
-  const empty = [2, 3, 4]
-  for (const id of empty) startContainer(cluster, id, containerOf(cluster, id, { QUORATE_KV_JOIN_ONLY: '1' }))
-  const outputs = () => empty.map((id) => cluster.process(id).output)
-  // Initial members that have reached each other would start a cluster at once.
-  const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/
-  await eventually(
-    () => outputs().every((output) => seesBothPeers.test(output)),
-    () => outputs().join('\n'),
-  )
 })

@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import type { TestProcess } from '../../../../test/support/child.ts'
-import { parse, parseAllDocuments } from 'yaml'
+import { parseAllDocuments } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
 import { eventually, type TestCluster } from '../support/cluster.ts'
 import {
@@ -24,14 +24,13 @@ interface Manifest {
 interface KeyRef {
   readonly name: string
   readonly key: string
-  readonly optional?: boolean
 }
 
 interface ContainerSpec {
   readonly args: string[]
   readonly env: {
     name: string
-    valueFrom: { fieldRef?: { fieldPath: string }; secretKeyRef?: KeyRef; configMapKeyRef?: KeyRef }
+    valueFrom: { fieldRef?: { fieldPath: string }; secretKeyRef?: KeyRef }
   }[]
   readonly volumeMounts: [{ name: string; mountPath: string }]
 }
@@ -46,23 +45,18 @@ const statefulSet = specOf('StatefulSet') as {
 }
 const { replicas, serviceName, template } = statefulSet
 const [container] = template.spec.containers
-const bootstrapConfig = parse(readDeployFile('kubernetes-bootstrap.yaml')) as Manifest & {
-  data: Record<string, string>
-}
 const maxReplicas = replicas + 1
 
 /** Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start. */
-function podOf(cluster: TestCluster, id: number, configMaps: (typeof bootstrapConfig)[] = []): Container {
+function podOf(cluster: TestCluster, id: number): Container {
   const fields: Record<string, string> = { 'metadata.name': containerName(id), 'metadata.namespace': 'demo' }
   const env: Record<string, string> = {}
   for (const { name, valueFrom } of container.env) {
-    const { fieldRef, secretKeyRef, configMapKeyRef } = valueFrom
-    const value =
-      (fieldRef && fields[fieldRef.fieldPath]) ??
-      (secretKeyRef && (credentials as Record<string, string>)[secretKeyRef.key]) ??
-      configMaps.find(({ metadata }) => metadata.name === configMapKeyRef?.name)?.data[configMapKeyRef!.key]
-    if (value !== undefined) env[name] = value
-    else expect(configMapKeyRef?.optional, name).toBe(true)
+    const { fieldRef, secretKeyRef } = valueFrom
+    env[name] =
+      fieldRef === undefined
+        ? (credentials as Record<string, string>)[secretKeyRef!.key]!
+        : fields[fieldRef.fieldPath]!
   }
   const addresses: Record<string, string> = {
     '0.0.0.0:8000': `0.0.0.0:${cluster.httpPort(id)}`,
@@ -80,8 +74,8 @@ function podOf(cluster: TestCluster, id: number, configMaps: (typeof bootstrapCo
   return { args, env, volumePath, addresses }
 }
 
-function startPod(cluster: TestCluster, id: number, configMaps?: (typeof bootstrapConfig)[]): TestProcess {
-  return startContainer(cluster, id, podOf(cluster, id, configMaps))
+function startPod(cluster: TestCluster, id: number): TestProcess {
+  return startContainer(cluster, id, podOf(cluster, id))
 }
 
 test('the services, the network policy and the disruption budget match the pods', () => {
@@ -116,17 +110,6 @@ test('the services, the network policy and the disruption budget match the pods'
   })
 })
 
-test('after the first start, the initial members do not bootstrap a second cluster even if all their volumes are empty', async () => {
-  const cluster = await createCluster(maxReplicas)
-  const pods = nodeIds(3).map((id) => startPod(cluster, id))
-  // Initial members that have reached each other would start a cluster at once.
-  const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/
-  await eventually(
-    () => pods.every(({ output }) => seesBothPeers.test(output)),
-    () => pods.map(({ output }) => output).join('\n'),
-  )
-})
-
 // This starts more than a dozen processes in turn, which exceeds the default timeout on a loaded machine.
 test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes and a scale-down', async () => {
   const cluster = await createCluster(maxReplicas)
@@ -135,7 +118,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   const quorate = (...args: string[]) => execQuorate(cluster, 1, { ...podOf(cluster, 1), args })
   const deleteVolume = (id: number): void => rmSync(cluster.dataDirectory(id), { recursive: true })
 
-  for (const id of initial) startPod(cluster, id, [bootstrapConfig])
+  for (const id of initial) startPod(cluster, id)
   for (const id of initial) await cluster.ready(id)
   const host = 'kv.demo.svc.cluster.local:8000'
   expect((await cluster.request(1, 'PUT', '/kv/first', 'first', { host })).status).toBe(201)
