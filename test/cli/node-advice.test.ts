@@ -313,7 +313,7 @@ test('a lost quorum returns with its voters, or is recovered from a survivor', a
   await a.stop()
   for (const command of ['inspect', 'recover']) await cluster.follow(command, values)
   expect(await (await a.start()).read(null)).toBe(7)
-  await cluster.untilHealthy()
+  expect(await cluster.run('status')).toContain('only 1 of its 3 voters')
 
   await a.stop()
   a.emptyDirectory()

@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { clusterTest, type Host, ListMachine, numericIdTest } from '../support/driver-cluster.ts'
+import { clusterTest, type Host, ListMachine } from '../support/driver-cluster.ts'
 import { fill } from './helpers.ts'
 
 class CheckedMachine extends ListMachine {

@@ -8,7 +8,6 @@ import { TestProcess } from '../../../../test/support/child.ts'
 import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
-import { startService } from '../../server/service.ts'
 import {
   bundle,
   eventually,

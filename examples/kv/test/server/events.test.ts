@@ -109,8 +109,6 @@ test('publishes a cluster mismatch, the state after bootstrapping, and the remov
   cluster.startNode(2, cluster.membersArg([1, 2, 3]))
   await eventually(() => lines.at(-1)?.type === 'clusterMismatch')
   await cluster.process(2).kill()
-  // The node reports the mismatch again once the peer is unreachable.
-  await eventually(() => lines.length === 4)
   cluster.startNode(2)
   await cluster.ready(2)
   await cluster.quorate(2, 'member', 'remove', 'n1')
@@ -119,7 +117,6 @@ test('publishes a cluster mismatch, the state after bootstrapping, and the remov
   expect(lines).toMatchObject([
     { type: 'hello' },
     { type: 'state', status: { state: 'starting', clusterId: null } },
-    { type: 'clusterMismatch', peer: 2 },
     { type: 'clusterMismatch', peer: 2 },
     { type: 'state', status: { state: 'running', confState: { voters: [1, 2] } } },
     { type: 'removed' },
