@@ -125,7 +125,7 @@ function onStopping(context: ClientContext, listener: (error: Error) => void): S
   const subscriptions = [
     context.onStop(listener),
     context.beforeStop(() => {
-      listener(new RefusedError('stopped', 'The node is about to stop'))
+      listener(new RefusedError('stopped', `${context.name} is about to stop`))
       return finished
     }),
   ]

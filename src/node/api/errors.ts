@@ -108,8 +108,8 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   overloaded: 'Retry after `retryAfterMs`, or send fewer requests',
   'cluster-replaced': 'If the cluster was restored, discard what this client has read, and connect again',
   revoked: 'Connect with a certificate for another name',
-  stale: 'Watch on another member, or again once this one is ready',
-  stopped: 'Send the request to another node',
+  stale: 'Watch again once the health is `ready`',
+  stopped: 'Use a node or a client that is running',
   'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
 }
