@@ -119,15 +119,15 @@ export class MemberSearch {
         responded.resolve()
       }
       const ended = this.#complete(attempt).then(onFailure)
-      // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout. The endpoints share one rate.
-      await this.#wait(
-        jittered(maxBackoffMs * this.endpoints.length),
-        Promise.race([ended, responded.promise]),
-      )
+      // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout.
+      const silenceMs = this.#isPreferred(address)
+        ? maxBackoffMs * 1.2 ** count
+        : 3 * maxBackoffMs * 2 ** count
+      await this.#wait(jittered(silenceMs), Promise.race([ended, responded.promise]))
       const { status } = attempt
       const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
       if (isMemberAddress) await ended
-      else if (status !== null) await this.#wait(jittered(this.#redialMs(status, count)), ended)
+      else if (status !== null) await this.#wait(jittered(this.#redialMs(address, status, count)), ended)
       if (attempt.error !== null)
         await this.#wait(jittered(Math.min(minBackoffMs * 2 ** count, maxBackoffMs)))
     }
@@ -135,12 +135,14 @@ export class MemberSearch {
   }
 
   /** Returns the time after which a balancer gets to choose again. The member that has just failed needs none for an election. */
-  #redialMs({ name }: MemberStatus, count: number): number {
-    const isUrgent = name === this.#previous?.status?.name && this.endpoints.length === 1
-    return Math.min(
-      (isUrgent ? minBackoffMs : electionGraceMs * this.endpoints.length) * 2 ** count,
-      maxRedialMs,
-    )
+  #redialMs(address: string, { name }: MemberStatus, count: number): number {
+    const isUrgent = name === this.#previous?.status?.name && this.#isPreferred(address)
+    return Math.min((isUrgent ? 3 * minBackoffMs : 3 * electionGraceMs) * 2 ** count, maxRedialMs)
+  }
+
+  /** Only one address is dialed again soon, or else slow handshakes would cause ever more of them. */
+  #isPreferred(address: string): boolean {
+    return this.endpoints.length === 1 || address === this.#previous?.address
   }
 
   #isOwn({ status }: MemberConnection): boolean {

@@ -59,8 +59,8 @@ export function checkWatchOptions(options: WatchOptions): void {
   if (typeof failIfStale !== 'boolean') throw new OptionsError('failIfStale', 'true or false', failIfStale)
   if (key !== undefined && prefix !== undefined)
     throw new OptionsError('prefix', 'omitted with `key`', prefix)
-  if (typeof (key ?? prefix ?? '') !== 'string')
-    throw new OptionsError(key === undefined ? 'prefix' : 'key', 'a string', key ?? prefix)
+  for (const [name, value] of Object.entries({ key, prefix }))
+    if (value !== undefined && typeof value !== 'string') throw new OptionsError(name, 'a string', value)
   checkSignal(options.signal)
 }
 

@@ -58,7 +58,7 @@ const maxArguments = 256
 /** Applies to requests and results. At three bytes per character, such a value still fits into a frame. */
 const maxValueLength = 16 * 2 ** 20
 /** Above this, the member neither runs requests nor sends results. The client repeats them once it has caught up. */
-const maxQueuedBytes = 4 * 2 ** 20
+const maxQueuedBytes = 2 ** 20
 const statusIntervalMs = 500
 
 export class ClientConnection implements ChannelListener {
@@ -121,12 +121,17 @@ export class ClientConnection implements ChannelListener {
       this.#events.delete(id)
     } else if (type === 'acknowledge') this.#events.acknowledge(Number(value))
     else if (type === 'watch') this.#watch(id, header as Request, value)
-    else if (this.#isBusy) this.#respond(id, 'busy', '')
+    else if (this.#discards(header as Request)) this.#respond(id, 'busy', '')
     else void this.#serve(id, header as Request, value)
   }
 
   get #isBusy(): boolean {
     return this.#channel.queuedBytes > maxQueuedBytes
+  }
+
+  /** On a slow link, a client's large results must not cost it its leases. */
+  #discards(request: Request): boolean {
+    return this.#isBusy && kindOf(request) !== 'urgent'
   }
 
   /** A query has the limit of a command, with room for the options of a watcher. */
@@ -168,12 +173,12 @@ export class ClientConnection implements ChannelListener {
     pending.length -= value.length
   }
 
-  #complete(id: number, { type }: Request, outcome: Outcome, value: unknown): void {
-    if (this.#isBusy) return this.#respond(id, 'busy', '')
+  #complete(id: number, request: Request, outcome: Outcome, value: unknown): void {
+    if (this.#discards(request)) return this.#respond(id, 'busy', '')
     try {
       this.#respond(id, outcome, limited(outcome === 'result' ? stringifyValue(value) : encodeError(value)))
     } catch (error) {
-      this.#respond(id, 'error', encodeError(resultError(type, error)))
+      this.#respond(id, 'error', encodeError(resultError(request.type, error)))
     }
   }
 

@@ -457,7 +457,8 @@ describe('a watcher of a client', () => {
   clusterTest('rejects invalid options, and ends with its signal', async (cluster) => {
     await start(cluster, machines)
     const { values } = (await connectTo(cluster, machines)).machines
-    expect(() => values.watch({ key: 1 as never })).toThrow(/`key` to be a string/)
+    for (const key of [1, null])
+      expect(() => values.watch({ key: key as never })).toThrow(/`key` to be a string/)
     await expect(values.watch({ after: 'x' }).next()).rejects.toMatchObject({ reason: 'unknown' })
     const controller = new AbortController()
     const next = values.watch({ signal: controller.signal }).next()

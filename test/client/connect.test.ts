@@ -9,7 +9,7 @@ import { locks, type MachineNode, map } from 'quorate/machines'
 import type { TlsFiles } from 'quorate/node'
 import { connect, type ConnectOptions } from 'quorate/client'
 import { TcpTransport } from 'quorate/tcp'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage } from '../../src/client/protocol.ts'
 import { parseAddress } from '../../src/transport/tcp/address.ts'
 import { TransportContext } from '../../src/transport/tcp/context.ts'
@@ -325,8 +325,10 @@ describe('a member', () => {
       socket.write(Buffer.concat(ids.map((id) => request(id, 'query', '["values","get","large"]'))))
       await client.machines.values.set('round', String(round))
     }
+    socket.write(request(200, 'command', '["values","set","urgent","1"]', { priority: 'high' }))
+    await vi.waitFor(async () => expect(await node.machines.values.get('urgent')).toBe('1'), 30_000)
     socket.resume()
-    await until(() => responses.length === 200, 'all responses')
+    await until(() => responses.length === 201, 'all responses')
     // The buffers of the operating system hold a few more.
     expect(responses.filter((response) => response.includes('"result"')).length).toBeLessThan(60)
     expect(node.health()).toBe('ready')
