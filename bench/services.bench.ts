@@ -42,10 +42,10 @@ const quick = { turns: 2, warmUpMs: 100, leadInMs: 0, turnMs: 100, events: 3, se
 /** The operation, the number in flight, and the targets on a member and through a client. */
 const workloads: readonly [string, number, { rates?: number; client?: number }][] = [
   ['set', 64, { client: 3 }],
-  ['set', 1, {}],
+  ['set', 1, { rates: 0.7 }],
   ['get', 64, { client: 6 }],
   ['get', 1, { client: 2 }],
-  ['lock', 1, {}],
+  ['lock', 1, { rates: 1.3 }],
 ]
 /** Longer than an election timeout, during which a restarted member may refuse to vote. */
 const rejoinMs = 1500
@@ -125,7 +125,7 @@ async function* measure(
   if (options.parts.includes('outage'))
     for (const isClient of [false, true]) {
       const name = `${isClient ? 'client: ' : ''}outage after a leader kill, ms`
-      yield await alternate(name, (side) => measureOutage(side, isClient))
+      yield { ...(await alternate(name, (side) => measureOutage(side, isClient))), maxRatio: 0.15 }
     }
 }
 

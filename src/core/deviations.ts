@@ -79,7 +79,7 @@ export const allDeviations = {
    */
   emptyRepeatedProbe: true,
   /**
-   * Performance. An asynchronous write that only advances the commit index requests no response and needs no fsync.
+   * Performance. An asynchronous write that only advances the commit index needs no fsync, even if it has responses for peers.
    * Test: ready.test.ts
    */
   lazyCommitWrite: true,

@@ -243,7 +243,7 @@ export interface MsgStorageAppend {
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   readonly snapshot: Snapshot | null
-  /** Whether the write must be synced. If false, only the commit index changed and `responses` is empty. */
+  /** Whether the write must be synced. If false, at most the commit index changed, but `responses` still wait for all earlier writes. */
   readonly mustSync: boolean
   /** Messages to deliver in order after the write: to peers through the transport, and to this node through `step`. */
   readonly responses: readonly (PeerMessage | MsgStorageAppendResp)[]

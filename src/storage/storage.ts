@@ -12,7 +12,10 @@ export interface WriteBatch {
   readonly entries: readonly Entry[]
   /** A snapshot that replaces the entire log before `entries` are appended, or `null`. */
   readonly snapshot: Snapshot | null
-  /** Whether the batch must be durable when the call returns. A batch with a snapshot always must be. */
+  /**
+   * Whether the batch must be durable when the call returns. A batch with a snapshot always must be.
+   * It is false if only the commit index has changed, unless a configuration change waits for that.
+   */
   readonly mustSync: boolean
 }
 
@@ -20,7 +23,8 @@ export interface WriteBatch {
  * Synchronous storage for a node's log and state. An implementation must be:
  *
  * - **Atomic.** After a crash, a batch is either complete or absent. In particular, term and vote are written together.
- * - **Durable.** A synced batch survives power loss. This includes the directory entries of new files.
+ * - **Durable.** A synced batch survives power loss. This includes the directory entries of new files. Whatever a
+ *   storage finds when it opens must be durable too, because the node acknowledges those entries without another sync.
  * - **Ordered.** When a batch is durable, so are all earlier ones, whatever their `mustSync`.
  * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a failed fsync.
  */
@@ -57,7 +61,8 @@ export interface Storage extends LogReader {
 /**
  * Storage with asynchronous writes. The guarantees of {@link Storage} apply when a promise resolves.
  *
- * - Writes may overlap. They take effect and resolve in call order, and may share one fsync.
+ * - Writes may overlap. They take effect and resolve in call order, and may share one fsync. That includes a write without
+ *   `mustSync`, even an empty one: once it resolves, the node acknowledges the entries of the earlier writes.
  * - A write becomes visible to reads when it resolves, and not before.
  * - An invalid write is rejected. After a failed write, all later writes are rejected.
  *

@@ -114,6 +114,11 @@ export class MemNetwork {
   }
 
   /** @internal */
+  transports(): readonly MemTransport[] {
+    return [...this.#running.values()].flat()
+  }
+
+  /** @internal */
   register(id: NodeId, transport: MemTransport): void {
     this.#running.set(id, [...(this.#running.get(id) ?? []), transport])
     if (transport.advertisedAddress !== null) this.#addresses.set(transport.advertisedAddress, transport)
@@ -257,11 +262,19 @@ export class MemTransport implements Transport, ClusterTransport {
   }
 
   stop(): Promise<void> {
+    if (this.#handler !== null) this.#hintExit()
     this.#network.unregister(this.#self, this)
     this.#handler = null
     for (const fail of this.#pendingRequests) fail(requestError('The transport was stopped', true))
     for (const fail of this.#activeRequests) fail()
     return Promise.resolve()
+  }
+
+  #hintExit(): void {
+    const [network, self] = [this.#network, this.#self]
+    for (const peer of network.transports())
+      if (peer !== this && !network.isCut(self, peer.#self))
+        network.schedule(() => peer.#handler?.exited?.(self))
   }
 
   #enqueue(message: TransportMessage): void {

@@ -13,6 +13,11 @@ export interface TransportHandler {
    */
   unreachable(peer: NodeId): void
   /**
+   * Hints that the process of `peer` has ended. If that is the leader, a `RaftNode` starts an election at once. The hint may be
+   * false, late or repeated, and a transport need not give it.
+   */
+  exited?(peer: NodeId): void
+  /**
    * Reports the outcome of sending a MsgSnap to `peer`. Pass it to `RawNode.reportSnapshot`. Called exactly
    * once per snapshot, unless a snapshot from a later term has superseded it.
    */

@@ -20,7 +20,7 @@ import {
 } from 'quorate/cluster'
 import { invariants } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
-import { test } from 'vitest'
+import { test, vi } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
@@ -272,12 +272,15 @@ export class TestCluster {
   }
 
   /** Cuts the power of a node's machine. Its pending promises may never settle. */
-  crash(id: NodeId): void {
+  crash(id: NodeId, givesHint = false): void {
     const host = this.host(id)
     host.isUp = false
     host.clock.crash()
     host.disk.powerLoss()
+    // After a power loss, no kernel closes the connections.
+    const silence = givesHint ? null : vi.spyOn(this.network, 'transports').mockReturnValue([])
     void host.transport.stop()
+    silence?.mockRestore()
   }
 
   /** Crashes a node and erases its disk. */
@@ -412,6 +415,7 @@ export class TestCluster {
           describe: (inviter) => handler.describe(inviter),
           receive: (message) => clock.dispatch(() => handler.receive(message)),
           unreachable: (peer) => clock.dispatch(() => handler.unreachable(peer)),
+          exited: (peer) => clock.dispatch(() => handler.exited?.(peer)),
           snapshotSent: (peer, outcome) => clock.dispatch(() => handler.snapshotSent(peer, outcome)),
           handleRequest: (peer, bytes) => turn().then(() => handler.handleRequest(peer, bytes)),
         })

@@ -1333,6 +1333,28 @@ export const fullStackMutants: readonly Mutant[] = [
     find: '    if (hasInitialized(store, field)) continue\n',
     replace: "    write([['fields', field, text]])\n",
   },
+  // Failover, and writes without a sync.
+  {
+    id: 'N800',
+    description: "a hint of the leader's exit overrides its lease",
+    file: 'src/core/raft/state.ts',
+    find: " || raft.options.readOnly === 'lease-based'",
+    replace: '',
+  },
+  {
+    id: 'N801',
+    description: 'the responses of a write without a sync overtake an earlier write',
+    file: 'src/node/runtime/write-queue.ts',
+    find: 'await storage.write(write)',
+    replace: 'await (write.mustSync ? storage.write(write) : void storage.write(write).catch(() => {}))',
+  },
+  {
+    id: 'N802',
+    description: "followers ignore the hint of their leader's exit",
+    file: 'src/node/driver/failover.ts',
+    find: 'leader !== peer',
+    replace: 'true',
+  },
   // Clients.
   {
     id: 'C01',

@@ -141,6 +141,7 @@ export class Computer {
   kill(how: 'crash' | 'powerLoss'): void {
     const { process } = this
     this.process = null
+    if (how === 'crash') process?.transport.hintExit()
     process?.exited()
     this.disk.release(how)
     if (process === null) return

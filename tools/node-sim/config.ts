@@ -30,6 +30,7 @@ const specs = {
   restart: frequent,
   pause: frequent,
   pausedLeader: occasional,
+  falseHint: frequent,
   /** Maximum deviation of clock speed, in percent. */
   skew: { unit: 'degree', rates: [5, 20, 50] },
   clockJump: frequent,
@@ -107,6 +108,7 @@ const disruptiveKinds: readonly FaultKind[] = [
   'restart',
   'pause',
   'pausedLeader',
+  'falseHint',
   'slowLeader',
   'slowApply',
   'stalledApply',

@@ -15,6 +15,7 @@ export const requiredCoverage: readonly string[] = [
   'backup verified',
   'checksum computed',
   'cluster mismatch reported',
+  'crashed leader replaced at once',
   'command applied during serialize()',
   'command refused after the eviction of its result',
   'command refused after the eviction of its session',

@@ -8,6 +8,7 @@ import type { LoadKind } from './config.ts'
 import type { Deployment } from './deployment.ts'
 import { probe } from './observed-machine.ts'
 import type { RunningProcess } from './process.ts'
+import { checkFailover } from './failover.ts'
 import { checkSingleLosses } from './single-loss.ts'
 import type { World } from './world.ts'
 
@@ -52,6 +53,7 @@ export class Load {
     this.#require(term() === termBefore, `the term of the leader has changed from ${termBefore} to ${term()}`)
     world.cover(`recovered from load: ${kind}`)
     await checkSingleLosses(deployment, this.#clients)
+    await checkFailover(deployment, (target) => this.#write(target))
   }
 
   /** Offers ten times as many commands as `apply` can execute, to one node or to all. */

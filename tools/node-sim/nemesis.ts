@@ -125,6 +125,22 @@ export function startNemesis(deployment: Deployment, clients: Clients): void {
       world.after(ms - 1, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(leader.number, false))
     },
+    // A leader that is also disconnected does not learn of its successor, and may still serve reads from its lease.
+    falseHint(rng) {
+      const leader = deployment.leaders[0]
+      if (!leader) return
+      const followers = deployment.running.filter((one) => one !== leader)
+      const isCutOff = rng.below(2) === 0
+      world.note(
+        `leader ${leader.number} is reported to have exited${isCutOff ? ', and is disconnected' : ''}`,
+      )
+      for (const { transport } of isCutOff ? followers : rng.subset(followers))
+        transport.hint(leader.id, rng.exponential(20))
+      if (!isCutOff) return
+      network.isolate(leader.number, true)
+      world.after(electionTimeoutMs, () => network.isolate(leader.number, false))
+      world.spawn(callDeposedLeader(deployment, clients, electionTimeoutMs, rng))
+    },
     // `checkQuorum` would soon make the leader step down, and so hide any use of its leadership without a confirmation.
     slowLeader(rng) {
       const leader = deployment.leaders[0]

@@ -196,6 +196,23 @@ export class SimulatedTransport implements ClusterTransport {
     )
   }
 
+  /** Tells this node after `delayMs` that the process of a peer has ended. */
+  hint(peer: NodeId, delayMs: number): void {
+    this.#endpoint.clock.setTimer(delayMs, () => this.handler?.exited?.(peer))
+  }
+
+  /** Like TCP, gives a hint after each failed redial. During the faults, a hint may be so late that the peer runs again. */
+  hintExit(): void {
+    const { config, faults } = this.#world
+    if (this.handler === null) return
+    for (const peer of this.#wire.listeners.values()) {
+      if (peer === this || !this.#wire.network.isOpen(this.#endpoint.number, peer.#endpoint.number)) continue
+      const isLate = faults.isActive && this.#rng.below(4) === 0
+      const delayMs = 3 * config.minDelayMs + this.#rng.exponential(isLate ? 1000 : config.meanDelayMs)
+      for (const backoffMs of [0, 40, 120]) peer.hint(this.#id, delayMs + backoffMs)
+    }
+  }
+
   stop(): Promise<void> {
     if (this.handler !== null) this.#wire.listeners.delete(this.#endpoint.address)
     this.handler = null

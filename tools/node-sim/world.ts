@@ -47,6 +47,7 @@ export type Invariant =
   | 'Liveness'
   | 'Overload'
   | 'SingleLoss'
+  | 'Failover'
   | 'UnexpectedError'
 
 /** The number of calls of the workload by outcome. */

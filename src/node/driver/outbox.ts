@@ -1,6 +1,6 @@
-/** Delays messages that only announce a commit index, and drops redundant heartbeats. */
+/** Delays messages that only announce a commit index and their acknowledgments, and drops redundant heartbeats. */
 
-import type { MsgApp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
+import type { MsgApp, MsgAppResp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 
 /**
@@ -14,6 +14,9 @@ export class Outbox {
   readonly #awaited = new Map<NodeId, LogIndex>()
   /** For each follower, the commit index of the last message that a heartbeat has replaced. */
   readonly #announced = new Map<NodeId, LogIndex>()
+  /** The latest acknowledgment that this node has sent as a follower, and a delayed repetition of it. */
+  #acknowledged: MsgAppResp | null = null
+  #repetition: MsgAppResp | null = null
 
   /** Stops delaying messages to a follower until it has been sent commit index `index`. */
   expedite(follower: NodeId, index: LogIndex): void {
@@ -33,6 +36,11 @@ export class Outbox {
           continue
         }
         this.#delayed.delete(to)
+      } else if (type === 'MsgAppResp') {
+        // The response to an announcement tells the leader nothing new, unless the first acknowledgment was lost.
+        this.#repetition = repeats(message, this.#acknowledged) ? message : null
+        if (this.#repetition !== null) continue
+        this.#acknowledged = message
       } else if (type === 'MsgHeartbeat') {
         // Overdue ticks produce several heartbeats, which would add to the overload that has delayed them.
         if (lastHeartbeat(messages, to) !== message) continue
@@ -62,7 +70,7 @@ export class Outbox {
   }
 
   get hasDelayed(): boolean {
-    return this.#delayed.size > 0
+    return this.#delayed.size > 0 || this.#repetition !== null
   }
 
   /** Whether a delayed message says that all entries sent to a follower are committed, so that no later one will replace it. */
@@ -72,8 +80,9 @@ export class Outbox {
   }
 
   takeDelayed(): readonly PeerMessage[] {
-    if (this.#delayed.size === 0) return []
-    const messages = [...this.#delayed.values()]
+    const messages: PeerMessage[] = [...this.#delayed.values()]
+    if (this.#repetition !== null) messages.push(this.#repetition)
+    this.#repetition = null
     this.#delayed.clear()
     return messages
   }
@@ -81,4 +90,9 @@ export class Outbox {
 
 function lastHeartbeat(messages: readonly PeerMessage[], to: NodeId): PeerMessage | undefined {
   return messages.findLast((message) => message.type === 'MsgHeartbeat' && message.to === to)
+}
+
+function repeats(next: MsgAppResp, previous: MsgAppResp | null): boolean {
+  if (previous === null || previous.reject || next.reject) return false
+  return next.match === previous.match && next.term === previous.term && next.session === previous.session
 }

@@ -11,7 +11,14 @@ import type { Loop } from './loop.ts'
 /** The methods of the core that request an action. The outcome appears in a later Ready. */
 export type CoreRequests = Pick<
   RawNode,
-  'propose' | 'proposeBatch' | 'proposeConfChange' | 'readIndex' | 'transferLeadership' | 'reportSnapshot'
+  | 'propose'
+  | 'proposeBatch'
+  | 'proposeConfChange'
+  | 'readIndex'
+  | 'transferLeadership'
+  | 'reportSnapshot'
+  | 'forgetLeader'
+  | 'campaign'
 >
 
 /** The methods of the core that depend on time. */

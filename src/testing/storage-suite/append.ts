@@ -148,6 +148,15 @@ const batchCases: readonly StorageCase[] = [
     assertTerms(storage, [1, 1, 2, 2, 4, 4, 4, 4])
     assertEqual('hardState()', storage.hardState(), hardState)
   }),
+  storageCase('completes an empty unsynced batch only after the earlier batches', async (storage) => {
+    await fill(storage)
+    const completed: string[] = []
+    await Promise.all([
+      write(storage, { entries: entriesOf([4], 10) }).then(() => completed.push('synced')),
+      write(storage, { mustSync: false }).then(() => completed.push('unsynced')),
+    ])
+    assertEqual('the order of completion', completed, ['synced', 'unsynced'])
+  }),
   storageCase('does not mutate a batch', async (storage) => {
     const batch = batchOf({
       snapshot: snapshotAt(5, 2, joint),

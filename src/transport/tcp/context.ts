@@ -74,6 +74,13 @@ export class TransportContext {
     })
   }
 
+  exited(peer: NodeId): void {
+    this.#defer(() => {
+      const { handler } = this
+      if (handler !== null) this.#callHandler('exited', peer, () => handler.exited?.(peer))
+    })
+  }
+
   snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void {
     this.#defer(() => {
       const { handler } = this

@@ -40,6 +40,7 @@ export class Stream {
   #keepConnected = false
   #usedSinceDial = false
   #reportedUnreachable = false
+  #brokeAt = -Infinity
 
   /** @param onError - Called when a connection or a dial fails. */
   constructor(
@@ -221,11 +222,15 @@ export class Stream {
 
   #onClose(error: TransportError): void {
     const state = this.#state
+    this.#brokeAt = performance.now()
     // Keep backing off if the peer closes connections soon after accepting them.
-    if (state.name === 'open' && performance.now() - state.openedAt > this.#context.options.backoff.max)
-      this.#backoff.reset()
+    const wasStable =
+      state.name === 'open' && this.#brokeAt - state.openedAt > this.#context.options.backoff.max
+    if (wasStable) this.#backoff.reset()
     this.#reportedUnreachable = true
-    this.#backOff()
+    // The first attempt is not delayed, because it shows whether the peer's process has ended.
+    if (wasStable && this.#keepConnected) this.#dial()
+    else this.#backOff()
     this.#onFailure(error, true)
     this.#context.unreachable(this.#peer)
   }
@@ -236,6 +241,9 @@ export class Stream {
     this.#reportedUnreachable = hadFrames
     this.#onFailure(error, false)
     if (hadFrames) this.#context.unreachable(this.#peer)
+    // Any failure counts, because a proxy in front of a dead process accepts a connection and then closes it.
+    if (performance.now() - this.#brokeAt < this.#context.options.backoff.max)
+      this.#context.exited(this.#peer)
   }
 
   #backOff(): void {

@@ -32,6 +32,14 @@ describe('connections', () => {
     expect(node1.transport.status()[0]?.lastError).toMatch(/Connection lost/)
   })
 
+  test("hints at a peer's exit if the redial fails, even through a proxy", async () => {
+    const { node1, node2 } = await startWithProxy({ backoff: { min: 10, max: 10_000 } })
+    const exits: number[] = []
+    Object.assign(node1.recorder, { exited: (peer: number) => exits.push(peer) })
+    await node2.transport.stop()
+    await until(() => exits.includes(2), 'the hint')
+  })
+
   test('detects a connection that silently drops all traffic', async () => {
     const { node1, proxy } = await startWithProxy({ pingIntervalMs: 20, connectTimeoutMs: 100 })
     proxy.blackhole = true

@@ -59,6 +59,7 @@ export class FaultInjector {
           () => {},
         ),
       unreachable: (peer) => handler.unreachable(peer),
+      exited: (peer) => handler.exited?.(peer),
       snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
       handleRequest: async (...args) => {
         await this.#receive()

@@ -1,0 +1,91 @@
+/**
+ * Holds an election without waiting for the election timeout, when the transport hints that the leader's process has ended.
+ *
+ * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis §9.6), and the next
+ * heartbeat undoes a false hint. With leases, the core does not forget its leader, which may still be serving reads.
+ */
+
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Parts as AllParts } from './parts.ts'
+
+type Options = Config<'id' | 'clock' | 'tickMs' | 'electionTimeoutMs' | 'raft'>
+type Parts = Pick<AllParts, 'lifecycle' | 'core'>
+
+interface Attempt {
+  readonly term: Term
+  readonly endsAt: number
+  /** The remaining voters, in the order of their turns. */
+  readonly voters: readonly NodeId[]
+  /** Whether this node has granted a pre-vote, and so leaves the election to that peer. */
+  isYielding: boolean
+}
+
+const ticksPerTurn = 2
+
+export class Failover {
+  readonly #options: Options
+  readonly #parts: Parts
+  #attempt: Attempt | null = null
+  #cancelTimer = (): void => {}
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    parts.lifecycle.onStopped(() => this.#cancelTimer())
+  }
+
+  /** Forgets the leader, and campaigns in turn with the other voters, which all get the hint at about the same time. */
+  exited(peer: NodeId): void {
+    const { clock, electionTimeoutMs, raft } = this.#options
+    const { lifecycle, core } = this.#parts
+    // Without these two, a single false hint would depose a working leader.
+    if (raft.preVote === false || raft.checkQuorum === false || !lifecycle.isServing) return
+    const { leader, term, confState } = core.status()
+    if (leader !== peer) return
+    core.request((raw) => raw.forgetLeader())
+    const voters = confState.voters.filter((voter) => voter !== peer).sort((a, b) => a - b)
+    this.#cancelTimer()
+    this.#takeTurn({ term, voters, endsAt: clock.now() + electionTimeoutMs, isYielding: false }, 0)
+  }
+
+  /**
+   * Returns false to drop a message, which is always safe. If a message takes longer than a turn, two pre-votes can cross. Both
+   * nodes would grant the other's, and then vote for themselves (§5.2). Two rules prevent that, for one election timeout:
+   *
+   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id.
+   * 2. A node that has granted a pre-vote ignores the grants for its own.
+   */
+  accepts(message: PeerMessage): boolean {
+    if (this.#attempt === null) return true
+    if (this.#attempt.isYielding) return message.type !== 'MsgPreVoteResp' || message.reject
+    if (message.type !== 'MsgPreVote') return true
+    const { id, role, lastIndex } = this.#parts.core.status()
+    return role !== 'pre-candidate' || message.lastLogIndex !== lastIndex || message.from < id
+  }
+
+  preVoteGranted(): void {
+    if (this.#attempt !== null) this.#attempt.isYielding = true
+  }
+
+  #takeTurn(attempt: Attempt, turn: number): void {
+    const { id, clock, tickMs } = this.#options
+    const { lifecycle, core } = this.#parts
+    const { term, leader } = core.status()
+    // A higher term shows that a pre-vote has succeeded. Another campaign would only disturb that election.
+    const isOver =
+      term !== attempt.term || leader !== null || clock.now() >= attempt.endsAt || !lifecycle.isServing
+    this.#attempt = isOver ? null : attempt
+    if (isOver) return
+    const { voters, isYielding } = attempt
+    if (voters[turn % voters.length] === id && !isYielding) core.request((raw) => raw.campaign())
+    this.#cancelTimer = clock.setTimer(ticksPerTurn * tickMs, () => {
+      try {
+        this.#takeTurn(attempt, turn + 1)
+      } catch (error) {
+        lifecycle.fail(error)
+      }
+    })
+  }
+}
