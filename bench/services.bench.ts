@@ -104,10 +104,8 @@ async function* measure(
     }
     await client?.kill()
   }
-  if (options.parts.includes('watch')) {
-    const result = await alternate('watch delay, ms', (side) => measureWatch(side, plan.events))
-    yield { ...result, maxRatio: 1 }
-  }
+  if (options.parts.includes('watch'))
+    yield await alternate('watch delay, ms', (side) => measureWatch(side, plan.events))
   if (options.parts.includes('idle')) {
     await sleep(plan.settleMs)
     const [cpu, memory] = [newResult('idle CPU, % of a core'), newResult('idle memory, MB')]

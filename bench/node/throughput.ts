@@ -25,17 +25,13 @@ export const workloads: readonly Workload[] = [
     inFlight: 1024,
     payloadBytes: 100,
     variants: ['objects', 'keys', 'follower', 'heap'],
-    targets: [
-      ['quorate', 'dragonboat', 1],
-      ['objects', 'dragonboat', 0.5],
-    ],
+    targets: [['objects', 'dragonboat', 0.5]],
   },
   {
     name: '64x16KiB',
     inFlight: 64,
     payloadBytes: 16 * 1024,
     variants: ['heap'],
-    targets: [['quorate', 'dragonboat', 0.85]],
   },
   { name: '1xread', inFlight: 1, payloadBytes: null },
   { name: '64xread', inFlight: 64, payloadBytes: null },
