@@ -18,7 +18,7 @@ await serveApplication(versions, {
   isLeader: () => 'leader' in node && node.leader === node.id,
   set: values.set,
   get: values.get,
-  lock: (name) => node.machines.locks.request(name, () => {}),
+  lock: (lock) => node.machines.locks.request(lock, () => {}),
   setOnMember: values.set,
   async watch(key, listener) {
     const { position } = await values.list({ prefix: key })

@@ -155,10 +155,9 @@ test('`voters` returns once the excess voters have been demoted', async () => {
 
 test('a cluster that has lost a voter is degraded until it has enough members, or fewer are declared', async () => {
   const cluster = new Deployment()
-  await cluster.bootstrap('a', 'b', 'c').then(async ([, , c]) => {
-    expect(await cluster.run('member remove c')).toContain('c is running. It will be removed')
-    await c.stop()
-  })
+  const [, , c] = await cluster.bootstrap('a', 'b', 'c')
+  expect(await cluster.run('member remove c')).toContain('c is running. It will be removed')
+  await c.stop()
   const advice = 'Start more members. If that number is intended, run `quorate voters 2`.'
   await cluster.untilAdvice('only 2 of its 3 voters', advice)
   await cluster.follow('voters')

@@ -183,7 +183,8 @@ export class Orchestrator {
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
     // One edit of a StatefulSet may change both the number of replicas and the image. A machine may also be drained meanwhile.
-    if (isPersistent && rng.below(2) === 0) await this.#rollOut(rng)
+    const hasNewImage = isPersistent && rng.below(2) === 0
+    if (hasNewImage) await this.#rollOut(rng)
     else if (isPersistent && this.#isReady && rng.below(2) === 0) this.#recreate(rng.pick(this.#replicas))
   }
 

@@ -201,13 +201,13 @@ export class SimulatedTransport implements ClusterTransport {
     this.#endpoint.clock.setTimer(delayMs, () => this.handler?.exited?.(peer))
   }
 
-  /** Like TCP, gives a hint after each failed redial. During the faults, a hint may be so late that the peer runs again. */
+  /** Like TCP, gives a hint after each failed redial. With the fault `falseHint`, a hint may be so late that the peer runs again. */
   hintExit(): void {
     const { config, faults } = this.#world
     if (this.handler === null) return
     for (const peer of this.#wire.listeners.values()) {
       if (peer === this || !this.#wire.network.isOpen(this.#endpoint.number, peer.#endpoint.number)) continue
-      const isLate = faults.isActive && this.#rng.below(4) === 0
+      const isLate = faults.rate('falseHint') > 0 && this.#rng.below(4) === 0
       const delayMs = 3 * config.minDelayMs + this.#rng.exponential(isLate ? 1000 : config.meanDelayMs)
       for (const backoffMs of [0, 40, 120]) peer.hint(this.#id, delayMs + backoffMs)
     }

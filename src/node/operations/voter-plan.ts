@@ -59,12 +59,12 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   const next = keepsLeader ? idsOf(target) : stepWithoutLeader(facts, target)
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
   // A vote has returned only once the leader that stood in has given up its own.
-  const awaited = [...awaitedMembers(facts), ...(voters.length > target.length ? idsOf(voters) : [])]
+  const awaited = new Set([...awaitedMembers(facts), ...(voters.length > target.length ? idsOf(voters) : [])])
   return {
     next: isChange ? next : null,
     successors: isChange || keepsLeader ? [] : idsOf(target.filter(canLead)),
     cleared: {
-      start: idsOf(members.filter(({ id, state }) => state === 'serving' && !awaited.includes(id))),
+      start: idsOf(members.filter(({ id, state }) => state === 'serving' && !awaited.has(id))),
       leave: idsOf(members.filter((one) => one.departure === 'leaving' && !one.isVoter)),
     },
   }

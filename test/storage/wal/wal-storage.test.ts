@@ -122,6 +122,8 @@ describe('I/O errors', () => {
     expect((await openOn(disk.durableCopy())).lastIndex()).toBe(5)
     const reopened = await openOn(disk)
     expect(reopened.lastIndex()).toBe(6)
+    // The node may acknowledge this entry without another write.
+    expect((await openOn(disk.durableCopy())).lastIndex()).toBe(6)
     await reopened.write(batchOf({ entries: [entryOf(7, 1)] }))
     expect(contentsOf(await openOn(disk.durableCopy()))).toBe(contentsOf(reopened))
   })
