@@ -51,7 +51,17 @@ const rules = [
   layer('client/', 'node/', 'machines/', 'transport/tcp/'),
   layer('server/', interfaces, 'node/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
   layer('cli/', 'server/', 'node/', 'machines/', 'storage/', 'transport/tcp/'),
-  layer('testing/', core, interfaces, 'node/', 'machines/', 'storage/mem-storage', 'transport/mem-transport'),
+  layer(
+    'testing/',
+    core,
+    interfaces,
+    'node/',
+    'machines/',
+    'client/(client|member-connection|protocol)',
+    'server/client-service',
+    'storage/mem-storage',
+    'transport/mem-transport',
+  ),
   {
     name: 'core-sim-runs-only-the-core',
     from: { path: '^tools/(core-sim|sim-common)/', pathNot: `/test/|${nodeOnlyEnv}` },

@@ -1,5 +1,5 @@
 /**
- * Test tools for Node.js and browsers:
+ * Test clusters and contract suites, for Node.js and browsers.
  *
  * - {@link startTestCluster} starts a cluster in memory.
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
@@ -18,7 +18,12 @@
  * @module quorate/testing
  */
 
-export { startTestCluster, type TestCluster, type TestClusterOptions } from './test-cluster.ts'
+export {
+  startTestCluster,
+  type MachineTestCluster,
+  type TestCluster,
+  type TestClusterOptions,
+} from './test-cluster.ts'
 export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-suite.ts'
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'

@@ -1,21 +1,27 @@
+import { type Client, startClient } from '../client/client.ts'
 import { argumentError, describeValue, OptionsError, RaftError } from '../core/errors.ts'
+import { seededRandom } from '../core/random.ts'
 import type { NodeId } from '../core/types.ts'
-import { assertInteger, isObject } from '../core/validate.ts'
-import type { MachineCall } from '../machines/call.ts'
+import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
+import type { MachineCall, MachineHandle } from '../machines/call.ts'
 import type { Machines } from '../machines/definition.ts'
-import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
-import { systemClock } from '../node/util/clock.ts'
+import { combineMachines, expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
+import { type Clock, systemClock, systemRandom } from '../node/util/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import { withInternals } from '../node/api/internals.ts'
+import { createLog } from '../node/api/logger.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
+import type { StartedNode } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import { MemNetwork, MemTransport } from '../transport/mem-transport.ts'
+import { clientTransport, type Members } from './client-transport.ts'
+import { VirtualClock } from './virtual-clock.ts'
 
 /**
- * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. By default the
- * heartbeat interval is 10 ms, the election timeout is 100 ms, and nothing is logged. A command of `machines` may still run
+ * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. Nothing is logged by default.
+ * Without a `seed`, the heartbeat interval defaults to 10 ms and the election timeout to 100 ms. A command of `machines` may still run
  * for 500 ms, as with the default election timeout.
  */
 export interface TestClusterOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
@@ -31,6 +37,12 @@ export interface TestClusterOptions<Command, Result, Query = void, QueryResult =
    * @defaultValue 3
    */
   readonly size?: number | undefined
+  /**
+   * Runs the cluster on a virtual clock, with the default timeouts of production. The same integer gives the same run, if the test
+   * awaits only the cluster, and commands use neither `Date.now()` nor `Math.random()`. The clock starts on January 1, 2030, and
+   * jumps to the next timer whenever the test waits. It excludes the options `clock` and `random`.
+   */
+  readonly seed?: number | undefined
 }
 
 /** A cluster in one process, created by {@link startTestCluster}. */
@@ -50,6 +62,8 @@ export interface TestCluster<
    * @throws RefusedError (`no-leader`) if there is none within the `timeoutMs` option
    */
   leader(): Promise<Node>
+  /** Lets `ms` milliseconds pass, and runs what is due meanwhile. Without a `seed`, it waits in real time. */
+  advance(ms: number): Promise<void>
   /** Stops a node without transferring its leadership, as if it had crashed. Its storage is kept. */
   stopNode(name: string): Promise<void>
   /** Stops a node if it is running, then starts it on its storage with a new state machine. */
@@ -60,7 +74,7 @@ export interface TestCluster<
    */
   addNode(options?: { readonly role?: 'voter' | 'learner' | undefined }): Promise<Node>
   /**
-   * Stops all nodes. If the state machine has a `checksum`, as `machines` do, it then compares the nodes that were running and
+   * Stops all clients and nodes. If the state machine has a `checksum`, as `machines` do, it then compares the nodes that were running and
    * have applied the same commands.
    * @throws RaftError (`ERR_CONFORMANCE`) if their states differ
    * @throws the error of `checksum`, such as that for a class instance in the state of a machine
@@ -70,8 +84,35 @@ export interface TestCluster<
   [Symbol.asyncDispose](): Promise<void>
 }
 
+/** A {@link TestCluster} whose nodes have `machines`. */
+export interface MachineTestCluster<M extends Machines> extends TestCluster<
+  MachineCall,
+  unknown,
+  MachineCall,
+  unknown,
+  MachineNode<M>
+> {
+  /**
+   * Connects a client in memory, by default with the `machines` of {@link startTestCluster}. On the `network`, the clients are named
+   * `client-1`, `client-2` and so on.
+   * @throws RefusedError (`timeout`) if no node serves the client within the `timeoutMs` option
+   */
+  connect<Other extends Machines = M>(options?: {
+    readonly machines?: Other | undefined
+  }): Promise<Client<Other>>
+  /** Stops a node if it is running, then starts it on its storage. With `machines`, it runs that release from now on. */
+  restartNode<Other extends Machines = M>(
+    name: string,
+    options?: { readonly machines?: Other | undefined },
+  ): Promise<MachineNode<Other>>
+}
+
+interface Release {
+  readonly machines?: Machines | undefined
+}
+
 /**
- * Starts a cluster in memory with short timeouts, and waits until it has a leader.
+ * Starts a cluster in memory, and waits until it has a leader.
  *
  * @example
  * ```ts
@@ -111,22 +152,32 @@ export function startTestCluster<Command, Result, Query = void, QueryResult = ne
 /** Starts a cluster whose nodes have `machines`. */
 export function startTestCluster<M extends Machines>(
   options: WithMachines<TestClusterOptions<never, never>, M>,
-): Promise<TestCluster<MachineCall, unknown, MachineCall, unknown, MachineNode<M>>>
+): Promise<MachineTestCluster<M>>
 export async function startTestCluster<Command, Result, Query, QueryResult>(
   input: unknown,
 ): Promise<TestCluster<Command, Result, Query, QueryResult>> {
   const options = expandMachines(input, 'cluster') as TestClusterOptions<Command, Result, Query, QueryResult>
   type Node = RaftNode<Command, Result, Query, QueryResult>
   type Seeds = Pick<RaftNodeOptions<Command, Result, Query, QueryResult>, 'members' | 'join' | 'role'>
+  interface Slot {
+    readonly storage: MemStorage
+    readonly seeds: Seeds
+    createMachine: typeof options.stateMachine
+    node?: Node
+    machine?: AnyStateMachine
+    serving?: ReturnType<Members['find']>
+  }
   const {
     size = 3,
+    seed,
     stateMachine,
-    heartbeatIntervalMs = 10,
-    electionTimeoutMs = 100,
+    heartbeatIntervalMs = seed === undefined ? 10 : 100,
+    electionTimeoutMs = seed === undefined ? 100 : 1000,
     logger = false,
     ...rest
   } = options
-  const { clock = systemClock, timeoutMs = 10_000 } = rest
+  const { timeoutMs = 10_000 } = rest
+  const { clock, random, schedule } = environmentOf(options)
   assertInteger('size', size, 1)
   if (typeof stateMachine !== 'function')
     throw new OptionsError('stateMachine', 'a function that creates a state machine', stateMachine)
@@ -138,12 +189,11 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     override isolate(node: NodeId | string): void {
       super.isolate(checkNode(node))
     }
-  })()
+  })({ schedule })
   const owners = new WeakMap<object, string>()
-  const slots = new Map<
-    string,
-    { readonly storage: MemStorage; readonly seeds: Seeds; node?: Node; machine?: AnyStateMachine }
-  >()
+  const slots = new Map<string, Slot>()
+  /** A client is `null` until it has connected. */
+  const clients = new Map<string, Client<Machines> | null>()
 
   function slotOf(name: string) {
     const slot = slots.get(name)
@@ -156,13 +206,14 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
   }
 
   function checkNode(node: NodeId | string): NodeId | string {
+    if (clients.has(node as string)) return node
     if (![...slots.values()].some((slot) => slot.node?.id === node)) slotOf(node as string)
     return node
   }
 
   async function start(name: string): Promise<Node> {
     const slot = slotOf(name)
-    const machine = stateMachine(name)
+    const machine = slot.createMachine(name)
     const owner = owners.get(machine) ?? name
     if (owner !== name)
       throw new OptionsError(
@@ -173,25 +224,60 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       )
     if (isObject(machine)) owners.set(machine, name)
     slot.machine = machine
-    slot.node = await RaftNode.start({
+    const nodeOptions = {
       // The limit of a node with the default election timeout. A command that works in production would otherwise fail in a test.
       ...withInternals({ limits: { minCommandTimeoutMs: 500 } }),
       ...rest,
       ...slot.seeds,
       name,
+      clock,
+      random,
       heartbeatIntervalMs,
       electionTimeoutMs,
       logger,
       stateMachine: machine,
       storage: slot.storage,
       transport: new MemTransport(network, { address: name }),
+    }
+    let started!: StartedNode
+    const node = await RaftNode.embed(nodeOptions, { rejoin: null, onStarted: (parts) => (started = parts) })
+    const { config, monitor } = started
+    slot.serving = {
+      node,
+      machines: node as unknown as MachineHandle,
+      config,
+      clients: monitor.clients,
+      stopped: node.stopped,
+    }
+    slot.node = node
+    return node
+  }
+
+  function machinesOf(operation: string, release: Release): Machines {
+    assertKnownOptions('options', release, ['machines'])
+    const { machines } = input as Release
+    if (machines === undefined)
+      throw new OptionsError('machines', `passed to startTestCluster in order to ${operation}`, machines)
+    return release.machines ?? machines
+  }
+
+  async function connect(release: Release = {}): Promise<Client<Machines>> {
+    const machines = machinesOf('connect a client', release)
+    const name = `client-${clients.size + 1}`
+    clients.set(name, null)
+    const transport = clientTransport(name, network, {
+      names: () => [...slots.keys()],
+      find: (member) => slots.get(member)?.serving,
     })
-    return slot.node
+    const log = createLog(name, clock, logger)
+    const client = await startClient({ name, machines, transport, clock, random, log, timeoutMs })
+    clients.set(name, client)
+    return client
   }
 
   function add(seeds: Seeds): Promise<Node> {
     const name = nameAt(slots.size)
-    slots.set(name, { storage: new MemStorage(), seeds })
+    slots.set(name, { storage: new MemStorage(), seeds, createMachine: stateMachine })
     return start(name)
   }
 
@@ -217,8 +303,9 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     }
   }
 
-  const cluster: TestCluster<Command, Result, Query, QueryResult> = {
+  const cluster: TestCluster<Command, Result, Query, QueryResult> & { connect: typeof connect } = {
     network,
+    connect,
     get nodes() {
       return [...slots.values()].flatMap(({ node }) =>
         node === undefined || node.health() === 'stopped' ? [] : [node],
@@ -242,15 +329,25 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       } while (clock.now() < deadline)
       throw new RefusedError('timeout', `The cluster has had no leader for ${timeoutMs} ms`)
     },
+    async advance(ms) {
+      assertInteger('ms', ms, 0)
+      await new Promise<void>((resolve) => clock.setTimer(ms, resolve))
+    },
     async stopNode(name) {
       await slotOf(name).node?.stop({ transfer: false })
     },
-    async restartNode(name) {
+    async restartNode(name, release: Release = {}) {
+      assertKnownOptions('options', release, ['machines'])
+      if (release.machines !== undefined) {
+        const machines = machinesOf('restart a node with other machines', release)
+        slotOf(name).createMachine = () => combineMachines(machines) as never
+      }
       await cluster.stopNode(name)
       return start(name)
     },
     addNode: ({ role } = {}) => add({ join: [...slots.keys()], role }),
     async stop() {
+      for (const client of clients.values()) await client?.close({ timeoutMs: 0 })
       const compared = cluster.nodes.filter(({ name }) => slotOf(name).machine?.checksum !== undefined)
       // Followers apply the last command later than the leader. A node that is cut off stays behind.
       await Promise.allSettled(compared.map((node) => node.barrier({ timeoutMs: electionTimeoutMs })))
@@ -271,6 +368,18 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     await stopAll()
     throw error
   }
+}
+
+function environmentOf(options: Pick<TestClusterOptions<never, never>, 'seed' | 'clock' | 'random'>) {
+  if (options.seed === undefined)
+    return { clock: options.clock ?? systemClock, random: options.random ?? systemRandom }
+  for (const option of ['clock', 'random'] as const)
+    if (options[option] !== undefined) throw new OptionsError(option, 'omitted with `seed`', options[option])
+  const clock: Clock = new VirtualClock()
+  const random = seededRandom(options.seed)
+  // A message takes about a millisecond, so that each seed gives another order of events.
+  const schedule = (deliver: () => void): void => void clock.setTimer(0.5 + random(), deliver)
+  return { clock, random, schedule }
 }
 
 function nameAt(index: number): string {
