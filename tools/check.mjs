@@ -37,6 +37,7 @@ const steps = [
       'src/tsconfig.web.json',
       'src/tsconfig.core.json',
       'test/support/browser/tsconfig.json',
+      'examples/browser-counter/tsconfig.json',
       'examples/visualizer/tsconfig.json',
     ].map((config) => `${tsc} ${config}`),
   ],

@@ -13,8 +13,16 @@ export interface TestCase<Fixture> {
   /** Part of the public API, because users skip tests by name. */
   readonly name: string
   /** The optional hooks that the test requires. */
-  readonly needs?: string | readonly string[] | undefined
+  readonly needs?: string | undefined
   readonly run: (fixture: Fixture) => Promise<void>
+}
+
+/** Skips the running test. Tests are registered before an implementation exists, so its optional parts are not known earlier. */
+export class AbsentPartError extends Error {}
+
+/** What Vitest and `node:test` pass to a test. */
+interface TestContext {
+  readonly skip?: (reason: string) => void
 }
 
 interface Suite<Fixture> {
@@ -37,7 +45,8 @@ export function registerSuite<Fixture>({ test, cases, reasonToSkip, setUp, tearD
   for (const testCase of cases) {
     const reason = reasonToSkip(testCase)
     if (reason === null) {
-      test(testCase.name, () => run(testCase))
+      // Jest would take a declared parameter for its `done` callback.
+      test(testCase.name, (...args: (TestContext | undefined)[]) => run(testCase, args[0]))
       continue
     }
     const name = `${testCase.name} (skipped: ${reason})`
@@ -45,10 +54,14 @@ export function registerSuite<Fixture>({ test, cases, reasonToSkip, setUp, tearD
     else test(name, () => Promise.resolve())
   }
 
-  async function run(testCase: TestCase<Fixture>): Promise<void> {
+  async function run(testCase: TestCase<Fixture>, context: TestContext | undefined): Promise<void> {
     const fixture = setUp()
     try {
       await testCase.run(fixture)
+    } catch (error) {
+      if (!(error instanceof AbsentPartError)) throw error
+      if (typeof context?.skip === 'function') context.skip(error.message)
+      else console.warn(`${testCase.name} (skipped: ${error.message})`)
     } finally {
       await tearDown(fixture)
     }
@@ -83,8 +96,7 @@ export function parseSkips<Fixture>(
       )
     missing.set(name, effectiveReason)
   }
-  return ({ name, needs = [] }) =>
-    reasons.get(name) ?? [needs].flat().flatMap((hook) => missing.get(hook) ?? [])[0] ?? null
+  return ({ name, needs = '' }) => reasons.get(name) ?? missing.get(needs) ?? null
 }
 
 function parseReasons<Fixture>(

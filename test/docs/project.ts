@@ -48,7 +48,7 @@ const compiled = new Set<string>()
  */
 export function runnable(directory: string, file: string): string {
   const source = join(directory, file)
-  if (!file.endsWith('.ts')) return source
+  if (!/\.m?ts$/.test(file)) return source
   const outfile = `${source}.mjs`
   if (!compiled.has(source)) buildSync({ ...buildOptions, entryPoints: [source], outfile, keepNames: true })
   compiled.add(source)

@@ -38,7 +38,7 @@ async function waitFor(nodes: readonly number[], path: string, body: string): Pr
 }
 
 test.each([
-  ['cron.mjs', '.', /^[bc] runs \d+000$/m],
+  ['cron.mts', '.', /^[bc] counts \S+$/m],
   ['app.ts', 'docs/guide', /type: 'set', key: 'dark-mode'/],
 ])('%s keeps running its job after the loss of a node', async (file, folder, expected) => {
   const { start, kill, output } = cluster(file, join(project, folder), ['a', 'b', 'c'])

@@ -27,7 +27,7 @@ function runNode(args: readonly string[], cwd: string) {
 
 test('every TypeScript snippet compiles with strict options', () => {
   // The recipes need their frameworks, so tools/check-package compiles them.
-  const files = snippets.map(({ file }) => file).filter((file) => /^(?!docs\/recipes).*\.ts$/.test(file))
+  const files = snippets.map(({ file }) => file).filter((file) => /^(?!docs\/recipes).*\.m?ts$/.test(file))
   expect(files).toEqual(expect.arrayContaining(['docs/guide/seats.ts', expect.stringMatching(/^src\//)]))
   const compilerOptions = {
     // A snippet in an example's README imports the files beside it.

@@ -30,24 +30,24 @@ function exampleIn(source: string): string {
 }
 
 test.each([
-  ['cron.mjs', ['a', 'b']],
-  ['tools/docs/cron.mjs', ['a', 'b']],
-  ['docs/guide/app.ts', ['a', 'b']],
-  [exampleIn('src/server/open-node.ts'), ['app-0', 'app-1']],
+  ['cron.mts', ['a', 'b', 'c']],
+  ['tools/docs/cron.mts', ['a', 'b', 'c']],
+  ['docs/guide/app.ts', ['a', 'b', 'c']],
+  [exampleIn('src/server/open-node.ts'), ['app-0', 'app-1', 'app-2']],
 ])('the first member of %s says what it is waiting for, and outlasts the timeouts', async (file, names) => {
   const { start, output, processes, errors } = cluster(basename(file), join(project, dirname(file)), names)
   start(0)
-  await vi.waitFor(() => expect(errors()).toMatch(/waiting for a majority|Error/), 60_000)
+  await vi.waitFor(() => expect(errors()).toMatch(/waiting for the initial members|Error/), 60_000)
   expect(errors()).not.toContain('Error')
-  start(1)
+  start(1, 2)
   await vi.waitFor(() => expect(output.size, errors()).toBeGreaterThan(0), 60_000)
-  expect([...processes.values()].map(({ exitCode }) => exitCode)).toEqual([null, null])
+  expect([...processes.values()].map(({ exitCode }) => exitCode)).toEqual([null, null, null])
 })
 
-test('the service of Getting started exits cleanly on a signal while it waits for a majority', async () => {
+test('the service of Getting started exits cleanly on a signal while it waits for the initial members', async () => {
   const { start, processes, errors } = cluster('app.ts', join(project, 'docs/guide'), ['c'])
   start(0)
-  await vi.waitFor(() => expect(errors()).toContain('waiting for a majority'), 60_000)
+  await vi.waitFor(() => expect(errors()).toContain('waiting for the initial members'), 60_000)
   const exits = [...processes.values()].map((child) => once(child, 'exit'))
   for (const child of processes.values()) child.kill('SIGINT')
   expect(await Promise.all(exits)).toEqual([[0, null]])

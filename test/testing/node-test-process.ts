@@ -12,7 +12,7 @@ class Forgetful extends MemStorage {
   }
 }
 
-const skip = { reopen: 'it is in memory', snapshotStore: 'snapshots are inline' }
+const skip = { reopen: 'it is in memory' }
 
 void describe('good', () => {
   storageSuite({ test, create: () => new MemStorage(), skip, seeds: [1] })

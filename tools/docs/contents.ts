@@ -11,12 +11,15 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development concepts')],
     'The core': under(
       'docs/guide',
-      'raw-node core-reads core-membership core-testing storage-and-transport coming-from-go',
+      'raw-node core-reads core-membership core-testing raft-node storage-and-transport coming-from-go',
     ),
     'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
-    'In depth': under('docs/guide', 'guarantees retries reads tutorial state-machine on-disk-state scaling'),
+    'In depth': under(
+      'docs/guide',
+      'guarantees retries reads machine-or-state-machine tutorial state-machine on-disk-state scaling',
+    ),
   },
   Reference: {
     Reference: under(
@@ -28,10 +31,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   },
   Examples: {
     Services: under('examples', 'README sqlite/README kv/README kv/deploy/README'),
-    Integrations: under(
-      'examples',
-      'metrics/README custom-storage/README custom-transport/README many-groups/README',
-    ),
+    Integrations: under('examples', 'metrics/README custom-transport/README many-groups/README'),
     Applications: under('examples', 'scenarios/README console/README visualizer/README'),
   },
 }

@@ -85,6 +85,8 @@ function startInNamespaces(cluster: TestCluster): SetIsolated {
 }
 
 async function startBehindProxy(cluster: TestCluster): Promise<SetIsolated> {
+  // The proxy identifies a link by its handshake, which a secret would encrypt.
+  cluster.env = {}
   const proxy = new FaultProxy()
   onTestFinished(() => proxy.close())
   const members = await proxy.listen(ids, (id) => Number(cluster.raftAddress(id).split(':')[1]))

@@ -4,6 +4,7 @@ import { concatChunks } from '../../node/util/chunks.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import { AbsentPartError } from '../runner.ts'
 import type { StorageCase } from './fixture.ts'
 import { bytes } from './helpers.ts'
 
@@ -14,13 +15,11 @@ const storedSize = 20_000
 
 function storeOf({ snapshotStore }: AsyncStorage): SnapshotStore {
   if (snapshotStore !== undefined) return snapshotStore
-  throw new ConformanceError(
-    "Expected the storage to have a `snapshotStore`. If it has none by design, pass `skip: { snapshotStore: 'reason' }`",
-  )
+  throw new AbsentPartError('the storage has no `snapshotStore`')
 }
 
 function storeCase(name: string, check: (store: SnapshotStore) => Promise<void>): StorageCase {
-  return { name, needs: 'snapshotStore', run: async (fixture) => check(storeOf(await fixture.open())) }
+  return { name, run: async (fixture) => check(storeOf(await fixture.open())) }
 }
 
 /** Copies the chunks only at the end, to detect a store that reuses a buffer. */
@@ -51,7 +50,7 @@ async function assertMissing(label: string, store: SnapshotStore, ref: SnapshotR
 function keepsSnapshot(name: string, hook: 'reopen' | 'crash'): StorageCase {
   return {
     name,
-    needs: ['snapshotStore', hook],
+    needs: hook,
     async run(fixture) {
       const storage = await fixture.open()
       const ref = await storeOf(storage).save([patternBytes(storedSize)])

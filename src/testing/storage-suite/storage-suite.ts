@@ -22,7 +22,7 @@ export interface StorageSuiteOptions<
   /**
    * Reasons for skipping tests, keyed by test name or by the name of an omitted hook: `reopen`, `crash` or
    * `crashDuring`. A reason for `reopen` also covers omitted crash hooks, and a reason for `crash` covers an omitted
-   * `crashDuring`. If the storage has no snapshot store, give a reason for `snapshotStore`.
+   * `crashDuring`. The tests of an absent `snapshotStore` are skipped without an entry.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -57,7 +57,7 @@ const cases: readonly StorageCase[] = [
  * storageSuite({
  *   test,
  *   create: () => new MemStorage(),
- *   skip: { reopen: 'it is not durable', snapshotStore: 'snapshots are inline' },
+ *   skip: { reopen: 'it is not durable' },
  * })
  * ```
  *
@@ -84,19 +84,18 @@ export function storageSuite<S extends Storage | AsyncStorage>(options: StorageS
   registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: parseSkips(options.skip, cases, optionalHooks(hooks, options.skip)),
+    reasonToSkip: parseSkips(options.skip, cases, optionalHooks(hooks)),
     setUp: () => new StorageFixture(hooks, seeds),
     tearDown: (fixture) => fixture.destroyAll(),
   })
 }
 
-function optionalHooks(
-  { reopen, crash, crashDuring }: StorageHooks<Storage | AsyncStorage>,
-  skip: StorageSuiteOptions['skip'],
-): readonly OptionalHook[] {
+function optionalHooks({
+  reopen,
+  crash,
+  crashDuring,
+}: StorageHooks<Storage | AsyncStorage>): readonly OptionalHook[] {
   return [
-    // Tests are registered before a storage exists. If it turns out to have no store, they fail and say what to pass.
-    { name: 'snapshotStore', isProvided: skip?.['snapshotStore'] === undefined },
     { name: 'reopen', isProvided: reopen !== undefined },
     { name: 'crash', isProvided: crash !== undefined, coveredBy: 'reopen' },
     { name: 'crashDuring', isProvided: crashDuring !== undefined, coveredBy: 'crash' },

@@ -1,6 +1,7 @@
 /** Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
 
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import { AbsentPartError } from '../runner.ts'
 import {
   type Outcome,
   pairCase,
@@ -11,14 +12,16 @@ import {
 } from './fixture.ts'
 import { heartbeat } from './messages.ts'
 
-function missing(what: string): ConformanceError {
-  return new ConformanceError(
-    `Expected the transport to have ${what}. If it is not for named nodes, pass \`skip: { discover: 'reason' }\``,
-  )
+/** A transport that has only some of the parts is incomplete, and fails the test. */
+function missing(transport: Peer['transport'], what: string): Error {
+  if (transport.discover === undefined)
+    return new AbsentPartError('the transport has no `discover`, which named nodes need')
+  return new ConformanceError(`Expected a transport with \`discover\` to have ${what}`)
 }
 
-function addressOf({ transport: { advertisedAddress } }: Peer): string {
-  if (typeof advertisedAddress !== 'string') throw missing('an `advertisedAddress` after `start`')
+function addressOf({ transport }: Peer): string {
+  const { advertisedAddress } = transport
+  if (typeof advertisedAddress !== 'string') throw missing(transport, 'an `advertisedAddress` after `start`')
   return advertisedAddress
 }
 
@@ -29,7 +32,7 @@ function discover(
   signal?: AbortSignal,
   isInvitation?: boolean,
 ): Promise<Outcome> {
-  if (transport.discover === undefined) throw missing('a `discover` method')
+  if (transport.discover === undefined) throw missing(transport, 'a `discover` method')
   return fixture.watch(`the discovery of ${address}`, transport.discover(address, signal, isInvitation))()
 }
 
@@ -40,7 +43,7 @@ function assertTransientFailure(situation: string, outcome: Outcome): void {
   assert(isPermanent !== true, `\`isPermanent\` not to be true ${situation}`, 'true')
 }
 
-const cases: readonly TransportCase[] = [
+export const discoveryCases: readonly TransportCase[] = [
   transportCase('discovers the current description of a node, before and after start', async (fixture) => {
     const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
     const node2 = await fixture.open(2)
@@ -84,7 +87,7 @@ const cases: readonly TransportCase[] = [
       [node1, joiner],
       [joiner, node1],
     ] as const) {
-      if (from.transport.setPeer === undefined) throw missing('a `setPeer` method')
+      if (from.transport.setPeer === undefined) throw missing(from.transport, 'a `setPeer` method')
       from.transport.validateAddress?.(to.id, addressOf(to))
       from.transport.setPeer(to.id, addressOf(to))
       await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
@@ -100,9 +103,3 @@ const cases: readonly TransportCase[] = [
     await fixture.until('a request from the new id', () => node1.requests.includes(3), request)
   }),
 ]
-
-export const discoveryCases: readonly TransportCase[] = cases.map(({ name, run }) => ({
-  name,
-  run,
-  needs: 'discover',
-}))

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import { AbsentPartError } from '../runner.ts'
 import {
   type Outcome,
   type Peer,
@@ -19,9 +20,7 @@ function startRequest(
   signal: AbortSignal = new AbortController().signal,
 ): () => Promise<Outcome> {
   if (transport.request === undefined)
-    throw new ConformanceError(
-      "Expected the transport to have a `request` method. If it is only for RawNode, pass `skip: { request: 'reason' }`",
-    )
+    throw new AbsentPartError('the transport has no `request`, which RaftNode needs')
   return fixture.watch(`the request to node ${to}`, transport.request(to, request, signal))
 }
 
@@ -49,7 +48,7 @@ function assertUnknownOutcome(outcome: Outcome): void {
 
 const neverRespond = (): Promise<Uint8Array> => new Promise(() => {})
 
-const cases: readonly TransportCase[] = [
+export const requestCases: readonly TransportCase[] = [
   transportCase('matches concurrent requests of up to 1.1 MiB with their responses', async (fixture) => {
     const [node1, node2] = await startPair(fixture)
     const requests = [0, 1, 256, 1_153_434].map(patternBytes)
@@ -94,9 +93,3 @@ const cases: readonly TransportCase[] = [
     await expectFailure(node2, node1, () => fixture.stop(node2))
   }),
 ]
-
-export const requestCases: readonly TransportCase[] = cases.map(({ name, run }) => ({
-  name,
-  run,
-  needs: 'request',
-}))

@@ -11,8 +11,7 @@ export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
-   * Reasons for skipping tests, keyed by test name. For a `MinimalClusterTransport`, pass the key `discover`, which skips
-   * the tests of what only named nodes require. For a plain `Transport`, also pass `request`.
+   * Reasons for skipping tests, keyed by test name. The tests of an absent `request` or `discover` are skipped without an entry.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -80,11 +79,7 @@ export function transportSuite(options: TransportSuiteOptions): void {
   registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: parseSkips(
-      options.skip,
-      cases,
-      ['request', 'discover'].map((name) => ({ name, isProvided: options.skip?.[name] === undefined })),
-    ),
+    reasonToSkip: parseSkips(options.skip, cases, []),
     setUp: () => new TransportFixture(options, { timeoutMs, quietMs }, overloadBytes),
     tearDown: (fixture) => fixture.tearDown(),
   })

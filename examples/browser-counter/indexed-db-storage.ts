@@ -1,0 +1,122 @@
+import {
+  type AsyncStorage,
+  type ConfState,
+  type Entry,
+  MemStorage,
+  type Snapshot,
+  type WriteBatch,
+} from 'quorate'
+
+/** Returns everything but the entries. Each write stores it again, which suits only small snapshots. */
+function stateOf(log: MemStorage) {
+  const index = log.firstIndex() - 1
+  return {
+    compacted: { index, term: log.term(index) as number },
+    lastIndex: log.lastIndex(),
+    hardState: log.hardState(),
+    configuration: log.confState(),
+    snapshot: log.snapshot(),
+    metadata: log.metadata(),
+  }
+}
+
+type State = ReturnType<typeof stateOf>
+
+function load(log: MemStorage, state: State, entries: readonly Entry[]): void {
+  const { compacted, hardState, configuration, metadata } = state
+  const snapshot = state.snapshot === 'temporarily-unavailable' ? null : state.snapshot
+  // The log may start before its snapshot. A placeholder sets that start, and `createSnapshot` replaces it.
+  const start = snapshot !== null && compacted.index > 0 ? { ...snapshot, ...compacted } : null
+  log.append({ snapshot: start, entries, hardState, mustSync: true })
+  if (snapshot !== null && snapshot.index > compacted.index)
+    log.createSnapshot(snapshot.index, snapshot.confState, snapshot.data)
+  if (configuration.index > log.confState().index)
+    log.saveConfState(configuration.confState, configuration.index)
+  if (metadata !== null) log.saveMetadata(metadata)
+}
+
+function resultOf<T>(request: IDBRequest<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    request.addEventListener('success', () => resolve(request.result))
+    request.addEventListener('error', () => reject(request.error as Error))
+  })
+}
+
+/** Reads must be synchronous, so the base class serves them from memory. It gets each write once that is durable. */
+export class IndexedDbStorage extends MemStorage implements AsyncStorage {
+  readonly #database: IDBDatabase
+  /** Gets each write at once, and so rejects an invalid one before it is stored. */
+  readonly #accepted = new MemStorage()
+  /** Orders the writes. After a failure, it rejects all later ones. */
+  #lastWrite = Promise.resolve()
+
+  private constructor(database: IDBDatabase) {
+    super()
+    this.#database = database
+  }
+
+  static async open(name: string): Promise<IndexedDbStorage> {
+    const request = indexedDB.open(name)
+    request.addEventListener('upgradeneeded', () => {
+      request.result.createObjectStore('state')
+      request.result.createObjectStore('entries', { keyPath: 'index' })
+    })
+    const storage = new IndexedDbStorage(await resultOf(request))
+    const transaction = storage.#database.transaction(['state', 'entries'])
+    const [state] = await resultOf<State[]>(transaction.objectStore('state').getAll())
+    const entries = await resultOf<Entry[]>(transaction.objectStore('entries').getAll())
+    if (state !== undefined) for (const log of [storage, storage.#accepted]) load(log, state, entries)
+    return storage
+  }
+
+  write(batch: WriteBatch): Promise<void> {
+    return this.#write((log) => log.append(batch), batch.entries)
+  }
+
+  writeSnapshot(index: number, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
+    return this.#write((log) => log.createSnapshot(index, confState, data))
+  }
+
+  writeConfState(confState: ConfState, index: number): Promise<void> {
+    return this.#write((log) => log.saveConfState(confState, index))
+  }
+
+  writeMetadata(data: Uint8Array): Promise<void> {
+    const copy = new Uint8Array(data)
+    return this.#write((log) => log.saveMetadata(copy))
+  }
+
+  /** The next write deletes the entries from the database. */
+  override compact(index: number): void {
+    super.compact(index)
+    if (index >= this.#accepted.firstIndex()) this.#accepted.compact(index)
+  }
+
+  close(): Promise<void> {
+    return this.#lastWrite.finally(() => this.#database.close())
+  }
+
+  async #write<T>(change: (log: MemStorage) => T, entries: readonly Entry[] = []): Promise<T> {
+    change(this.#accepted)
+    const state = stateOf(this.#accepted)
+    this.#lastWrite = this.#lastWrite.then(() => this.#commit(state, entries))
+    await this.#lastWrite
+    return change(this)
+  }
+
+  #commit(state: State, entries: readonly Entry[]): Promise<void> {
+    // By default, a transaction completes before its data is on the disk. A node could then vote twice after a power loss (§5.2).
+    const transaction = this.#database.transaction(['state', 'entries'], 'readwrite', {
+      durability: 'strict',
+    })
+    const stored = transaction.objectStore('entries')
+    for (const entry of entries) stored.put(entry)
+    stored.delete(IDBKeyRange.upperBound(state.compacted.index))
+    stored.delete(IDBKeyRange.lowerBound(state.lastIndex + 1))
+    transaction.objectStore('state').put(state, 0)
+    return new Promise((resolve, reject) => {
+      transaction.addEventListener('complete', () => resolve())
+      transaction.addEventListener('abort', () => reject(transaction.error as Error))
+    })
+  }
+}
