@@ -86,3 +86,11 @@ test('every example tag has a TypeScript block', () => {
   )
   expect(untagged).toEqual([])
 })
+
+test.each(['settings.mjs', 'member.mjs', 'web.mjs'])(
+  'the shop example has the %s of the deployment guide',
+  (name) => {
+    const { code } = snippets.find(({ file }) => file === `docs/guide/${name}`)!
+    expect(`// ${name}\n${readSource(`examples/shop/${name}`)}`).toBe(code)
+  },
+)

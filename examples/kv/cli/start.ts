@@ -154,7 +154,7 @@ async function start(options: StartOptions): Promise<void> {
 
   await shutdownRequested
   if (options.exitWithParent) process.stdin.destroy()
-  server.drain()
+  await server.drain()
   // Stopping a node requires its clock to run.
   service.injector?.update(noFaults)
   try {

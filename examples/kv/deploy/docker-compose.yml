@@ -20,11 +20,13 @@ x-node: &node
     # For the `quorate` command.
     QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000
   healthcheck:
+    # The image has no curl, and starting Node.js for each check would use more CPU than an idle node.
     test:
       - CMD
-      - node
-      - -e
-      - "fetch('http://127.0.0.1:8000/ready').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"
+      - bash
+      - -c
+      - exec 3<>/dev/tcp/127.0.0.1/8000 && printf 'GET /ready HTTP/1.0\r\nHost:127.0.0.1\r\n\r\n' >&3 && grep -q '^HTTP/1.1 200' <&3
+    start_period: 60s
     interval: 5s
     timeout: 3s
     retries: 6

@@ -22,12 +22,13 @@ import { statusRoutes } from './routes/status.ts'
 import type { Service } from './service.ts'
 
 export interface HttpServer {
-  /** Rejects further cluster requests with 503, and closes each connection after its next response. */
-  drain(): void
+  /** Closes each connection after its next response, and gives clients time to reconnect elsewhere. Then rejects cluster requests with 503. */
+  drain(): Promise<void>
   /** Stops listening and closes all connections. */
   close(): Promise<void>
 }
 
+const drainMs = 500
 /** Time for requests already on the wire to get a 503. A connection reset would leave their outcome unknown. */
 const closeDelayMs = 100
 const closeTimeoutMs = 500
@@ -62,9 +63,9 @@ export async function startHttpServer(
   if (token !== undefined) requireToken(app, token, ['/health', '/ready'])
   serializePipelinedRequests(app)
 
-  let draining = false
+  let state: 'serving' | 'draining' | 'stopping' = 'serving'
   app.addHook('onSend', (_request, reply, _payload, done) => {
-    if (draining) reply.header('connection', 'close')
+    if (state !== 'serving') reply.header('connection', 'close')
     done()
   })
 
@@ -83,7 +84,8 @@ export async function startHttpServer(
       sendError(explainQuorumLoss(error, node), request, reply),
     )
     scope.addHook('onRequest', (_request, _reply, done) => {
-      if (draining) throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
+      if (state === 'stopping')
+        throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
       if (node.status().state !== 'running') throw notReadyError(node)
       done()
     })
@@ -94,8 +96,10 @@ export async function startHttpServer(
   await app.ready()
   listener.api = (request, response) => app.routing(request, response)
   return {
-    drain() {
-      draining = true
+    async drain() {
+      state = 'draining'
+      await sleep(drainMs)
+      state = 'stopping'
     },
     async close() {
       await sleep(closeDelayMs)
