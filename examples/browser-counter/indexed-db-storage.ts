@@ -35,9 +35,9 @@ function load(log: MemStorage, state: State, entries: readonly Entry[]): void {
   if (metadata !== null) log.saveMetadata(metadata)
 }
 
-function resultOf<T>(request: IDBRequest<T>): Promise<T> {
+function resultOf<T>(request: IDBRequest): Promise<T> {
   return new Promise((resolve, reject) => {
-    request.addEventListener('success', () => resolve(request.result))
+    request.addEventListener('success', () => resolve(request.result as T))
     request.addEventListener('error', () => reject(request.error as Error))
   })
 }

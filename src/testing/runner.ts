@@ -61,6 +61,7 @@ export function registerSuite<Fixture>({ test, cases, reasonToSkip, setUp, tearD
     } catch (error) {
       if (!(error instanceof AbsentPartError)) throw error
       if (typeof context?.skip === 'function') context.skip(error.message)
+      // oxlint-disable-next-line no-console -- the runner has no way to report the skip
       else console.warn(`${testCase.name} (skipped: ${error.message})`)
     } finally {
       await tearDown(fixture)

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { OptionsError } from 'quorate'
+import { MemStorage, OptionsError } from 'quorate'
 import { ConformanceError, storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
 import { expect, test } from 'vitest'
 import { bundleProgram } from '../support/bundle.ts'
@@ -147,4 +147,17 @@ test('both suites report passes, failures and skips under node:test', () => {
   expect(count('pass')).toBeGreaterThan(150)
   expect(count('skipped')).toBe(70)
   expect(count('fail')).toBeGreaterThan(5)
+})
+
+test('skips the tests of an absent optional part, and gives the runner the reason', async () => {
+  const bodies: ((context: object) => Promise<void>)[] = []
+  storageSuite({
+    test: (_, body) => bodies.push(body),
+    create: () => new MemStorage(),
+    seeds: [1],
+    skip: { reopen: 'it is in memory' },
+  })
+  const reasons = new Set<string>()
+  for (const body of bodies) await body({ skip: (reason: string) => reasons.add(reason) })
+  expect([...reasons]).toEqual(['the storage has no `snapshotStore`'])
 })

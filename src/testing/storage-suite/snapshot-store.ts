@@ -3,7 +3,7 @@
 import { concatChunks } from '../../node/util/chunks.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import { assert, assertEqual, patternBytes, show } from '../assert.ts'
 import { AbsentPartError } from '../runner.ts'
 import type { StorageCase } from './fixture.ts'
 import { bytes } from './helpers.ts'

@@ -265,7 +265,7 @@ describe('connections', () => {
     const subscriber = new RawConnection(port, rawRequest('GET /events', websocketHeaders))
     for (const connection of [active, idle, subscriber]) await connection.statuses(1)
 
-    server.drain()
+    await server.drain()
     active.socket.write(rawRequest('PUT /kv/a', [], 'x'))
     expect(await active.statuses()).toEqual([404, 503])
     expect(idle.socket.closed).toBe(false)
