@@ -94,3 +94,12 @@ test.each(['settings.mjs', 'member.mjs', 'web.mjs'])(
     expect(`// ${name}\n${readSource(`examples/shop/${name}`)}`).toBe(code)
   },
 )
+
+test('the rollout property finds the bug that the testing guide plants', () => {
+  const { code } = snippets.find(({ file }) => file === 'docs/guide/rollout.test.ts')!
+  const planted = code.replace('version < 2 ? euros : 100 * euros', '100 * euros')
+  writeFileSync(join(project, 'planted.ts'), planted.replace('numRuns:', 'seed: 1, endOnFailure: true, $&'))
+  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'planted.ts')], project)
+  expect(stdout).toContain('Counterexample')
+  expect(status).toBe(1)
+})

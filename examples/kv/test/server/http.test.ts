@@ -263,9 +263,13 @@ describe('connections', () => {
     const active = new RawConnection(port, rawRequest('GET /kv/a'))
     const idle = new RawConnection(port, rawRequest('GET /kv/a'))
     const subscriber = new RawConnection(port, rawRequest('GET /events', websocketHeaders))
-    for (const connection of [active, idle, subscriber]) await connection.statuses(1)
+    const early = new RawConnection(port, rawRequest('GET /kv/a'))
+    for (const connection of [active, idle, subscriber, early]) await connection.statuses(1)
 
-    await server.drain()
+    const drained = server.drain()
+    early.socket.write(rawRequest('PUT /kv/b', [], 'x'))
+    expect(await early.statuses()).toEqual([404, 201])
+    await drained
     active.socket.write(rawRequest('PUT /kv/a', [], 'x'))
     expect(await active.statuses()).toEqual([404, 503])
     expect(idle.socket.closed).toBe(false)
