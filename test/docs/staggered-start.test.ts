@@ -1,6 +1,7 @@
 /** A reader starts the members of the first examples by hand, and may take minutes between them. */
 
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { freePorts } from '../support/tcp-network.ts'
@@ -45,6 +46,7 @@ test.each([
 })
 
 test('the service of Getting started exits cleanly on a signal while it waits for the initial members', async () => {
+  rmSync(join(project, 'docs/guide/data'), { recursive: true, force: true })
   const { start, processes, errors } = cluster('app.ts', join(project, 'docs/guide'), ['c'])
   start(0)
   await vi.waitFor(() => expect(errors()).toContain('waiting for the initial members'), 60_000)
