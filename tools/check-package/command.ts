@@ -85,7 +85,7 @@ export async function checkCommand(project: string): Promise<void> {
     start(0)
     await until('quorate health', /^0 /)
     start(1)
-    await until('quorate status', /^0 HEALTHY.*app-1 +learner/)
+    await until('quorate status', /^1 DEGRADED.*app-1 learner 1 ready.*only 1 of its 3 voters/)
     assert.equal(await count('GET'), total)
 
     await kill(0, 1)
