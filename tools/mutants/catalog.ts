@@ -890,7 +890,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N61',
     description: 'a replacement is ready before it has taken over the vote of a dead member',
     file: 'src/node/operations/voter-plan.ts',
-    find: ' && !awaited.includes(id)',
+    find: ' && !awaited.has(id)',
     replace: '',
   },
   {
