@@ -1339,7 +1339,7 @@ export const fullStackMutants: readonly Mutant[] = [
     description: "a hint of the leader's exit overrides its lease",
     file: 'src/core/raft/state.ts',
     find: " || raft.options.readOnly === 'lease-based'",
-    replace: '',
+    replace: ' || (raft.leaseExpiresAt = 0) > 0',
   },
   {
     id: 'N801',
