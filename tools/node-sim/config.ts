@@ -126,7 +126,7 @@ const disruptiveKinds: readonly FaultKind[] = [
 const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
 
 /** The kinds despite which the orchestrator must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
-export const harmlessKinds: readonly FaultKind[] = [
+const harmlessKinds: readonly FaultKind[] = [
   ...orchestratorKinds,
   'machineDeath',
   'duplicate',
@@ -139,6 +139,12 @@ export const harmlessKinds: readonly FaultKind[] = [
   'backup',
   'forgery',
 ]
+
+export function hasOnlyHarmlessFaults({ faults, fifo }: Config): boolean {
+  // On an ordered link, later messages wait behind a replayed one for up to a second, which is several election timeouts.
+  if (fifo && faults.replay > 0) return false
+  return faultKinds.every((kind) => faults[kind] === 0 || harmlessKinds.includes(kind))
+}
 
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
 const combinations: readonly (readonly FaultKind[])[] = [

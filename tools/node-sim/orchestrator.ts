@@ -6,7 +6,7 @@
 import { kindsOf } from '../sim-common/env/faults.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { Computer } from './computer.ts'
-import { type OrchestratorSettings, harmlessKinds, faultKinds } from './config.ts'
+import { type OrchestratorSettings, hasOnlyHarmlessFaults } from './config.ts'
 import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import type { Operator } from './operator.ts'
@@ -63,9 +63,7 @@ export class Orchestrator {
     const isSlow = config.machine === 'machines' && snapshots !== false && snapshots?.maxRate === 10_000
     this.#settings = { ...config.orchestrator, graceMs: (isSlow ? 2 : 1) * config.orchestrator.graceMs }
     this.#rng = rng.fork('orchestrator')
-    this.#isGuaranteed =
-      config.node.autopilot !== false &&
-      faultKinds.every((kind) => config.faults[kind] === 0 || harmlessKinds.includes(kind))
+    this.#isGuaranteed = config.node.autopilot !== false && hasOnlyHarmlessFaults(config)
   }
 
   /** Acts at random times during the fault phase, from the time at which the first deployment is ready. */

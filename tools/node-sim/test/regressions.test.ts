@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Computer } from '../computer.ts'
-import { type MachineKind, randomConfig } from '../config.ts'
+import { hasOnlyHarmlessFaults, type MachineKind, randomConfig } from '../config.ts'
 import { builtInApplication } from '../counters.ts'
 import { Deployment } from '../deployment.ts'
 import { Operator } from '../operator.ts'
@@ -188,3 +188,9 @@ test('the simulated transport fails a request whose signal is already aborted', 
         .catch((error: unknown) => errors.push(error))
     await until(() => errors.length === 20)
   }))
+
+test('availability is required despite replayed messages, unless they delay an ordered link', () => {
+  const config = randomConfig(1, ['replay', 'scale'])
+  expect(hasOnlyHarmlessFaults({ ...config, fifo: false })).toBe(true)
+  expect(hasOnlyHarmlessFaults({ ...config, fifo: true })).toBe(false)
+})
