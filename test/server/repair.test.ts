@@ -189,7 +189,10 @@ describe('a node with corrupt data', () => {
       for (const name of ['b', 'c']) rig.kill(name)
       for (const name of ['b', 'c']) rig.disk(name).wipe()
       rig.kill('a')
-      await Promise.all([rig.node('b'), rig.node('c')])
+      const options = { members: { ...members, a: 'a2' } }
+      const [, b] = await Promise.all(['a2', 'b', 'c'].map((machine) => rig.node(machine, options)))
+      await b!.propose('of the other cluster')
+      rig.kill('a2')
     },
   }))
     rigTest(`stops and changes nothing if ${situation}`, async (rig) => {
