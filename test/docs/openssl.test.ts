@@ -36,9 +36,9 @@ test('the openssl commands in docs/reference/transport.md produce working certif
   expect([...node1.errors, ...node2.errors]).toEqual([])
 })
 
-test('the openssl commands in docs/guide/client.md produce a working certificate', async () => {
+test('the openssl commands in docs/reference/client.md produce a working certificate', async () => {
   const folder = temporaryDirectory()
-  for (const page of ['docs/reference/transport.md', 'docs/guide/client.md']) {
+  for (const page of ['docs/reference/transport.md', 'docs/reference/client.md']) {
     const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource(page)) ?? []
     execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
   }

@@ -13,7 +13,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'docs/guide',
       'raw-node core-reads core-membership core-testing raft-node storage-and-transport coming-from-go',
     ),
-    'Common jobs': under('docs/guide', 'locks schedules map machines client testing'),
+    'Common jobs': under('docs/guide', 'locks schedules map machines migrations client testing'),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
     'In depth': under(
@@ -24,7 +24,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   Reference: {
     Reference: under(
       'docs/reference',
-      'errors events command requests cluster machines core contracts transport storage-format wire-format compatibility',
+      'errors events command requests cluster machines client core contracts transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
     Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
