@@ -10,7 +10,7 @@ import { Socket } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandRejectedError, type Health, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
-import { LockLostError } from 'quorate/machines'
+import { HandlerError, LockLostError } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 import { connect } from 'quorate/client'
 import { followedPrefix, jobIntervalMs, machines, type Receipt } from './machines.ts'
@@ -35,8 +35,7 @@ export interface ServiceOptions {
 
 export interface ServiceStatus {
   readonly pid: number
-  /** A client is ready once it has connected. */
-  readonly health: Health
+  readonly health: Health | 'connecting'
   /** The term that this process leads, or 0. */
   readonly leaderTerm: number
   /** How often this process has held the lock. */
@@ -144,7 +143,8 @@ async function call([machine, method, ...args]: [string, string, ...unknown[]]):
     return { type: 'acknowledged', result: await client[method]?.(...args) }
   } catch (error) {
     const message = String(error)
-    if (error instanceof CommandRejectedError) return { type: 'rejected', message }
+    if (error instanceof CommandRejectedError || error instanceof HandlerError)
+      return { type: 'rejected', message }
     if (error instanceof RefusedError) return { type: 'refused', message }
     if (error instanceof OutcomeUnknownError) return { type: 'unknown', message }
     throw error
@@ -156,7 +156,7 @@ async function handle(request: IncomingMessage): Promise<unknown> {
     case '/status': {
       const status = node?.status()
       const leaderTerm = status?.role === 'leader' ? status.term : 0
-      const health = node?.health() ?? 'ready'
+      const health = member.health()
       return { pid: process.pid, health, leaderTerm, lockGrants, watched } satisfies ServiceStatus
     }
     case '/footprint': {
@@ -187,7 +187,11 @@ jobs.schedule('slots', { everyMs: jobIntervalMs, missed: 'all', maxAttempts: 100
 for (const task of [watchBank, followMap, competeForLock])
   task()
     .then(() => assert(isStopping, `${task.name} has ended`))
-    .catch((error: unknown) => (isStopping && error instanceof RefusedError) || fail(error))
+    .catch((error: unknown) => {
+      // Scaling down removes a member before it stops it.
+      const isExpected = error instanceof RefusedError && (isStopping || error.reason === 'removed')
+      if (!isExpected) fail(error)
+    })
 
 /** Follows the operations guide. The process must then exit by itself, which shows that no handle is left open. */
 async function shutDown(isLeaving: boolean): Promise<void> {
@@ -201,4 +205,4 @@ async function shutDown(isLeaving: boolean): Promise<void> {
 
 process.once('SIGTERM', () => void shutDown(false).catch(fail))
 process.once('SIGUSR2', () => void shutDown(true).catch(fail))
-node?.stopped.catch(fail)
+member.stopped.catch(fail)
