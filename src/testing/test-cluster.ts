@@ -59,18 +59,18 @@ export interface TestCluster<
   readonly network: MemNetwork
   /**
    * Waits for a leader that a quorum confirms, so an isolated one is never returned.
-   * @throws RefusedError (`no-leader`) if there is none within the `timeoutMs` option
+   * @throws RefusedError (`timeout`) if there is none within the `timeoutMs` option
    */
   leader(): Promise<Node>
   /** Lets `ms` milliseconds pass, and runs what is due meanwhile. Without a `seed`, it waits in real time. */
   advance(ms: number): Promise<void>
-  /** Stops a node without transferring its leadership, as if it had crashed. Its storage is kept. */
+  /** Stops a node as if it had crashed: it hands over no leadership, lock or job. Its storage is kept. */
   stopNode(name: string): Promise<void>
   /** Stops a node if it is running, then starts it on its storage with a new state machine. */
   restartNode(name: string): Promise<Node>
   /**
    * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is `'learner'`, it
-   * becomes a voter if the cluster needs one.
+   * becomes a voter if the cluster needs one. It runs the `machines` that were last passed to `restartNode`, if any.
    */
   addNode(options?: { readonly role?: 'voter' | 'learner' | undefined }): Promise<Node>
   /**
@@ -165,6 +165,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     createMachine: typeof options.stateMachine
     node?: Node
     machine?: AnyStateMachine
+    lifecycle?: StartedNode['lifecycle']
     serving?: ReturnType<Members['find']>
   }
   const {
@@ -192,6 +193,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
   })({ schedule })
   const owners = new WeakMap<object, string>()
   const slots = new Map<string, Slot>()
+  let latestRelease = stateMachine
   /** A client is `null` until it has connected. */
   const clients = new Map<string, Client<Machines> | null>()
 
@@ -241,7 +243,8 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     }
     let started!: StartedNode
     const node = await RaftNode.embed(nodeOptions, { rejoin: null, onStarted: (parts) => (started = parts) })
-    const { config, monitor } = started
+    const { config, monitor, lifecycle } = started
+    slot.lifecycle = lifecycle
     slot.serving = {
       node,
       machines: node as unknown as MachineHandle,
@@ -277,11 +280,12 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
 
   function add(seeds: Seeds): Promise<Node> {
     const name = nameAt(slots.size)
-    slots.set(name, { storage: new MemStorage(), seeds, createMachine: stateMachine })
+    slots.set(name, { storage: new MemStorage(), seeds, createMachine: latestRelease })
     return start(name)
   }
 
-  const stopAll = (): Promise<unknown> => Promise.all([...slots.keys()].map((name) => cluster.stopNode(name)))
+  const stopAll = (): Promise<unknown> =>
+    Promise.all([...slots.values()].map(async ({ node }) => node?.stop({ transfer: false })))
 
   async function compareStates(nodes: readonly Node[]): Promise<void> {
     const checksums = new Map<string, { readonly name: string; readonly checksum: string | undefined }>()
@@ -334,13 +338,16 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       await new Promise<void>((resolve) => clock.setTimer(ms, resolve))
     },
     async stopNode(name) {
-      await slotOf(name).node?.stop({ transfer: false })
+      const { lifecycle, node } = slotOf(name)
+      lifecycle?.stop({ reason: 'stopped', message: 'the node stopped' })
+      await node?.stop({ timeoutMs: 0 })
     },
     async restartNode(name, release: Release = {}) {
       assertKnownOptions('options', release, ['machines'])
       if (release.machines !== undefined) {
         const machines = machinesOf('restart a node with other machines', release)
-        slotOf(name).createMachine = () => combineMachines(machines) as never
+        latestRelease = () => combineMachines(machines) as never
+        slotOf(name).createMachine = latestRelease
       }
       await cluster.stopNode(name)
       return start(name)

@@ -86,3 +86,30 @@ test('refuses a seed together with another source of randomness', async () => {
     'omitted with `seed`',
   )
 })
+
+test('a stopped node keeps its lock until the lease expires, and its job does not finish', async () => {
+  const cluster = await start()
+  const client = (await cluster.connect()).machines
+  const { name, machines } = await cluster.leader()
+  const { signal } = await machines.locks.acquire('lock')
+  await new Promise<void>((onStarted) =>
+    machines.jobs.schedule('job', { everyMs: 1000 }, async () => {
+      onStarted()
+      await cluster.advance(100)
+      await machines.values.set('finished', 1)
+    }),
+  )
+  await cluster.stopNode(name)
+  expect(signal.aborted).toBe(true)
+  await cluster.advance(5000)
+  expect((await client.locks.query()).held).toHaveLength(1)
+  await cluster.advance(10_000)
+  expect((await client.locks.query()).held).toEqual([])
+  expect(await client.values.get('finished')).toBeUndefined()
+})
+
+test('an added node runs the latest release', async () => {
+  const cluster = await start()
+  for (const { name } of cluster.nodes) await cluster.restartNode(name, { machines: { renamed: times } })
+  expect(Object.keys((await cluster.addNode()).machines)).toEqual(['renamed'])
+})
