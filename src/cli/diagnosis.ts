@@ -16,7 +16,7 @@ export interface Finding {
 export interface Diagnosis {
   /**
    * `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a leader.
-   * `split`: those that responded belong to different clusters.
+   * `split`: those that responded belong to different clusters, or have different histories.
    */
   readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
@@ -54,7 +54,7 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
   },
   lagging: { problem: 'is far behind the others', nextStep: 'Check its CPU, disk and network.' },
   split: {
-    problem: 'was restored, but one of its peers belongs to another cluster',
+    problem: 'was restored or recovered, but one of its peers belongs to another cluster',
     nextStep: 'Its log names that peer. Stop one of the two clusters.',
   },
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
@@ -87,7 +87,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const machines = own.flatMap((view) => view.machines)
   const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings))]
   // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
-  const conflicts = otherClusters(views)
+  const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
   const rollback = best.leader === null ? ofRollback(ofCluster, members) : []
   if (rollback.length > 0) return { verdict: 'unavailable', members, findings: rollback, warnings }
@@ -145,7 +145,9 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
     const side = views.filter(({ clusterId }) => clusterId === id)
     const age = formatDuration(Math.max(0, Date.now() - (side[0]?.createdAt ?? 0)))
     const writtenAt = Math.max(...side.map(({ lastWriteAt }) => lastWriteAt))
-    return `${id} (${names.join(', ')}; created ${age} ago; ${writtenAt === 0 ? 'no write' : `last write ${formatTime(writtenAt)}`})`
+    const lastWrite = writtenAt === 0 ? 'no write' : `last write ${formatTime(writtenAt)}`
+    // Machines also write by themselves, so only the length of the log shows that a side is nearly empty.
+    return `${id} (${names.join(', ')}; created ${age} ago; ${lastWrite}; last log index ${newestOf(side).lastIndex})`
   }).join(' and ')
   const latest = views.reduce((a, b) => (b.term > a.term ? b : a))
   return [
@@ -156,18 +158,43 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
   ]
 }
 
+/** Old copies that form a quorum before they hear of a newer one cannot know that they were rolled back. */
+function ofRolledBackLeader({ leader }: Reached, views: readonly Reached[]): Finding[] {
+  const newer = views.filter(
+    (view) => view.leader === null && view.rolledBack.some((name) => name === leader),
+  )
+  if (newer.length === 0) return []
+  const names = newer.map(({ name }) => name).join(', ')
+  const { name, rolledBack } = newestOf(newer)
+  return [
+    {
+      problem: `The data of ${rolledBack.join(', ')} was rolled back, and ${leader} leads without ${names}. Each side may have writes that the other lacks.`,
+      nextStep: `Save both sides with \`quorate backup FILE --local --endpoints ADDRESS\`. To keep the data of ${name}, stop all members, and run \`quorate recover DIRECTORY\` there. To keep the data of ${leader}, start ${names} ${startEmpty}.`,
+    },
+  ]
+}
+
+function newestOf(views: readonly Reached[]): Reached {
+  return views.reduce((a, b) => ((b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex) > 0 ? b : a))
+}
+
 /** A member that is shut out can rejoin only through a leader, so emptying too many of them would only lose their copies. */
 function ofRollback(views: readonly Reached[], members: readonly MemberStatus[]): Finding[] {
   const voters = members.filter(({ role }) => role === 'voter')
   const shutOut = voters.filter(({ health }) => health === 'shut-out').map(({ name }) => name)
   if (shutOut.length === 0 || 2 * shutOut.length < voters.length) return []
-  const { name } = views.reduce((a, b) =>
-    (b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex) > 0 ? b : a,
-  )
+  const { name } = newestOf(views)
+  const recovery = `all members, and run \`quorate recover DIRECTORY\` on ${name}`
+  const absent = members
+    .map((member) => member.name)
+    .filter((one) => !views.some((view) => view.name === one))
   return [
     {
       problem: `The quorum is lost, because the data of ${shutOut.join(', ')} was rolled back. Of the members that responded, ${name} has the newest copy.`,
-      nextStep: `Stop all members, and run \`quorate recover DIRECTORY\` on ${name}.`,
+      nextStep:
+        absent.length === 0
+          ? `Stop ${recovery}.`
+          : `Start ${absent.join(', ')}, whose data may be newer, and check again. Only if that data is gone for good, stop ${recovery}.`,
     },
   ]
 }

@@ -20,7 +20,7 @@ export function formatStatus(
     healthy: tolerance,
     degraded: tolerance,
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
-    split: 'The members belong to more than one cluster. One of them follows.',
+    split: 'The members form separate groups. The view of one of them follows.',
   }[verdict]
   const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
   if (members.length > 0) {

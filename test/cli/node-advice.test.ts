@@ -2,6 +2,7 @@
 
 import { chownSync, cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { counter } from '../server/nodes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -194,6 +195,8 @@ test('members whose volumes were restored from different times are recovered fro
     }
   }
   await b.instance.propose(1)
+  // A member stores what it has seen of its peers once per election timeout.
+  await sleep(1500)
   await Promise.all(machines.map((machine) => machine.stop()))
   await b.start()
   for (const [machine, copy] of copies) {
@@ -202,8 +205,14 @@ test('members whose volumes were restored from different times are recovered fro
     await machine.start()
     await vi.waitFor(() => expect(machine.instance.health()).toBe('shut-out'), 30_000)
   }
+  await b.stop()
   await cluster.untilAdvice(
     'the data of a, c was rolled back',
+    'Start b, whose data may be newer, and check again. Only if that data is gone for good, stop all members, and run `quorate recover DIRECTORY` on c.',
+  )
+  await b.start()
+  await cluster.untilAdvice(
+    'b has the newest copy',
     'Stop all members, and run `quorate recover DIRECTORY` on b.',
   )
   expect((await cluster.run('status')).split('Next:')).toHaveLength(2)
@@ -211,6 +220,50 @@ test('members whose volumes were restored from different times are recovered fro
   await cluster.follow('recover', { DIRECTORY: b.member.directory })
   expect(await (await b.start()).read(null)).toBe(5)
 })
+
+test.each(['older', 'newer'])(
+  'if older volumes form a quorum first, the %s side can be kept',
+  async (kept) => {
+    const cluster = new Deployment()
+    const machines = await cluster.bootstrap('a', 'b', 'c')
+    const [a, b, c] = machines
+    const stopAll = () => Promise.all(machines.map((machine) => machine.stop()))
+    const copies = new Map([a, b].map((machine) => [machine, temporaryDirectory()]))
+    await stopAll()
+    for (const [machine, copy] of copies) cpSync(machine.member.directory, copy, { recursive: true })
+    await Promise.all(machines.map((machine) => machine.start()))
+    await cluster.untilHealthy()
+    // A member stores what it has seen of its peers once per election timeout.
+    for (let i = 0; i < 30; i++) await Promise.all([c.instance.propose(1, { timeoutMs: 30_000 }), sleep(100)])
+    await stopAll()
+    for (const [machine, copy] of copies) {
+      machine.emptyDirectory()
+      cpSync(copy, machine.member.directory, { recursive: true })
+      await machine.start()
+    }
+    await a.instance.propose(100, { timeoutMs: 30_000 })
+    await c.start()
+    const leader = a.instance.clusterStatus().leader
+    await cluster.untilAdvice(
+      'The data of a, b was rolled back',
+      `Save both sides with \`quorate backup FILE --local --endpoints ADDRESS\`. To keep the data of c, stop all members, and run \`quorate recover DIRECTORY\` there. To keep the data of ${leader}, start c with an empty directory, and with a running member in \`join\`.`,
+    )
+    for (const { member } of [a, c])
+      await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup'), ADDRESS: member.address })
+    if (kept === 'newer') {
+      await stopAll()
+      await cluster.follow('recover', { DIRECTORY: c.member.directory })
+      await c.start()
+    } else {
+      await vi.waitFor(() => expect(c.instance.health()).toBe('no-quorum'), 30_000)
+      await c.stop()
+      c.emptyDirectory()
+      await c.start({ join: [a.member.address] })
+      await cluster.untilHealthy()
+    }
+    expect(await c.instance.read(null)).toBe(kept === 'newer' ? 30 : 100)
+  },
+)
 
 test('a restored member is not ready while the old members run', async () => {
   const cluster = new Deployment()
@@ -229,6 +282,25 @@ test('a restored member is not ready while the old members run', async () => {
   cluster.endpoints = [a.member.address]
   await cluster.untilAdvice('a was restored', 'Its log names that peer. Stop one of the two clusters.')
   await Promise.all(others.map((machine) => machine.stop()))
+  await vi.waitFor(() => expect(a.instance.health()).toBe('ready'), 30_000)
+
+  const [b, c] = others
+  b.emptyDirectory()
+  await b.start()
+  await cluster.untilHealthy()
+  await vi.waitFor(() => expect(b.instance.health()).toBe('ready'), 30_000)
+  await c.start()
+  await vi.waitFor(() => expect(a.instance.health()).toBe('split'), 30_000)
+})
+
+test('a recovered member is not ready while the old members have a leader', async () => {
+  const cluster = new Deployment()
+  const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
+  await Promise.all([a, b, c].map((machine) => machine.stop()))
+  await cluster.run(`recover ${a.member.directory} --yes`)
+  for (const machine of [a, b, c]) await machine.start()
+  await vi.waitFor(() => expect(a.instance.health()).toBe('split'), 30_000)
+  await c.stop()
   await vi.waitFor(() => expect(a.instance.health()).toBe('ready'), 30_000)
 })
 

@@ -49,6 +49,7 @@ const leader: Reached = {
   lastIndex: 1,
   lastTerm: 1,
   lastWriteAt: 0,
+  rolledBack: [],
   warnings: [],
   clients: 0,
   toleratesZoneLoss: null,

@@ -196,6 +196,10 @@ export class Orchestrator {
       if (!(await this.#operator.attempt(removal)))
         this.#world.violated('Availability', 'a removal has failed without a fault')
     }
+    const count = Math.min(this.#replicas.length - replicas.length, this.#operator.voters.declaredCount)
+    const hasAllVoters = (): boolean => process.node.status().confState.voters.length >= count
+    if (count >= 3 && !hasAllVoters() && !(await this.#world.waitFor(hasAllVoters)))
+      this.#deployment.failLiveness('no learner gets the vote of a removed member')
     this.#isPreparingScaleIn = false
   }
 

@@ -18,7 +18,10 @@ export type Health =
   | 'network-stalled'
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
-  /** The member was restored from a backup, and an address in its `members` or `join` responds for another cluster. */
+  /**
+   * The member was restored from a backup, and an address in its `members` or `join` responds for another cluster. After a
+   * recovery, that cluster must also have a leader.
+   */
   | 'split'
   /** The member was removed from the cluster. */
   | 'removed'

@@ -52,6 +52,8 @@ interface Accepted {
   readonly ancestors: Lineage
   /** The token of the latest process that has claimed to succeed it. */
   challenger: number | null
+  /** The token of the latest process that was ignored because it lacks data. */
+  rolledBack?: number
 }
 
 /** These keep the metadata and hellos within their size limits. */
@@ -111,6 +113,12 @@ export class Incarnations {
     )
   }
 
+  /** Returns whether the running process of a member lacks data that this node has seen of that member. */
+  isRolledBack(id: NodeId): boolean {
+    const { reports } = this.#parts
+    return reports.isAlive(id) && reports.latest(id)?.incarnation.token === this.#accepted.get(id)?.rolledBack
+  }
+
   /** Returns this node's part of a hello for a peer. */
   reportFor(peer: NodeId): IncarnationReport {
     return {
@@ -158,12 +166,14 @@ export class Incarnations {
     if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))
       return 'accepted'
     if (!includes(lineage, known.incarnation)) {
-      if (!includes([known.incarnation, ...known.ancestors], incarnation))
+      if (!includes([known.incarnation, ...known.ancestors], incarnation)) {
+        known.rolledBack = incarnation.token
         this.#options.log(
           'warn',
           `ignoring a process of node ${this.#parts.peers.nameOf(peer)} whose data was cloned or rolled back`,
           { peer },
         )
+      }
       return 'ignored'
     }
     if (isResponse) {

@@ -23,9 +23,11 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
-      const { cluster, isFromBackup } = identity
+      const { cluster, isFromBackup, invitees } = identity
       // The old members may start after a restored one, and form their own quorum. Both sides would then be given traffic.
-      health.isSplit = isFromBackup && discovery.responses.some((one) => !isSameCluster(cluster, one.cluster))
+      // A recovery expects other survivors, so those count only if they have a leader.
+      const others = discovery.responses.filter((one) => !isSameCluster(cluster, one.cluster))
+      health.isSplit = others.some(({ leader }) => isFromBackup || (invitees !== null && leader !== null))
       locateMembers(parts, cluster, discovery)
       await rejoinIfEvicted(parts, discovery)
     }
@@ -37,7 +39,7 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
 }
 
 function addressesToAsk(
-  { config, core, applier, peers, health }: MemberParts,
+  { config, core, applier, identity, peers, health }: MemberParts,
   isFirst: boolean,
 ): readonly string[] {
   const isLeaderless = peers.activeLeader === null
@@ -45,8 +47,12 @@ function addressesToAsk(
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !peers.isActive(id)))
   const isAlone = watched.length === 1
+  // An old member that has not joined a restored cluster may start at any time.
+  const addresses = new Set(applier.membership.addresses.values())
+  const maySplit =
+    health.isSplit || (identity.isFromBackup && config.seeds.some((seed) => !addresses.has(seed)))
   // A silent member may have moved together with the leader, so that neither has the other's address.
-  const seeds = isFirst || health.isSplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 
