@@ -88,6 +88,19 @@ describe('voters', () => {
     expect(roles(cluster, 5)).toMatch(/^12[45]\|3[45]$/)
   })
 
+  clusterTest(
+    'a learner that is ready but too slow to be promoted does not block the next one',
+    async (cluster) => {
+      const leader = await bootstrap(cluster, 5)
+      cluster.host(4).diskLatencyMs = 170
+      cluster.crash(3)
+      for (let i = 0; i < 100; i++) await Promise.all([leader.propose('b'), cluster.sleep(40)])
+      expect(roles(cluster)).toBe('125|34')
+      cluster.host(4).diskLatencyMs = 0.1
+      await cluster.until(() => roles(cluster).startsWith('124|'))
+    },
+  )
+
   clusterTest('further members stay learners until the count is raised', async (cluster) => {
     const leader = await bootstrap(cluster, 4, {})
     cluster.crash(4)
