@@ -179,7 +179,7 @@ export const clusterCommands: Commands = {
       await client.call(endpoint, { type: 'setVoterCount', count })
       const voters = votersOf(await client.waitFor(endpoint, (view) => votersOf(view).length <= count))
       const sentences = [`The number of voters is set to ${count}. The voters are now: ${voters.join(', ')}.`]
-      if (voters.length < count) sentences.push('The leader promotes more when enough learners are ready.')
+      if (voters.length < count) sentences.push('The leader promotes learners once enough are stable.')
       if (voters.length > count)
         sentences.push('The leader has not demoted the rest yet, so do not stop any. See `quorate status`.')
       return {

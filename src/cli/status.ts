@@ -55,12 +55,11 @@ export function formatStatus(
         .filter(({ name, isAlive }) => isAlive && name !== view.name)
         .map(({ name }) => name)
       const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
-      lines.push(
-        ...wrap(
-          `${view.name} at ${view.endpoint}: ${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`,
-          '- ',
-        ),
-      )
+      const text =
+        view.clusterId === null
+          ? 'not part of a cluster'
+          : `${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`
+      lines.push(...wrap(`${view.name} at ${view.endpoint}: ${text}`, '- '))
     }
   }
   for (const { problem, nextStep } of findings)

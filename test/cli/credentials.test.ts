@@ -127,6 +127,7 @@ test('a node that waits for its first peers shows its status to an operator, but
   await a.open({ members: { a: a.address, b: '127.0.0.1:1' } })
   const current = await operator('current')
   expect((await current(a, 'status')).out).toContain('a has not bootstrapped or joined a cluster')
+  expect((await current(a, 'status')).out).toContain('not part of a cluster')
   const { error } = await current(a, `backup ${join(temporaryDirectory(), 'backup')} --local`)
   expect(error).toContain('has not received the list of revoked names')
 })

@@ -151,7 +151,7 @@ test('`voters` returns once the excess voters have been demoted', async () => {
   const voter = machines.find(({ instance }) => instance.name === name)!
   await Promise.all(machines.filter((machine) => machine !== voter).map((machine) => machine.stop()))
   await voter.instance.propose(1)
-  expect(await cluster.run('voters 3')).toContain('The leader promotes more when enough learners are ready')
+  expect(await cluster.run('voters 3')).toContain('The leader promotes learners once enough are stable')
 })
 
 test('a cluster that has lost a voter is degraded until it has enough members, or fewer are declared', async () => {

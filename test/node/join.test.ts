@@ -200,6 +200,18 @@ clusterTest(
   },
 )
 
+clusterTest('an initial member reports no wait once all others have started', async (cluster) => {
+  await start(cluster, 1)
+  await start(cluster, 2)
+  await cluster.sleep(1000)
+  await start(cluster, 3)
+  await ready(cluster)
+  for (const id of [1, 2])
+    expect(cluster.host(id).warnings).toEqual([
+      expect.stringContaining('waiting for the initial members n3: '),
+    ])
+})
+
 clusterTest('errors and logs give members by name', async (cluster) => {
   await bootstrapNamed(cluster)
   const joiner = await start(cluster, 4)

@@ -126,7 +126,7 @@ const disruptiveKinds: readonly FaultKind[] = [
 const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
 
 /** The kinds despite which the orchestrator must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
-const harmlessKinds: readonly FaultKind[] = [
+const harmlessKinds = new Set<FaultKind>([
   ...orchestratorKinds,
   'machineDeath',
   'duplicate',
@@ -138,12 +138,12 @@ const harmlessKinds: readonly FaultKind[] = [
   'snapshot',
   'backup',
   'forgery',
-]
+])
 
 export function hasOnlyHarmlessFaults({ faults, fifo }: Config): boolean {
   // On an ordered link, later messages wait behind a replayed one for up to a second, which is several election timeouts.
   if (fifo && faults.replay > 0) return false
-  return faultKinds.every((kind) => faults[kind] === 0 || harmlessKinds.includes(kind))
+  return faultKinds.every((kind) => faults[kind] === 0 || harmlessKinds.has(kind))
 }
 
 /** Kinds that reach a rare situation only together, and only in a cluster that works. */
@@ -239,7 +239,7 @@ export function randomConfig(
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
   if (isBusy) faults.readProbe = 0
   if (isOrchestrated && service.below(2) === 0)
-    for (const kind of faultKinds) if (!harmlessKinds.includes(kind)) faults[kind] = 0
+    for (const kind of faultKinds) if (!harmlessKinds.has(kind)) faults[kind] = 0
   for (const kind of orchestratorKinds)
     faults[kind] = isOrchestrated && service.below(3) > 0 ? service.pick(faultSpecs[kind].rates) : 0
   for (const kind of combination ?? []) faults[kind] = faultSpecs[kind].rates.at(-1) ?? 0

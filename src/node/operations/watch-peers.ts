@@ -72,13 +72,11 @@ function checkBootstrap(
   }
   // No hello reports this if the other initial members have been replaced, or have never been part of that cluster.
   const running = responses.find((response) => !isExpected(config, initialMembers, response))
+  const awaited = formation.awaitedMembers()
   if (running !== undefined)
     void tasks.spawn(formation.takeNewId(`the cluster at ${running.address} is running without this storage`))
-  else if (isOverdue && responses.length === 0)
-    config.log(
-      'warn',
-      `waiting for the initial members ${formation.awaitedMembers().join(', ')}: ${problems}`,
-    )
+  else if (isOverdue && responses.length === 0 && awaited.length > 0)
+    config.log('warn', `waiting for the initial members ${awaited.join(', ')}: ${problems}`)
 }
 
 /** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */
