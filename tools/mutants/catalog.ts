@@ -685,20 +685,6 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   // Identity and removal.
   {
-    id: 'N22',
-    description: 'messages are accepted without the cluster fingerprint',
-    file: 'src/node/formation/message-filter.ts',
-    find: 'fingerprint === identity.fingerprint',
-    replace: 'true',
-  },
-  {
-    id: 'N23',
-    description: 'clusters with the same initial members merge although their storages differ',
-    file: 'src/node/cluster/cluster-record.ts',
-    find: 'if (replaced !== undefined) return',
-    replace: 'if (false) return',
-  },
-  {
     id: 'N24',
     description: 'a wiped initial member rejoins as if it had started late',
     file: 'src/node/formation/handshake.ts',
@@ -1682,6 +1668,22 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'N22',
+    description: 'messages are accepted without the cluster fingerprint',
+    file: 'src/node/formation/message-filter.ts',
+    find: 'fingerprint === identity.fingerprint',
+    replace: 'true',
+    suites: ['test/node/peers.test.ts'],
+  },
+  {
+    id: 'N23',
+    description: 'clusters with the same initial members merge although their storages differ',
+    file: 'src/node/cluster/cluster-record.ts',
+    find: 'if (replaced !== undefined) return',
+    replace: 'if (false) return',
+    suites: ['test/node/recover.test.ts', 'test/node/backup.test.ts', 'test/node/identity.test.ts'],
+  },
   {
     id: 'C04',
     description: 'a member serves a client before it has caught up',
