@@ -63,6 +63,27 @@ clusterTest('the current clone of a sole voter is shut out, although it leads', 
   expect(shutOut(cluster, [1, 2, clone])).toEqual([clone])
 })
 
+clusterTest(
+  'a member that awaits its first snapshot does not follow the clone of its leader',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(1)
+    await leader.propose('a')
+    cluster.intercept = (request, send) =>
+      request.type === 'snapshot' ? Promise.reject(new Error('lost')) : send()
+    const joined = cluster.join(2, 'learner')
+    await cluster.sleep(6 * timeoutMs)
+    const { term } = leader.status()
+    cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+    await startClone(cluster, 1, false)
+    await cluster.sleep(2 * timeoutMs)
+    cluster.intercept = (_, send) => send()
+    await cluster.sleep(10 * timeoutMs)
+    expect(shutOut(cluster, [1, clone])).toEqual([clone])
+    expect(leader.status().term).toBe(term)
+    await joined
+  },
+)
+
 for (const preVote of [true, false])
   clusterTest(`campaigns do not count as newer data, with preVote: ${preVote}`, async (cluster) => {
     cluster.options = { raft: { preVote } }

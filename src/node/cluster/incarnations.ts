@@ -250,7 +250,10 @@ export class Incarnations {
   #record(id: NodeId, incarnation: Incarnation): void {
     const known = this.#accepted.get(id)
     if (known === undefined) {
-      if (id !== this.#options.id && isMember(this.#parts.applier.membership.confState, id))
+      // A node that has just been added knows no members until its first snapshot, which can take minutes. If it recorded
+      // nobody meanwhile, it would follow a copy of its leader, and then report that copy to the original.
+      const { confState } = this.#parts.applier.membership
+      if (id !== this.#options.id && (confState.voters.length === 0 || isMember(confState, id)))
         this.#accept(id, incarnation)
     } else if (incarnation.token === known.incarnation.token && outranks(incarnation, known.incarnation)) {
       known.incarnation = incarnation
