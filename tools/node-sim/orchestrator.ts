@@ -129,8 +129,12 @@ export class Orchestrator {
     return this.#replicas.every(this.#isReplicaReady)
   }
 
-  readonly #isReplicaReady = (replica: Computer): boolean =>
-    !this.#terminating.has(replica) && replica.running?.node.health() === 'ready'
+  readonly #isReplicaReady = (replica: Computer): boolean => {
+    const health = replica.running?.node.health()
+    // The operator leaves the old cluster running after a recovery, so the recovered member correctly stays `split`.
+    const isSplit = health === 'split' && this.#deployment.histories.length > 1
+    return !this.#terminating.has(replica) && (health === 'ready' || isSplit)
+  }
 
   #adopt(computers: readonly Computer[]): void {
     this.#replicas = inVotingOrder(computers, this.#operator.voters.working ?? undefined)
