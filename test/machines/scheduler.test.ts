@@ -68,6 +68,20 @@ clusterTest('runs each slot once and on time, and writes nothing in between', as
   expect(await history()).toEqual(['completed 5 15'])
 })
 
+clusterTest('does not renew the lease of a run that has ended', async (cluster) => {
+  const { schedule, until, history } = await setUp(cluster)
+  let lastIndex = NaN
+  schedule([1], { cron: calendar(5), ttlMs: 300 }, async () => {
+    await cluster.sleep(60)
+    lastIndex = cluster.node(1).status().lastIndex
+    // The first renewal falls due while the outcome is being committed.
+    for (const id of all) cluster.host(id).diskLatencyMs = 60
+  })
+  await until(7)
+  expect(await history()).toEqual(['completed 5 5'])
+  expect(cluster.node(1).status().lastIndex).toBe(lastIndex + 1)
+})
+
 clusterTest('refuses bad input before anything is proposed', async (cluster) => {
   const { jobs } = (await setUp(cluster)).on(1)
   const { lastIndex } = cluster.node(1).status()

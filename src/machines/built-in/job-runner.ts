@@ -229,7 +229,12 @@ export class JobRunner {
     const renewal = this.#renew(grant, ttlMs, sentAt)
     const attempt = { name, grant, run: this.#run, timeoutMs, graceMs: ttlMs, lease: renewal.signal }
     await context
-      .runTask(async (deadline) => finish(...(await runAttempt(context, { ...attempt, deadline }))))
+      .runTask(async (deadline) => {
+        const [outcome, error] = await runAttempt(context, { ...attempt, deadline })
+        // On a leader with little room, further renewals could keep out the command that ends the lease.
+        renewal.end()
+        await finish(outcome, error)
+      })
       .finally(() => renewal.end())
     this.#mayClaim = true
   }
