@@ -187,8 +187,9 @@ export class Clocks {
 
   /** Times are rounded, and a process that is blocked in `apply` is ahead of the simulated time. */
   get #slackMs(): number {
-    const { slowApply } = this.#world.config.faults
-    return 2 + (slowApply > 0 ? 4 * (slowApply + 4) : 0)
+    const { faults, applyMs } = this.#world.config
+    const blockedMs = faults.slowApply + applyMs
+    return 2 + (blockedMs > 0 ? 4 * (blockedMs + 4) : 0)
   }
 
   /** Returns the most by which the time of a correct majority can differ from the true time `now`. */

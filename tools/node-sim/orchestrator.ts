@@ -59,8 +59,12 @@ export class Orchestrator {
     this.#operator = operator
     this.#world = deployment.world
     // `leave()` requires a grace period of several catch-ups. At the lowest rate, a snapshot of machines alone takes six seconds.
-    const { snapshots } = config.node
-    const isSlow = config.machine === 'machines' && snapshots !== false && snapshots?.maxRate === 10_000
+    // Their log takes as long if only two small messages may be in flight.
+    const { snapshots, raft } = config.node
+    const windowBytes = (raft?.maxInflightMsgs ?? Infinity) * (raft?.maxSizePerMsg ?? Infinity)
+    const isSlow =
+      config.machine === 'machines' &&
+      (windowBytes <= 400 || (snapshots !== false && snapshots?.maxRate === 10_000))
     this.#settings = { ...config.orchestrator, graceMs: (isSlow ? 2 : 1) * config.orchestrator.graceMs }
     this.#rng = rng.fork('orchestrator')
     this.#isGuaranteed = config.node.autopilot !== false && hasOnlyHarmlessFaults(config)

@@ -102,7 +102,8 @@ export class VoterChecks {
   /** Checks that the latest configuration of the replicas' cluster has a quorum. */
   checkQuorum(replicas: readonly Computer[], isDown: (computer: Computer) => boolean): void {
     const history = this.working ?? this.#deployment.histories[0]
-    if (history === undefined || this.#hasQuorum(history, history.confState, isDown)) return
+    const isLost = (computer?: Computer): boolean => computer !== undefined && isDown(computer)
+    if (history === undefined || this.#hasQuorum(history, history.confState, isLost)) return
     const numbers = (computers: readonly (Computer | undefined)[]): string =>
       computers.map((one) => one?.number).join()
     const voters = history.members
@@ -117,10 +118,12 @@ export class VoterChecks {
   /** Returns whether any node has a configuration without a quorum. It need not be committed to block the cluster. */
   mayLackQuorum(isDown: (computer: Computer) => boolean): boolean {
     const { histories, running } = this.#deployment
+    // No computer has the id of a voter that has begun to rejoin under a new one.
+    const isLost = (computer?: Computer): boolean => computer === undefined || isDown(computer)
     return (
-      histories.some((history) => !this.#hasQuorum(history, history.confState, isDown)) ||
+      histories.some((history) => !this.#hasQuorum(history, history.confState, isLost)) ||
       running.some(
-        ({ history, node }) => history !== null && !this.#hasQuorum(history, node.status().confState, isDown),
+        ({ history, node }) => history !== null && !this.#hasQuorum(history, node.status().confState, isLost),
       )
     )
   }
@@ -128,12 +131,9 @@ export class VoterChecks {
   #hasQuorum(
     history: History,
     { voters, votersOutgoing }: Pick<ConfState, 'voters' | 'votersOutgoing'>,
-    isDown: (computer: Computer) => boolean,
+    isDown: (computer?: Computer) => boolean,
   ): boolean {
-    const isLost = (id: NodeId): boolean => {
-      const computer = this.#deployment.find(id, history)
-      return computer !== undefined && isDown(computer)
-    }
+    const isLost = (id: NodeId): boolean => isDown(this.#deployment.find(id, history))
     return [voters, votersOutgoing].every(
       (ids) => ids.length === 0 || 2 * ids.filter(isLost).length < ids.length,
     )
