@@ -231,7 +231,7 @@ export class JobRunner {
     await context
       .runTask(async (deadline) => {
         const [outcome, error] = await runAttempt(context, { ...attempt, deadline })
-        // On a leader with little room, further renewals could keep out the command that ends the lease.
+        // On a leader that is near its `maxPendingBytes`, further renewals could starve the command that ends the lease.
         renewal.end()
         await finish(outcome, error)
       })
