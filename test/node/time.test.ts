@@ -114,6 +114,32 @@ describe('the timestamp', () => {
       })
     })
 
+  for (const [title, wallOffsetMs] of [
+    ['has been corrected', 0],
+    ['is still behind', -1980],
+  ] as const)
+    for (const isAnswered of [true, false])
+      clusterTest(
+        `does not decrease under a leader that was suspended, whose wall clock ${title}, ${isAnswered ? 'with' : 'without'} new reports`,
+        async (cluster) => {
+          const leader = await cluster.bootstrap(3, { machine })
+          await cluster.sleep(1000)
+          const { clock } = cluster.host(2)
+          cluster.intercept = ({ type }, send) =>
+            type === 'report' ? Promise.reject(new Error('lost')) : send()
+          cluster.network.isolate(2)
+          clock.slowDown(0.01, 2000)
+          await cluster.sleep(2000)
+          clock.wallOffsetMs = wallOffsetMs
+          cluster.network.heal()
+          await errors(cluster, leader)
+          const next = await cluster.elect(2)
+          if (isAnswered) cluster.intercept = (_, send) => send()
+          expect((await errors(cluster, next)).timestamp).toEqual(near(0, 300))
+          expect(loggedSteps(cluster.host(2).warnings)).toEqual([])
+        },
+      )
+
   clusterTest('is not set by the wrong clock of a member that has bootstrapped alone', async (cluster) => {
     await cluster.bootstrap(1, { machine })
     setClocks(cluster, [year])

@@ -2050,6 +2050,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/time.test.ts'],
   },
   {
+    id: 'N183',
+    description: 'a new leader sets the time back by measurements from before it was suspended',
+    file: 'src/node/cluster/timekeeper.ts',
+    find: 'term !== this.#comparedTerm',
+    replace: 'false',
+    suites: ['test/node/time.test.ts'],
+  },
+  {
     id: 'N75',
     description: 'a repair renames the directory without a marker, so a crash lets the node bootstrap',
     file: 'src/server/repair.ts',

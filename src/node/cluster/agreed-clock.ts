@@ -51,6 +51,8 @@ export class AgreedClock {
   /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
   #firstAskedAt: number | null = null
   #lastAskedAt = -Infinity
+  /** When the measurements were last discarded. */
+  #resetAt = -Infinity
   #hasLoggedStep = false
 
   constructor(options: Options, parts: Parts) {
@@ -66,7 +68,7 @@ export class AgreedClock {
     })
     reports.onReceived((peer, { wallTime }, sentAt) => {
       // A request may have been in transit for any length of time.
-      if (sentAt === null) return
+      if (sentAt === null || sentAt < this.#resetAt) return
       const now = clock.now()
       const expiresAt = now + sampleLifetimeTimeouts * electionTimeoutMs
       // A wall time is rounded down to a millisecond.
@@ -94,7 +96,7 @@ export class AgreedClock {
 
   /**
    * Returns the agreed time in milliseconds since the epoch, which continues from the latest agreement by monotonic time.
-   * Returns `null` if there has been no agreement since the start.
+   * Returns `null` if there has been no agreement since the start or the last reset.
    */
   now(): number | null {
     const { clock, heartbeatIntervalMs } = this.#options
@@ -110,6 +112,23 @@ export class AgreedClock {
     }
     if (this.#agreed === null) return null
     return this.#offsetMs === 0 ? wallTime : now + this.#agreed
+  }
+
+  /**
+   * Discards all measurements, as at a start, if the agreed time is too far before `timestamp`.
+   *
+   * The measurements are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a member
+   * resumes after an hour, and is elected before its next exchange. It would take its own wall clock for wrong, and set the
+   * time back by an hour, so that jobs would repeat their slots. Only new measurements can show that the time has gone back.
+   */
+  resetIfBefore(timestamp: number): void {
+    const now = this.now()
+    if (now === null || timestamp - now <= maxClockErrorMs) return
+    this.#resetAt = this.#options.clock.now()
+    this.#samples.clear()
+    this.#agreed = null
+    this.#compared = null
+    this.#firstAskedAt = null
   }
 
   /** Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before this process started. */

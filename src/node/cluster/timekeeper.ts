@@ -28,6 +28,8 @@ export class Timekeeper {
   #base: ClusterTime & { readonly at: number }
   /** The last term in which this node stamped entries. */
   #stampedTerm: Term = -1
+  /** The last term in which this node, as the leader, compared the agreed time with the last command. */
+  #comparedTerm: Term = -1
 
   constructor(options: Config<'clock'>, parts: Parts) {
     this.#options = options
@@ -38,9 +40,15 @@ export class Timekeeper {
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }
 
-  /** Whether a leader may stamp entries. After a start, it waits briefly for the clocks of the other voters. */
-  isReady(): boolean {
-    return this.#parts.agreedClock.isReady()
+  /**
+   * Whether this node may stamp entries. It must have applied an entry of `term`, which it leads. It waits briefly for the
+   * clocks of the other voters after a start, and before it would set the time back from the last command of an earlier term.
+   */
+  isReady(term: Term): boolean {
+    const { agreedClock } = this.#parts
+    if (term !== this.#comparedTerm) agreedClock.resetIfBefore(this.#currentBase().timestamp)
+    this.#comparedTerm = term
+    return agreedClock.isReady()
   }
 
   /** Returns the time that this node would write into an entry now. */

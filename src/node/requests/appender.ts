@@ -86,7 +86,7 @@ export class Appender {
     //
     // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
     // has been removed from the cluster, or the time of the last command.
-    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady())
+    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady(term))
       throw new RefusedError(
         'not-leader',
         `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
