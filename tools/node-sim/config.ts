@@ -177,8 +177,6 @@ type NodeSettings = Omit<
 export interface OrchestratorSettings {
   /** Whether a replica keeps its disk and calls `stop()` on SIGTERM. Otherwise it calls `leave()`. */
   readonly isPersistent: boolean
-  /** The time from SIGTERM until the process is killed. */
-  readonly graceMs: number
   readonly zones: readonly string[]
   /** The number of times that the orchestrator acts after the healing. */
   readonly rounds: number
@@ -291,9 +289,6 @@ export function randomConfig(
     },
     orchestrator: {
       isPersistent: service.below(5) < 2,
-      // 30 is the ratio of the defaults of Kubernetes and of a node. `leave()` requires several times the duration of a
-      // catch-up, which is much longer if only about one entry fits into the window.
-      graceMs: (maxInflightBytes <= 200 ? 60 : 30) * electionTimeoutMs,
       zones: ['a', 'b', 'c'].slice(0, service.pick([0, 2, 3, 3, 3])),
       rounds: isOrchestrated ? 3 : service.pick([0, 0, 2]),
     },

@@ -6,7 +6,7 @@
 import { kindsOf } from '../sim-common/env/faults.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { Computer } from './computer.ts'
-import { type OrchestratorSettings, hasOnlyHarmlessFaults } from './config.ts'
+import { type Config, type OrchestratorSettings, hasOnlyHarmlessFaults } from './config.ts'
 import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import type { Operator } from './operator.ts'
@@ -21,7 +21,7 @@ export class Orchestrator {
   readonly #deployment: Deployment
   readonly #operator: Operator
   readonly #world: World
-  readonly #settings: OrchestratorSettings
+  readonly #settings: OrchestratorSettings & { readonly graceMs: number }
   readonly #rng: Rng
   /** The replicas that should run, oldest first. */
   #replicas: Computer[] = []
@@ -58,14 +58,7 @@ export class Orchestrator {
     this.#deployment = deployment
     this.#operator = operator
     this.#world = deployment.world
-    // `leave()` requires a grace period of several catch-ups. At the lowest rate, a snapshot of machines alone takes six seconds.
-    // Their log takes as long if only two small messages may be in flight.
-    const { snapshots, raft } = config.node
-    const windowBytes = (raft?.maxInflightMsgs ?? Infinity) * (raft?.maxSizePerMsg ?? Infinity)
-    const isSlow =
-      config.machine === 'machines' &&
-      (windowBytes <= 400 || (snapshots !== false && snapshots?.maxRate === 10_000))
-    this.#settings = { ...config.orchestrator, graceMs: (isSlow ? 2 : 1) * config.orchestrator.graceMs }
+    this.#settings = { ...config.orchestrator, graceMs: gracePeriodMs(config) }
     this.#rng = rng.fork('orchestrator')
     this.#isGuaranteed = config.node.autopilot !== false && hasOnlyHarmlessFaults(config)
   }
@@ -135,8 +128,10 @@ export class Orchestrator {
 
   readonly #isReplicaReady = (replica: Computer): boolean => {
     const health = replica.running?.node.health()
-    // The operator leaves the old cluster running after a recovery, so the recovered member correctly stays `split`.
-    const isSplit = health === 'split' && this.#deployment.histories.length > 1
+    // The operator may leave the old cluster running after a recovery. The recovered member is `split` for that long.
+    const isOfOtherCluster = ({ running, history }: Computer): boolean =>
+      running !== null && history !== null && history !== replica.history
+    const isSplit = health === 'split' && this.#deployment.all.some(isOfOtherCluster)
     return !this.#terminating.has(replica) && (health === 'ready' || isSplit)
   }
 
@@ -411,4 +406,21 @@ export class Orchestrator {
     else if (this.#deployment.all.some(isGone) && voters.mayLackQuorum(isGone))
       this.#deployment.hasOperatorMistake = true
   }
+}
+
+/**
+ * Returns the time from SIGTERM until a process is killed. 30 election timeouts is the ratio of the defaults of Kubernetes
+ * and of a node. `leave()` requires the duration of several catch-ups, so a run in which those are slow gets twice as long.
+ */
+function gracePeriodMs({ machine, node }: Config): number {
+  const {
+    maxInflightBytes = Infinity,
+    maxInflightMsgs = Infinity,
+    maxSizePerMsg = Infinity,
+  } = node.raft ?? {}
+  const windowBytes = Math.min(maxInflightBytes, maxInflightMsgs * maxSizePerMsg)
+  const hasSlowSnapshots = node.snapshots !== false && node.snapshots?.maxRate === 10_000
+  // Machines have more data. At the lowest rate, their snapshot alone takes six seconds.
+  const isSlow = machine === 'machines' ? windowBytes <= 400 || hasSlowSnapshots : windowBytes <= 200
+  return (isSlow ? 60 : 30) * node.electionTimeoutMs
 }
