@@ -273,8 +273,46 @@ clusterTest('a query is interrupted after the time limit of a command', async (c
   })
   const on = await start(cluster, { slow })
   await expect(on(2).slow.scan()).rejects.toMatchObject({ name: 'HandlerError', reason: 'too-slow' })
-  expect(steps).toBe(6)
+  expect(steps).toBe(2 * 6)
 })
+
+clusterTest('the leader sends heartbeats between the attempts of a slow query', async (cluster) => {
+  const steps: string[] = []
+  const slow = defineMachine({
+    state: () => ({}),
+    commands: {},
+    queries: {
+      scan() {
+        steps.push('attempt')
+        cluster.host(1).clock.advance(600)
+      },
+    },
+  })
+  const on = await start(cluster, { slow }, { electionTimeoutMs: 1000 })
+  cluster.filter = ({ type }) => {
+    if (type === 'MsgHeartbeat') steps.push('heartbeat')
+    return true
+  }
+  await expect(on(1).slow.scan()).rejects.toMatchObject({ reason: 'too-slow' })
+  expect(steps.join(' ')).toMatch(/attempt( heartbeat)+ attempt/)
+})
+
+for (const consistency of ['linearizable', 'local'] as const)
+  clusterTest(`a ${consistency} query succeeds if the member was paused while it ran`, async (cluster) => {
+    let pauses = 1
+    const paused = defineMachine({
+      state: () => ({ count: 7 }),
+      commands: {},
+      queries: {
+        get({ state }) {
+          if (pauses-- > 0) cluster.host(2).clock.advance(2000)
+          return state.count
+        },
+      },
+    })
+    const on = await start(cluster, { paused })
+    expect(await on(2).paused.with({ consistency, timeoutMs: 10_000 }).get()).toBe(7)
+  })
 
 clusterTest('a command that is not a call is refused by the leader', async (cluster) => {
   await start(cluster, machines)
