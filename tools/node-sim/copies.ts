@@ -176,7 +176,8 @@ export class Copies {
       world.cover(`shut out: ${kind}`)
     } else if (isHealed && !first.hasFailed)
       world.violated('OneProcess', `${kind} of node ${computer.number} is not shut out`)
-    if (!isInPlace) return
+    // A replica that the orchestrator has deleted meanwhile must stay off. No new replica could find it through the DNS name.
+    if (!isInPlace || !computer.isListed) return
     world.note(`node ${computer.number} gets its own disk back`)
     computer.isOff = false
     computer.start()
