@@ -3,6 +3,7 @@
  * acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 
+import { defaultLimits } from '../../src/node/api/internals.ts'
 import { kindsOf } from '../sim-common/env/faults.ts'
 import type { Rng } from '../sim-common/env/rng.ts'
 import type { Computer } from './computer.ts'
@@ -193,10 +194,15 @@ export class Orchestrator {
   async #removeMembers(replicas: readonly Computer[]): Promise<void> {
     const process = this.#replicas[0]?.running as RunningProcess
     this.#isPreparingScaleIn = true
-    for (const { running, number } of replicas) {
+    // With a lowered limit, the leader may have no record of a request that it has executed, and report an unknown outcome.
+    const mayBeUnknown = this.#world.config.limits.maxCachedSenders < defaultLimits.maxCachedSenders
+    for (const { running, number, id, history } of replicas) {
       this.#world.note(`the operator removes node ${number}`)
       const removal = this.#operator.voters.remove(process, running as RunningProcess, this.#settings.graceMs)
-      if (!(await this.#operator.attempt(removal)))
+      const hasResolved = await this.#operator.attempt(removal)
+      const isRemoved = (): boolean => history?.removedAt.has(id as number) === true
+      if (!hasResolved && mayBeUnknown) await this.#world.waitFor(isRemoved)
+      if (!hasResolved && !(mayBeUnknown && isRemoved()))
         this.#world.violated('Availability', 'a removal has failed without a fault')
     }
     const count = Math.min(this.#replicas.length - replicas.length, this.#operator.voters.declaredCount)
