@@ -2051,7 +2051,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   },
   {
     id: 'N183',
-    description: 'a new leader sets the time back by measurements from before it was suspended',
+    description: 'a new leader sets the time back by samples from before it was suspended',
     file: 'src/node/cluster/timekeeper.ts',
     find: 'term !== this.#comparedTerm',
     replace: 'false',

@@ -51,7 +51,7 @@ export class AgreedClock {
   /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
   #firstAskedAt: number | null = null
   #lastAskedAt = -Infinity
-  /** When the measurements were last discarded. */
+  /** When the samples were last discarded. */
   #resetAt = -Infinity
   #hasLoggedStep = false
 
@@ -115,11 +115,11 @@ export class AgreedClock {
   }
 
   /**
-   * Discards all measurements, as at a start, if the agreed time is too far before `timestamp`.
+   * Discards all samples, as at a start, if the agreed time is too far before `timestamp`.
    *
-   * The measurements are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a member
+   * The samples are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a member
    * resumes after an hour, and is elected before its next exchange. It would take its own wall clock for wrong, and set the
-   * time back by an hour, so that jobs would repeat their slots. Only new measurements can show that the time has gone back.
+   * time back by an hour, so that jobs would repeat their slots. Only new samples can show that the time has gone back.
    */
   resetIfBefore(timestamp: number): void {
     const now = this.now()
