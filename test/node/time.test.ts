@@ -140,6 +140,16 @@ describe('the timestamp', () => {
         },
       )
 
+  clusterTest('names a suspension as a possible cause of a forward step', async (cluster) => {
+    await cluster.bootstrap(3, { machine })
+    await cluster.sleep(1000)
+    const host = cluster.host(2)
+    host.clock.slowDown(0.01, 10_000)
+    await cluster.sleep(15_000)
+    const steps = host.warnings.filter((message) => message.includes('have stepped'))
+    expect(steps).toEqual([expect.stringContaining('or this machine was suspended')])
+  })
+
   clusterTest('is not set by the wrong clock of a member that has bootstrapped alone', async (cluster) => {
     await cluster.bootstrap(1, { machine })
     setClocks(cluster, [year])

@@ -581,7 +581,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N06',
     description: 'a leader appends a proposal that was forwarded in an earlier term',
     file: 'src/node/requests/appender.ts',
-    find: 'currentTerm !== term || ',
+    find: 'currentTerm === term && ',
     replace: '',
   },
   {

@@ -78,20 +78,24 @@ export class AgreedClock {
     })
   }
 
-  /** Returns whether there has been an agreement, or callers have waited long enough for one. Asks the voters if not. */
-  isReady(): boolean {
+  /** Whether there has been an agreement, or the voters were asked for one long enough ago. */
+  get isReady(): boolean {
     if (this.now() !== null) return true
-    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const now = clock.now()
-    this.#firstAskedAt ??= now
+    const { clock, electionTimeoutMs } = this.#options
     // A request that was sent to a voter before it started must time out before another can be sent.
     const timeouts = this.#condition === 'disputed' ? 1 : 3
-    if (now - this.#firstAskedAt >= timeouts * electionTimeoutMs) return true
-    if (now - this.#lastAskedAt >= heartbeatIntervalMs) {
-      this.#lastAskedAt = now
-      this.#parts.reports.refresh()
-    }
-    return false
+    return this.#firstAskedAt !== null && clock.now() - this.#firstAskedAt >= timeouts * electionTimeoutMs
+  }
+
+  /** Asks the voters for their clocks unless {@link AgreedClock.isReady}, at most once per heartbeat interval. */
+  requestAgreement(): void {
+    if (this.isReady) return
+    const { clock, heartbeatIntervalMs } = this.#options
+    const now = clock.now()
+    this.#firstAskedAt ??= now
+    if (now - this.#lastAskedAt < heartbeatIntervalMs) return
+    this.#lastAskedAt = now
+    this.#parts.reports.refresh()
   }
 
   /**
@@ -175,7 +179,9 @@ export class AgreedClock {
     if (Math.abs(stepMs) <= largeStepMs) return
     this.#hasLoggedStep = true
     const step = `${stepMs > 0 ? 'forward' : 'back'} from ${new Date(from).toJSON()} to ${new Date(to).toJSON()}`
-    const message = `the clocks of a majority of the voters have stepped ${step}; timestamps and jobs follow them`
+    // The monotonic clock stops while a machine is suspended, which looks like a forward step of all other clocks.
+    const otherCause = stepMs > 0 ? ', or this machine was suspended' : ''
+    const message = `the clocks of a majority of the voters have stepped ${step}${otherCause}; timestamps and jobs follow the majority`
     this.#options.log('warn', message, { stepMs })
   }
 

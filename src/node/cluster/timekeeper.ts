@@ -40,15 +40,20 @@ export class Timekeeper {
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }
 
+  /** Whether this node may stamp entries. It is `false` for a short time while {@link Timekeeper.prepare} awaits clocks. */
+  get isReady(): boolean {
+    return this.#parts.agreedClock.isReady
+  }
+
   /**
-   * Whether this node may stamp entries. It must have applied an entry of `term`, which it leads. It waits briefly for the
-   * clocks of the other voters after a start, and before it would set the time back from the last command of an earlier term.
+   * Asks for the clocks of the other voters after a start, and if this node would set the time back from the last command of
+   * an earlier term. It must have applied an entry of `term`, which it leads.
    */
-  isReady(term: Term): boolean {
+  prepare(term: Term): void {
     const { agreedClock } = this.#parts
     if (term !== this.#comparedTerm) agreedClock.resetIfBefore(this.#currentBase().timestamp)
     this.#comparedTerm = term
-    return agreedClock.isReady()
+    agreedClock.requestAgreement()
   }
 
   /** Returns the time that this node would write into an entry now. */

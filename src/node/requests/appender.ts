@@ -19,7 +19,7 @@ interface Parts {
   readonly writes: Pick<WriteQueue, 'isFull'>
   readonly applier: Pick<Applier, 'term'>
   readonly peers: Pick<Peers, 'nameOf'>
-  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'stamp'>
+  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare' | 'stamp'>
 }
 
 export class Appender {
@@ -86,7 +86,9 @@ export class Appender {
     //
     // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
     // has been removed from the cluster, or the time of the last command.
-    if (role !== 'leader' || currentTerm !== term || applier.term < term || !timekeeper.isReady(term))
+    const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
+    if (isEstablished) timekeeper.prepare(term)
+    if (!isEstablished || !timekeeper.isReady)
       throw new RefusedError(
         'not-leader',
         `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
