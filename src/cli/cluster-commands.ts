@@ -130,12 +130,13 @@ export const clusterCommands: Commands = {
     async run(invocation) {
       const [name] = invocation.args
       const { client, views } = await connect(invocation)
-      const { role, isAlive } = findMember(views[0], name)
+      const { role, health } = findMember(views[0], name)
+      const isDown = health === null || health === 'stopped'
       const voters = votersOf(views[0]).length - 1
       const effect =
         role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
       await invocation.terminal.confirm(
-        `${name} is ${isAlive ? 'running' : 'down'}. It will be removed, and can return only with an empty directory.${effect}`,
+        `${name} is ${isDown ? 'down' : 'running'}. It will be removed, and can return only with an empty directory.${effect}`,
         invocation.values.yes === true,
       )
       await client.call(await handOver(client, views, name), { type: 'removeMember', name })

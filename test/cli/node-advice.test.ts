@@ -154,6 +154,14 @@ test('`voters` returns once the excess voters have been demoted', async () => {
   expect(await cluster.run('voters 3')).toContain('The leader promotes learners once enough are stable')
 })
 
+test('member remove reports a member that has just been stopped as down', async () => {
+  const cluster = new Deployment()
+  const [, , c] = await cluster.bootstrap('a', 'b', 'c')
+  await cluster.untilHealthy()
+  await c.instance.stop()
+  expect(await cluster.run('member remove c')).toContain('c is down. It will be removed')
+})
+
 test('a cluster that has lost a voter is degraded until it has enough members, or fewer are declared', async () => {
   const cluster = new Deployment()
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')
