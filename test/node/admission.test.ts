@@ -271,6 +271,32 @@ clusterTest('a command with high priority passes a queue that has used up its me
   expect(await outcomes[199]).toBe('overloaded')
 })
 
+clusterTest('small commands do not keep a large one out of the log', async (cluster) => {
+  const leader = await cluster.bootstrap(3, { ...options, maxPendingBytes: 4000 })
+  slow(cluster, [1], 'apply', true)
+  let isDone = false
+  const writers = range(3).map(async () => {
+    while (!isDone) await leader.propose(1)
+  })
+  await cluster.sleep(100)
+  const outcome = await outcomeOf(cluster.node(2).propose('x'.repeat(4000)))
+  isDone = true
+  await Promise.all(writers)
+  expect(outcome).toBe('ok')
+})
+
+clusterTest('a leader appends nothing while it has `maxPendingBytes` to apply', async (cluster) => {
+  const leader = await cluster.bootstrap(3, { ...options, maxPendingBytes: 4000 })
+  slow(cluster, [1], 'apply', true, 500)
+  const large = leader.propose('x'.repeat(4000))
+  await cluster.sleep(50)
+  const { lastIndex } = leader.status()
+  const small = cluster.node(2).propose(1)
+  await cluster.sleep(300)
+  expect(leader.status().lastIndex).toBe(lastIndex)
+  await Promise.all([large, small])
+})
+
 clusterTest(
   'all members report an overloaded one until it has stopped refusing requests',
   async (cluster) => {

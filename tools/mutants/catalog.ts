@@ -2058,6 +2058,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/time.test.ts'],
   },
   {
+    id: 'N184',
+    description: 'a leader appends entries however many bytes it has to apply',
+    file: 'src/node/requests/appender.ts',
+    find: 'core.status().uncommittedSize >= maxPendingBytes',
+    replace: 'false',
+    suites: ['test/node/admission.test.ts'],
+  },
+  {
     id: 'N75',
     description: 'a repair renames the directory without a marker, so a crash lets the node bootstrap',
     file: 'src/server/repair.ts',

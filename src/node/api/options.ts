@@ -221,7 +221,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly maxCommandBytes?: number | undefined
   /**
    * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each counts with its size
-   * plus 256 bytes. Further proposals are refused with `overloaded`.
+   * plus 256 bytes. Further proposals are refused with `overloaded`. A leader also makes all proposals wait while it has this
+   * many bytes of entries to apply.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
@@ -432,7 +433,6 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       electionTick: Math.round(electionTimeoutMs / tickMs),
       heartbeatTick: ticksPerHeartbeat,
       readOnly: options.leases ? 'lease-based' : 'safe',
-      maxUncommittedSize: options.maxPendingBytes,
       maxCommittedSizePerReady: limits.maxCommittedBytesPerReady,
       asyncStorageWrites: true,
       // MsgProp has no response and no term, so a lost one could not be retried safely.

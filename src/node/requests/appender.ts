@@ -12,7 +12,7 @@ import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
 import { decodeEnvelopes, hasTime, setTime } from '../state/envelope.ts'
 
-type Options = Config<'id' | 'clock'>
+type Options = Config<'id' | 'clock' | 'maxPendingBytes'>
 
 interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
@@ -62,17 +62,20 @@ export class Appender {
       this.commitLatency.appended(lastIndex)
       return index
     }
-    if (dropped === 'overloaded' || dropped === 'index-overflow')
-      throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
+    if (dropped === 'index-overflow') throw overloadedError('The log of the leader has no index left')
     throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
   }
 
   /** @throws RefusedError if `append` is certain to refuse */
   assertCanAppend(term: Term): void {
-    const { id } = this.#options
-    const { peers, writes } = this.#parts
+    const { id, maxPendingBytes } = this.#options
+    const { core, peers, writes } = this.#parts
     this.assertLeader(term)
     if (writes.isFull) throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
+    // The last batch may exceed the limit. If each had to fit, as with the core's `maxUncommittedSize`, a steady trickle of
+    // small entries would keep a large one out forever.
+    if (core.status().uncommittedSize >= maxPendingBytes)
+      throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
   }
 
   /** @throws RefusedError unless this node is the established leader of `term` */
