@@ -274,15 +274,13 @@ clusterTest('a command with high priority passes a queue that has used up its me
 clusterTest('small commands do not keep a large one out of the log', async (cluster) => {
   const leader = await cluster.bootstrap(3, { ...options, maxPendingBytes: 4000 })
   slow(cluster, [1], 'apply', true)
-  let isDone = false
+  const end = cluster.time.now + 2 * timeoutMs
   const writers = range(3).map(async () => {
-    while (!isDone) await leader.propose(1)
+    while (cluster.time.now < end) await leader.propose(1)
   })
   await cluster.sleep(100)
-  const outcome = await outcomeOf(cluster.node(2).propose('x'.repeat(4000)))
-  isDone = true
+  expect(await outcomeOf(cluster.node(2).propose('x'.repeat(4000)))).toBe('ok')
   await Promise.all(writers)
-  expect(outcome).toBe('ok')
 })
 
 clusterTest('a leader appends nothing while it has `maxPendingBytes` to apply', async (cluster) => {

@@ -68,7 +68,11 @@ async function until(expected: RegExp | string, get: () => Promise<string>): Pro
 }
 
 function responds(n: number, expected: string, method = 'GET'): Promise<void> {
-  return until(expected, async () => (await fetch(`http://127.0.0.1:${8100 + n}/flags`, { method })).text())
+  return until(expected, async () => {
+    // The primary of node:cluster may pass a connection to a worker that has just been killed, and then leaves it open.
+    const signal = AbortSignal.timeout(15_000)
+    return (await fetch(`http://127.0.0.1:${8100 + n}/flags`, { method, signal })).text()
+  })
 }
 
 const install = 'npm install --ignore-scripts --no-audit --no-fund ../../../quorate-*.tgz'
