@@ -84,6 +84,25 @@ clusterTest(
   },
 )
 
+clusterTest('a member that has just joined does not follow the clone of its leader', async (cluster) => {
+  const leader = await cluster.bootstrap(1)
+  await leader.propose('a')
+  // Only the requests of the new member arrive, and it sends no report yet.
+  cluster.intercept = ({ type, from }, send) =>
+    from === 1 || type === 'report' ? Promise.reject(new Error('lost')) : send()
+  const joined = cluster.join(2, 'learner')
+  await cluster.sleep(timeoutMs)
+  const { term } = leader.status()
+  cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+  await startClone(cluster, 1, false)
+  await cluster.sleep(2 * timeoutMs)
+  cluster.intercept = (_, send) => send()
+  await cluster.sleep(10 * timeoutMs)
+  expect(shutOut(cluster, [1, clone])).toEqual([clone])
+  expect(leader.status().term).toBe(term)
+  await joined
+})
+
 for (const preVote of [true, false])
   clusterTest(`campaigns do not count as newer data, with preVote: ${preVote}`, async (cluster) => {
     cluster.options = { raft: { preVote } }

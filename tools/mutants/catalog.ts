@@ -2066,6 +2066,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: ['test/node/admission.test.ts'],
   },
   {
+    id: 'N185',
+    description: 'a node that has just joined does not record the process of the member that admitted it',
+    file: 'src/node/formation/formation.ts',
+    find: 'for (const peer of members) this.#greetAgain(peer)',
+    replace: '',
+    suites: ['test/node/clones.test.ts'],
+  },
+  {
     id: 'N75',
     description: 'a repair renames the directory without a marker, so a crash lets the node bootstrap',
     file: 'src/server/repair.ts',

@@ -161,6 +161,11 @@ export class Handshake {
     return now - this.#readySince < delayMs ? null : this.#newCluster(initialMembers)
   }
 
+  /** Returns the peers whose latest hello shows that they already have a cluster. */
+  peersWithCluster(): readonly NodeId[] {
+    return [...this.#hellos].flatMap(([peer, { cluster }]) => (cluster === null ? [] : [peer]))
+  }
+
   /** Durably joins a cluster. See {@link Identity.join}. */
   async join(cluster: Cluster): Promise<void> {
     await this.#identity.join(cluster)
