@@ -45,20 +45,18 @@ test('runs commands and queries with any value of the default codec, and logs th
 })
 
 test('refuses bad input before anything is proposed', async () => {
-  // The query below waits for the initial values of its own machine. Those of others would be appended later.
   const { member, instance, invoke } = await open({ machines: { flags: machines.flags } })
+  // The leader's first command stores the initial values. An early query would propose a second one, at any later time.
+  await instance.waitForApplied(1)
   const flags = await findMachine(invoke({ machine: 'flags' }), 'map')
   const { client } = await connect(invoke())
-  await flags.query('get', 'k')
-  const lastIndex = () => instance.status().lastIndex
-  const before = lastIndex()
-  expect(before).toBeGreaterThan(0)
   const invalid = { code: 'ERR_INVALID_ARGUMENT' }
   await expect(flags.command('set', 1, 1)).rejects.toMatchObject(invalid)
   await expect(flags.command('constructor')).rejects.toMatchObject(invalid)
   for (const call of ['', '{}', '[]', '["none","set"]', 5 as never])
     await expect(client.call(member.address, { type: 'commandMachine', call })).rejects.toMatchObject(invalid)
-  expect(lastIndex()).toBe(before)
+  await flags.command('set', 'k', 1)
+  expect(await instance.barrier()).toBe(2)
 })
 
 test('a read-only member runs no command, even if it is sent as a query', async () => {

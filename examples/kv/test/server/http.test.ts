@@ -182,7 +182,7 @@ test('reports requests in /status and /metrics', async () => {
   await request('PUT', '/kv/counted', 'x')
   const { json } = await request('GET', '/status')
   expect(json).toMatchObject({ name: 'n1', health: 'ready', role: 'leader', leader: 'n1', voters: ['n1'] })
-  expect(json).toMatchObject({ vote: 'n1', progress: [{ name: 'n1', match: json['lastIndex'] }] })
+  expect(json).toMatchObject({ vote: 'n1', progress: [{ name: 'n1', match: json['commit'] }] })
   const { requests, latencySeconds, latencyBuckets } = json['counters'] as Counters
   expect(requests).toBeGreaterThan(0)
   expect(latencySeconds / requests).toSatisfy((average: number) => average > 0 && average < 11)
