@@ -63,6 +63,19 @@ clusterTest('the current clone of a sole voter is shut out, although it leads', 
   expect(shutOut(cluster, [1, 2, clone])).toEqual([clone])
 })
 
+/** Starts a clone of the leader, node 1, and then stops intercepting requests. The leader must keep its term. */
+async function expectLeaderToOutlastClone(cluster: TestCluster): Promise<void> {
+  const leader = cluster.node(1)
+  const { term } = leader.status()
+  cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+  await startClone(cluster, 1, false)
+  await cluster.sleep(2 * timeoutMs)
+  cluster.intercept = (_, send) => send()
+  await cluster.sleep(10 * timeoutMs)
+  expect(shutOut(cluster, [1, clone])).toEqual([clone])
+  expect(leader.status().term).toBe(term)
+}
+
 clusterTest(
   'a member that awaits its first snapshot does not follow the clone of its leader',
   async (cluster) => {
@@ -72,14 +85,7 @@ clusterTest(
       request.type === 'snapshot' ? Promise.reject(new Error('lost')) : send()
     const joined = cluster.join(2, 'learner')
     await cluster.sleep(6 * timeoutMs)
-    const { term } = leader.status()
-    cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
-    await startClone(cluster, 1, false)
-    await cluster.sleep(2 * timeoutMs)
-    cluster.intercept = (_, send) => send()
-    await cluster.sleep(10 * timeoutMs)
-    expect(shutOut(cluster, [1, clone])).toEqual([clone])
-    expect(leader.status().term).toBe(term)
+    await expectLeaderToOutlastClone(cluster)
     await joined
   },
 )
@@ -92,14 +98,7 @@ clusterTest('a member that has just joined does not follow the clone of its lead
     from === 1 || type === 'report' ? Promise.reject(new Error('lost')) : send()
   const joined = cluster.join(2, 'learner')
   await cluster.sleep(timeoutMs)
-  const { term } = leader.status()
-  cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
-  await startClone(cluster, 1, false)
-  await cluster.sleep(2 * timeoutMs)
-  cluster.intercept = (_, send) => send()
-  await cluster.sleep(10 * timeoutMs)
-  expect(shutOut(cluster, [1, clone])).toEqual([clone])
-  expect(leader.status().term).toBe(term)
+  await expectLeaderToOutlastClone(cluster)
   await joined
 })
 

@@ -343,7 +343,8 @@ function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
   const count = data[offset++] ?? 0
   const commands = []
   while (offset < data.length) {
-    // The proposer's tag, the kind and the nine fields of an evaluated command, and then the kind and length of a plain one.
+    // Fields 0 and 1 are the proposer's tag. Field 2 is the kind `evaluated`, whose nine values follow it.
+    // Field 12 is the kind `command`, and field 13 is the length of the effect.
     const fields = Array.from({ length: 14 }, readVarint)
     const length = fields[13] ?? 0
     const command =
