@@ -1529,13 +1529,6 @@ export const fullStackMutants: readonly Mutant[] = [
   },
   // A snapshot transfer overlaps other work.
   {
-    id: 'N17',
-    description: 'a snapshot that the core rejects is never deleted',
-    file: 'src/node/snapshots/snapshots.ts',
-    find: 'if (!isAccepted && !lifecycle.hasStopped())',
-    replace: 'if (false)',
-  },
-  {
     id: 'N190',
     description: "the leader's snapshot is restored while a view of the database is open",
     file: 'src/node/snapshots/snapshots.ts',
@@ -1788,6 +1781,14 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: '      void tasks.spawn(this.#snapshotter.setCopy(null))\n',
     replace: '',
     suites: ['test/node/database.test.ts'],
+  },
+  {
+    id: 'N17',
+    description: 'a snapshot that the core rejects is never deleted',
+    file: 'src/node/snapshots/snapshots.ts',
+    find: 'if (!isAccepted && !lifecycle.hasStopped())',
+    replace: 'if (false)',
+    suites: ['test/node/snapshot-transfer.test.ts'],
   },
   {
     id: 'N195',
