@@ -2,7 +2,7 @@ import type { NodeId } from 'quorate'
 import { TcpTransport, type PeerAddress, type TcpOptions } from 'quorate/tcp'
 import type { TransportNetwork } from 'quorate/testing'
 import { createSocket } from 'node:dgram'
-import { createServer } from 'node:net'
+import { connect } from 'node:net'
 import { testCodec } from './test-codec.ts'
 
 /** The default timeouts of a few seconds can expire on a busy machine. A test of a timeout sets its own. */
@@ -32,12 +32,12 @@ export async function tcpNetwork(
 
 /**
  * Reserves unused TCP ports. They are below the ephemeral range, so that an outgoing connection cannot take a
- * node's port while it restarts.
+ * node's port while it restarts. They are also below 20,000, where the unreserved ports of the KV tests begin.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = []
   while (ports.length < count) {
-    const port = 12_000 + Math.floor(Math.random() * 20_000)
+    const port = 12_000 + Math.floor(Math.random() * 8000)
     if ((await reserve(port)) && (await isFree(port))) ports.push(port)
   }
   return ports
@@ -52,10 +52,16 @@ function reserve(port: number): Promise<boolean> {
   })
 }
 
+/**
+ * Probes by connecting. A child process that another thread is forking would inherit a listener, and hold the port until
+ * its `exec`.
+ */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', () => resolve(false))
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+    const socket = connect(port, '127.0.0.1', () => {
+      socket.destroy()
+      resolve(false)
+    })
+    socket.once('error', () => resolve(true))
   })
 }
