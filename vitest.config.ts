@@ -12,11 +12,12 @@ const folders = '{test,tools,examples}'
 const extended = [
   // Everything but the library, the demo and the core's simulator.
   'examples/!(scenarios)/**/*.test.ts',
-  'tools/!(core-sim|node-sim|sim-common)/**/*.test.ts',
+  'tools/!(sim)/**/*.test.ts',
+  'tools/sim/{,mutants/}*.test.ts',
   'test/docs/**/*.test.ts',
 
   // These need Chromium or Linux tools, or start many processes.
-  'tools/core-sim/test/browser/**/*.test.ts',
+  'tools/sim/core/test/browser/**/*.test.ts',
   'examples/scenarios/test/cli.test.ts',
   'test/cli/**/*.test.ts',
   'test/client/connect.test.ts',
@@ -31,7 +32,7 @@ const extended = [
   'test/node/{admission,autopilot,clones,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,repair,security}.test.ts',
-  'tools/node-sim/test/simulate.test.ts',
+  'tools/sim/node/test/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',
   'test/storage/wal/{inspect,reads,real-files}.test.ts',
   'test/transport/tcp/{contract,hostile-peer}.test.ts',
@@ -100,7 +101,7 @@ const test: TestUserConfig = {
         name: 'visualizer',
         setupFiles,
         env,
-        include: ['examples/visualizer/test/browser/*.spec.ts'],
+        include: ['examples/apps/visualizer/test/browser/*.spec.ts'],
         // One browser at a time. Vite, Playwright and the library are loaded once.
         fileParallelism: false,
         isolate: false,

@@ -25,7 +25,7 @@ const steps = [
   [
     'layers',
     [
-      'depcruise --config tools/layers.config.mjs src examples tools/core-sim tools/node-sim tools/sim-common',
+      'depcruise --config tools/layers.config.mjs src examples tools/sim/core tools/sim/node tools/sim/common',
     ],
   ],
   ['citations', ['node tools/citations.mjs']],
@@ -38,7 +38,7 @@ const steps = [
       'src/tsconfig.core.json',
       'test/support/browser/tsconfig.json',
       'examples/browser-counter/tsconfig.json',
-      'examples/visualizer/tsconfig.json',
+      'examples/apps/visualizer/tsconfig.json',
     ].map((config) => `${tsc} ${config}`),
   ],
   ['knip', ['knip --config tools/knip.json']],

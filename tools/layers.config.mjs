@@ -10,7 +10,7 @@ const shared =
   'core/(errors|validate|entry-size)\\.ts|node/(util/|shared/|api/(errors|codecs|plain-data|health|logger)\\.ts)'
 
 /** The parts of the simulators' shared code that need Node.js. */
-const nodeOnlyEnv = '^tools/sim-common/env/(virtual-clock|file-system)\\.ts'
+const nodeOnlyEnv = '^tools/sim/common/env/(virtual-clock|file-system)\\.ts'
 
 /** Allows a layer to import only itself, the base modules and the listed layers. Paths are relative to src/. */
 const layer = (path, ...allowed) => ({
@@ -64,20 +64,20 @@ const rules = [
   ),
   {
     name: 'core-sim-runs-only-the-core',
-    from: { path: '^tools/(core-sim|sim-common)/', pathNot: `/test/|${nodeOnlyEnv}` },
+    from: { path: '^tools/sim/(core|common)/', pathNot: `/test/|${nodeOnlyEnv}` },
     to: {
-      pathNot: [`^src/(core/|${interfaces})`, '^tools/(core-sim|sim-common|linearizability)/'],
+      pathNot: [`^src/(core/|${interfaces})`, '^tools/(sim/core|sim/common|chaos/linearizability)/'],
     },
   },
   {
     name: 'core-sim-runs-in-browsers',
-    from: { path: '^tools/(core-sim|sim-common)/', pathNot: `/test/|${nodeOnlyEnv}` },
+    from: { path: '^tools/sim/(core|common)/', pathNot: `/test/|${nodeOnlyEnv}` },
     to: { path: nodeOnlyEnv },
   },
   {
     name: 'node-sim-has-no-real-network',
-    from: { path: '^tools/node-sim/' },
-    to: { path: '^src/(transport/tcp|cli|testing)/|^tools/core-sim/' },
+    from: { path: '^tools/sim/node/' },
+    to: { path: '^src/(transport/tcp|cli|testing)/|^tools/sim/core/' },
   },
   {
     name: 'the-root-entry-point-is-the-raft-library',

@@ -24,7 +24,7 @@ jobs:
         with:
           cluster_name: kind
       - run: npm ci
-      - run: docker build -f examples/kv/deploy/Dockerfile -t quorate-kv .
+      - run: docker build -f examples/apps/kv/deploy/Dockerfile -t quorate-kv .
       - run: docker build -f examples/shop/Dockerfile -t quorate-shop .
       - run: kind load docker-image quorate-kv quorate-shop
       - run: npm run test:containers -- compose kv shop

@@ -3,7 +3,7 @@ import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate
 import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
-import type { ClientNetwork } from '../../tools/node-sim/machines/client-network.ts'
+import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { connectTo } from './cluster.ts'

@@ -4,7 +4,7 @@ import { seededRandom } from 'quorate'
 import type { MachineNode, Machines } from 'quorate/machines'
 import { startClient } from '../../src/client/client.ts'
 import { defaultLimits } from '../../src/node/api/internals.ts'
-import { ClientNetwork, type Server } from '../../tools/node-sim/machines/client-network.ts'
+import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client-network.ts'
 import type { TestCluster } from '../support/driver-cluster.ts'
 
 export function serverOf(cluster: TestCluster, id: number, version = 1): Server {

@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 
 import { allDeviations, onlyDeviations } from '../../src/core/deviations.ts'
-import { parseScript } from '../../tools/conformance/datadriven.ts'
-import { commandNames, interactionHandler } from '../../tools/conformance/interaction-commands.ts'
-import { recordedScripts } from '../../tools/conformance/recorded.ts'
-import { replay } from '../../tools/conformance/replay.ts'
+import { parseScript } from '../../tools/etcd/conformance/datadriven.ts'
+import { commandNames, interactionHandler } from '../../tools/etcd/conformance/interaction-commands.ts'
+import { recordedScripts } from '../../tools/etcd/conformance/recorded.ts'
+import { replay } from '../../tools/etcd/conformance/replay.ts'
 
 const dir = fileURLToPath(new URL('etcd', import.meta.url))
 const scripts = recordedScripts(dir)

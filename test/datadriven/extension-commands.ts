@@ -1,9 +1,9 @@
 /** Commands and options for features that etcd/raft's script language does not cover. */
 
-import { parseLimit, type NodeOption } from '../../tools/conformance/add-nodes.ts'
-import { type Args, CommandError, parseUint, parseBool } from '../../tools/conformance/args.ts'
-import type { Cluster } from '../../tools/conformance/cluster.ts'
-import type { Command, Extensions } from '../../tools/conformance/interaction-commands.ts'
+import { parseLimit, type NodeOption } from '../../tools/etcd/conformance/add-nodes.ts'
+import { type Args, CommandError, parseUint, parseBool } from '../../tools/etcd/conformance/args.ts'
+import type { Cluster } from '../../tools/etcd/conformance/cluster.ts'
+import type { Command, Extensions } from '../../tools/etcd/conformance/interaction-commands.ts'
 
 /**
  * | command | meaning |

@@ -6,12 +6,15 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 
 import { withDeviations } from '../../src/core/deviations.ts'
-import { nodeOptionNames } from '../../tools/conformance/add-nodes.ts'
-import { confChangeCommandNames, confChangeHandler } from '../../tools/conformance/confchange-commands.ts'
-import { type Case, parseScript, withOutputs } from '../../tools/conformance/datadriven.ts'
-import { commandNames, interactionHandler } from '../../tools/conformance/interaction-commands.ts'
-import { quorumCommandNames, quorumHandler } from '../../tools/conformance/quorum-commands.ts'
-import { type Handler, replay } from '../../tools/conformance/replay.ts'
+import { nodeOptionNames } from '../../tools/etcd/conformance/add-nodes.ts'
+import {
+  confChangeCommandNames,
+  confChangeHandler,
+} from '../../tools/etcd/conformance/confchange-commands.ts'
+import { type Case, parseScript, withOutputs } from '../../tools/etcd/conformance/datadriven.ts'
+import { commandNames, interactionHandler } from '../../tools/etcd/conformance/interaction-commands.ts'
+import { quorumCommandNames, quorumHandler } from '../../tools/etcd/conformance/quorum-commands.ts'
+import { type Handler, replay } from '../../tools/etcd/conformance/replay.ts'
 import { extensions } from './extension-commands.ts'
 
 const folder = dirname(fileURLToPath(import.meta.url))

@@ -2,7 +2,7 @@ import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } fro
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/node/util/chunks.ts'
-import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
+import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
 import { aborted, start } from './cluster.ts'

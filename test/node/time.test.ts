@@ -1,7 +1,7 @@
 import type { NodeId } from 'quorate'
 import type { ApplyContext, ClusterTime } from 'quorate/cluster'
 import { describe, expect } from 'vitest'
-import { wallEpoch } from '../../tools/sim-common/env/virtual-clock.ts'
+import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 
 const year = 365 * 86_400_000

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { OptionsError } from 'quorate'
 import { FileSnapshotStore, type FileSnapshotStoreOptions, type FileSystem } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { batchOf, diskIdle, entryOf, errorCodeOf, observe, openOn, recordCalls } from '../support/wal.ts'
 

@@ -23,8 +23,8 @@ import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test, vi } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
-import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
-import { type VirtualClock, VirtualTime } from '../../tools/sim-common/env/virtual-clock.ts'
+import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
+import { type VirtualClock, VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
 export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
 type Machine = StateMachine<unknown, unknown, unknown, unknown>

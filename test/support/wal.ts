@@ -2,7 +2,7 @@
 
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
 import { type FileCall, WalError, type WalOptions, WalStorage } from 'quorate/wal'
-import { SimulatedFileSystem } from '../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 
 const directory = '/wal'
 

@@ -1,7 +1,7 @@
 import type { AddressInfo } from 'node:net'
 import { fastify } from 'fastify'
 import { seededRandom } from 'quorate'
-import { checkLinearizability } from '../linearizability/index.ts'
+import { checkLinearizability } from './linearizability/index.ts'
 import { expect, onTestFinished, test } from 'vitest'
 import { passed } from './run.ts'
 import { Workload } from './workload.ts'

@@ -1,19 +1,19 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process'
-import type { NodeStatus } from '../../examples/kv/api.ts'
-import { httpAddress, spawnNode } from '../../examples/kv/cli/local-node.ts'
-import { fetchStatus } from '../../examples/kv/client.ts'
+import type { NodeStatus } from '../../examples/apps/kv/api.ts'
+import { httpAddress, spawnNode } from '../../examples/apps/kv/cli/local-node.ts'
+import { fetchStatus } from '../../examples/apps/kv/client.ts'
 import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
 
 /** A node counts as caught up if it is fewer than this many entries behind. */
 const maxLag = 2000
 
-/** A cluster of examples/kv. */
+/** A cluster of examples/apps/kv. */
 export class Kv extends ProcessCluster {
   readonly #extraArgs: readonly string[]
 
   /** @param extraArgs - additional arguments of `kv start` */
   constructor(options: ClusterOptions, extraArgs: readonly string[] = []) {
-    super(options, 'examples/kv/main.ts')
+    super(options, 'examples/apps/kv/main.ts')
     this.#extraArgs = extraArgs
   }
 

@@ -8,7 +8,7 @@ import {
   randomBasePort,
   runFromSource,
   stubServer,
-} from '../../examples/kv/test/support/cluster.ts'
+} from '../../examples/apps/kv/test/support/cluster.ts'
 
 test('passes a short chaos run and writes a history that the checker accepts', async () => {
   const history = join(temporaryDirectory(), 'history.ndjson')
@@ -21,7 +21,13 @@ test('passes a short chaos run and writes a history that the checker accepts', a
   expect(report['acknowledged']).toBeGreaterThan(50)
   expect(report['totalFaults']).toBeGreaterThan(0)
 
-  const checker = new TestProcess(['--import', 'tsx', 'tools/linearizability/main.ts', history, '--json'])
+  const checker = new TestProcess([
+    '--import',
+    'tsx',
+    'tools/chaos/linearizability/main.ts',
+    history,
+    '--json',
+  ])
   expect(await checker.exited, checker.output).toBe(0)
   const verdict = JSON.parse(checker.output) as Record<string, unknown>
   expect(verdict).toMatchObject({ verdict: 'linearizable', keys: report['keys'] })

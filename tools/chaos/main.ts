@@ -10,8 +10,8 @@ import {
   positiveNumberArg,
   secretVariable,
   type TimingOptions,
-} from '../../examples/kv/cli/options.ts'
-import { runProgram } from '../../examples/kv/cli/program.ts'
+} from '../../examples/apps/kv/cli/options.ts'
+import { runProgram } from '../../examples/apps/kv/cli/program.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
@@ -61,7 +61,7 @@ await runProgram(
     .addOption(basePortOption(8400))
     .addOption(heartbeatOption)
     .addOption(electionOption)
-    .option('--history <file>', 'write the history to this file, for tools/linearizability')
+    .option('--history <file>', 'write the history to this file, for tools/chaos/linearizability')
     .option('--stale-reads', 'read local state, to show that the check detects a violation')
     .option('--json', 'print the report as JSON')
     .action(chaos),

@@ -8,15 +8,15 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { build } from 'esbuild'
-import type { Address } from '../../examples/kv/address.ts'
+import type { Address } from '../../examples/apps/kv/address.ts'
 import {
   dataDirectory,
   httpAddress,
   type LocalClusterOptions,
   nodeIds,
   nodeName,
-} from '../../examples/kv/cli/local-node.ts'
-import { shutdownSignal } from '../../examples/kv/cli/program.ts'
+} from '../../examples/apps/kv/cli/local-node.ts'
+import { shutdownSignal } from '../../examples/apps/kv/cli/program.ts'
 
 export type ClusterOptions = Omit<LocalClusterOptions, 'directory'>
 

@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { nodeName } from '../../examples/kv/cli/local-node.ts'
+import { nodeName } from '../../examples/apps/kv/cli/local-node.ts'
 import { decodeHello, type Hello, readHandshake } from '../../src/transport/tcp/handshake.ts'
 
 /** The connections that node `from` opens to node `to`. */

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { seededRandom } from 'quorate'
-import { checkLinearizability, formatHistory, type Verdict } from '../linearizability/index.ts'
+import { checkLinearizability, formatHistory, type Verdict } from './linearizability/index.ts'
 import type { Kv } from './kv.ts'
 import { Nemesis } from './nemesis.ts'
 import type { SetLinks } from './proxy.ts'

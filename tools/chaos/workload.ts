@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Consistency } from 'quorate/cluster'
-import { HistoryRecorder } from '../linearizability/index.ts'
-import type { Address } from '../../examples/kv/address.ts'
+import { HistoryRecorder } from './linearizability/index.ts'
+import type { Address } from '../../examples/apps/kv/address.ts'
 import {
   keyPath,
   type KvRequest,
   type KvResponse,
   NodeClient,
   NoResponseError,
-} from '../../examples/kv/client.ts'
+} from '../../examples/apps/kv/client.ts'
 
 /** Keys are retired after this many operations, which bounds the linearizability search. */
 const operationsPerKey = 300

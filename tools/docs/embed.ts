@@ -1,10 +1,10 @@
 /** The cluster on the landing page: the stage of the visualizer, with a client that keeps writing and one button. */
 
-import { App } from '../../examples/visualizer/app.ts'
-import { byId, h } from '../../examples/visualizer/panels/dom.ts'
-import { restoreTheme } from '../../examples/visualizer/panels/theme.ts'
-import { defaultRecording, firstElectionTime } from '../../examples/visualizer/session/default-run.ts'
-import { leaderOf } from '../../examples/visualizer/trace/view.ts'
+import { App } from '../../examples/apps/visualizer/app.ts'
+import { byId, h } from '../../examples/apps/visualizer/panels/dom.ts'
+import { restoreTheme } from '../../examples/apps/visualizer/panels/theme.ts'
+import { defaultRecording, firstElectionTime } from '../../examples/apps/visualizer/session/default-run.ts'
+import { leaderOf } from '../../examples/apps/visualizer/trace/view.ts'
 
 const style = `
   body > :not(#main), #side { display: none }

@@ -13,7 +13,7 @@ export async function buildVisualizer(outDir: string): Promise<string[]> {
   }
   for (const [folder, handler] of Object.entries(variants))
     await build({
-      configFile: 'examples/visualizer/vite.config.ts',
+      configFile: 'examples/apps/visualizer/vite.config.ts',
       logLevel: 'warn',
       customLogger,
       plugins: [{ name: 'site', transformIndexHtml: { order: 'pre', handler } }],

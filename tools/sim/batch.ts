@@ -1,6 +1,6 @@
 /** Runs seeds and aggregates their results. */
 
-import type { MachineKind } from '../node-sim/config.ts'
+import type { MachineKind } from './node/config.ts'
 import { type SimulatorName, simulators } from './simulators.ts'
 
 export interface FailedSeed {

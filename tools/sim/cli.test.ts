@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { readLink } from '../../examples/visualizer/session/link.ts'
-import { bundle } from '../mutants/inject.ts'
-import { mutants } from '../mutants/catalog.ts'
+import { readLink } from '../../examples/apps/visualizer/session/link.ts'
+import { bundle } from './mutants/inject.ts'
+import { mutants } from './mutants/catalog.ts'
 import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 
 const run = async (...args: string[]): Promise<string> =>
@@ -62,7 +62,7 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   const mutant = {
     id: 'injected',
     description: 'apply throws',
-    file: 'tools/node-sim/counters.ts',
+    file: 'tools/sim/node/counters.ts',
     find: 'counters.add(command as Addition, context)',
     replace: "JSON.parse('{')",
   }

@@ -1,12 +1,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import { toFragment, serializeRun } from '../../examples/visualizer/session/link.ts'
-import { pageAddress } from '../../examples/visualizer/url.ts'
-import { randomConfig } from '../core-sim/config.ts'
-import { shrink } from '../core-sim/shrink.ts'
-import { simulateRawNode } from '../core-sim/simulate.ts'
-import { type RunOptions, simulate, SimulationError } from '../node-sim/simulate.ts'
+import { toFragment, serializeRun } from '../../examples/apps/visualizer/session/link.ts'
+import { pageAddress } from '../../examples/apps/visualizer/url.ts'
+import { randomConfig } from './core/config.ts'
+import { shrink } from './core/shrink.ts'
+import { simulateRawNode } from './core/simulate.ts'
+import { type RunOptions, simulate, SimulationError } from './node/simulate.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */

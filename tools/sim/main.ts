@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { bundle } from '../mutants/inject.ts'
+import { bundle } from './mutants/inject.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
 try {

@@ -1,14 +1,14 @@
 /** A common interface to the simulators. */
 
-import * as fullStackConfig from '../node-sim/config.ts'
-import { builtInApplication } from '../node-sim/counters.ts'
-import { requiredCoverage as nodeCoverage } from '../node-sim/coverage.ts'
-import * as fullStack from '../node-sim/run.ts'
-import { randomConfig } from '../core-sim/config.ts'
-import { requiredCoverage } from '../core-sim/coverage.ts'
-import { faultKinds } from '../core-sim/faults/faults.ts'
-import { shrink } from '../core-sim/shrink.ts'
-import { simulateRawNode } from '../core-sim/simulate.ts'
+import * as fullStackConfig from './node/config.ts'
+import { builtInApplication } from './node/counters.ts'
+import { requiredCoverage as nodeCoverage } from './node/coverage.ts'
+import * as fullStack from './node/run.ts'
+import { randomConfig } from './core/config.ts'
+import { requiredCoverage } from './core/coverage.ts'
+import { faultKinds } from './core/faults/faults.ts'
+import { shrink } from './core/shrink.ts'
+import { simulateRawNode } from './core/simulate.ts'
 
 export type SimulatorName = 'nodes' | 'raw-node'
 

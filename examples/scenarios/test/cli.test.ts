@@ -12,7 +12,7 @@ import { waitUntil } from '../expect.ts'
 import { runScenario, type Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
 import { textOutput } from '../output/text.ts'
-import { bundle } from '../../../tools/mutants/inject.ts'
+import { bundle } from '../../../tools/sim/mutants/inject.ts'
 import { runExample } from '../../../test/support/child.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))

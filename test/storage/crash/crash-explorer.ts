@@ -9,7 +9,7 @@ import type { FileCall, WalStorage } from 'quorate/wal'
 import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'
 import { seededRandom } from '../../../src/core/random.ts'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import type { Step } from './workload.ts'
 
 interface CrashOptions {

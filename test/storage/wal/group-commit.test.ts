@@ -6,7 +6,7 @@ import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'
 import { openWal } from '../../../src/storage/wal/wal.ts'
 import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import {
   batchOf,
   contentsOf,

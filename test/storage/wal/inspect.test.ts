@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { quorate as run } from '../../support/command.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 
 async function createLog(): Promise<string> {
   const directory = temporaryDirectory()

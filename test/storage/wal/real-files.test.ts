@@ -8,7 +8,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import {
   batchOf,
   contentsOf,

@@ -12,7 +12,7 @@ import {
   recordCalls,
   segmentsOf,
 } from '../../support/wal.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 
 const mebibyte = 2 ** 20
 

@@ -2,7 +2,7 @@
 
 import type { WalError, WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'
 import {
   afterKill,

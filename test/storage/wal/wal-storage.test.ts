@@ -5,7 +5,7 @@ import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { seededRandom } from '../../../src/core/random.ts'
-import { SimulatedFileSystem } from '../../../tools/sim-common/env/file-system.ts'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import {
   afterKill,
   batchOf,

@@ -11,10 +11,11 @@ import type { Plugin } from 'vitest/config'
 
 const root = join(import.meta.dirname, '../../..')
 const sources = new Set(
-  ['src', 'tools/core-sim', 'tools/node-sim', 'tools/sim-common', 'tools/linearizability'].flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.ts') && !file.startsWith(`test${sep}`))
-      .map((file) => join(root, folder, file)),
+  ['src', 'tools/sim/core', 'tools/sim/node', 'tools/sim/common', 'tools/chaos/linearizability'].flatMap(
+    (folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+        .filter((file) => file.endsWith('.ts') && !file.startsWith(`test${sep}`))
+        .map((file) => join(root, folder, file)),
   ),
 )
 

@@ -6,14 +6,14 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { sum } from '../../../bench/statistics.ts'
-import { formatAddress } from '../../../examples/kv/address.ts'
+import { formatAddress } from '../../../examples/apps/kv/address.ts'
 import {
   dataDirectory,
   httpAddress,
   nodeIds,
   nodeName,
   raftAddress,
-} from '../../../examples/kv/cli/local-node.ts'
+} from '../../../examples/apps/kv/cli/local-node.ts'
 import { pack } from '../../check-package/project.ts'
 import { type ClusterOptions, ProcessCluster } from '../process-cluster.ts'
 import { FaultProxy } from '../proxy.ts'

@@ -2,8 +2,8 @@
 
 import { InvalidArgumentError, Option } from 'commander'
 import { createProgram, integerArg } from '../../../examples/arguments.ts'
-import { basePortOption, electionOption, heartbeatOption } from '../../../examples/kv/cli/options.ts'
-import { runProgram } from '../../../examples/kv/cli/program.ts'
+import { basePortOption, electionOption, heartbeatOption } from '../../../examples/apps/kv/cli/options.ts'
+import { runProgram } from '../../../examples/apps/kv/cli/program.ts'
 import { clients, Deployment, type DeploymentOptions, randomInteger } from './deployment.ts'
 import { type EventName, events, eventsWithoutRestart } from './events.ts'
 import { Footprints } from './footprints.ts'

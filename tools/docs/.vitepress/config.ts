@@ -4,7 +4,8 @@ import { slugify } from '../links.ts'
 import { options, searchOptions } from '../search.ts'
 
 const navigation = JSON.parse(readFileSync('tools/docs/pages/navigation.json', 'utf8')) as DefaultTheme.Config
-const icon = /data:image\/svg[^"]+/.exec(readFileSync('examples/visualizer/index.html', 'utf8'))?.[0] ?? ''
+const icon =
+  /data:image\/svg[^"]+/.exec(readFileSync('examples/apps/visualizer/index.html', 'utf8'))?.[0] ?? ''
 
 /** The visualizer saves the theme under this key, and its colors depend on `data-theme`. */
 const storageKey = 'quorate-theme'

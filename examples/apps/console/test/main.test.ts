@@ -1,0 +1,165 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+
+import { complete } from '../execute.ts'
+import { Session } from '../session.ts'
+import { Prompt, runTerminal } from '../terminal.ts'
+import { bundle } from '../../../../tools/sim/mutants/inject.ts'
+import { runConsole } from './run-console.ts'
+
+const cwd = fileURLToPath(new URL('../../../..', import.meta.url))
+const folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
+const main = [join(folder, 'console.mjs')]
+
+beforeAll(() => bundle(null, main[0] as string, 'examples/apps/console/main.ts'))
+afterAll(() => {
+  rmSync(folder, { recursive: true })
+})
+
+/** Runs the console in a child process with `input` on stdin. */
+async function run(
+  input: string,
+  ...args: string[]
+): Promise<{ code: number | null; out: string; error: string }> {
+  const child = spawn(process.execPath, [...main, ...args], { cwd, stdio: 'pipe' })
+  let [out, error] = ['', '']
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (error += text))
+  child.stdin.on('error', () => {})
+  child.stdin.end(input)
+  const [code] = (await once(child, 'close')) as [number | null]
+  return { code, out, error }
+}
+
+test('runs a piped script and exits with 0', async () => {
+  const script = 'submit x\nstatus\nkill leader\nstatus\nquit\n'
+  const { out } = await runConsole(script)
+  expect(await run(script)).toEqual({
+    code: 0,
+    out: `3 nodes, seed 9; 'help' lists the commands\n${out.map((line) => `${line}\n`).join('')}`,
+    error: '',
+  })
+})
+
+test('continues after errors in a CRLF script with no final newline, and exits with 1', async () => {
+  const { code, out, error } = await run('foo\r\n\r\nsubmit x\r\nkill 9', '--nodes', '5', '--seed', '3')
+  expect(code).toBe(1)
+  expect(error).toBe('2 commands failed\n')
+  expect(out).toContain('! line 1: unknown command')
+  expect(out).toContain(': "x"\n')
+  expect(out).toMatch(/! line 4: unknown node '9'; .*\n$/)
+})
+
+test('accepts empty input and rejects binary input', async () => {
+  expect(await run('')).toMatchObject({ code: 0, error: '' })
+  const { code, out } = await run('\ufffd\u0000\u0007\n')
+  expect(code).toBe(1)
+  expect(out).toContain('! line 1: control characters are not allowed')
+})
+
+test('exits with 2 for an invalid option', async () => {
+  const error = expect.stringContaining('Expected an integer from 1 to 9') as string
+  expect(await run('', '--nodes', '0')).toEqual({ code: 2, out: '', error })
+})
+
+test('completes commands, nodes and event types', () => {
+  const session = new Session(3, 9, () => {})
+  expect(complete(session, 'st')).toEqual([['status '], 'st'])
+  expect(complete(session, 're')).toEqual([['read', 'restart', 'remove'], 're'])
+  expect(complete(session, 'kill ')).toEqual([['leader', 'follower', '1', '2', '3'], ''])
+  expect(complete(session, 'kill l')).toEqual([['leader '], 'l'])
+  expect(complete(session, 'events log')).toEqual([['logAppended', 'logCommitted'], 'log'])
+  expect(complete(session, 'restart ')).toEqual([[], ''])
+  session.cluster.crash(2)
+  expect(complete(session, 'restart ')).toEqual([['2 '], ''])
+  expect(complete(session, 'nothing x')).toEqual([[], 'x'])
+})
+
+/** Starts an interactive session on in-memory streams. */
+function startTerminal(tickMs = 1) {
+  const [input, output] = [new PassThrough(), new PassThrough()]
+  let screen = ''
+  output.setEncoding('utf8').on('data', (text: string) => (screen += text))
+  const prompt = new Prompt(output)
+  const session = new Session(3, 9, (line) => {
+    prompt.print(line)
+  })
+  const exited = runTerminal(session, prompt, { input, output, tickMs })
+  onTestFinished(() => {
+    input.end()
+  })
+  return { session, input, exited, screen: () => screen }
+}
+
+test('preserves partial input during output and recalls history with the up arrow', async () => {
+  const { input, exited, screen, session } = startTerminal(5)
+  input.write('sta')
+  await vi.waitFor(() => {
+    expect(screen()).toMatch(/leads term 1\n.*raft> sta/)
+  })
+  input.write('tus\r')
+  await vi.waitFor(() => {
+    expect(screen()).toContain('node  role')
+  })
+  const before = screen().length
+  input.write('\u001b[A\r')
+  await vi.waitFor(() => {
+    expect(screen().slice(before)).toContain('node  role')
+  })
+  expect(session.ids).toEqual([1, 2, 3])
+  input.end()
+  await exited
+})
+
+test('Ctrl-C clears the line, or exits on an empty line', async () => {
+  const { input, exited, session } = startTerminal()
+  input.write('kill 1\u0003')
+  input.write('kill 2\r')
+  await vi.waitFor(() => {
+    expect(session.cluster.crashed).toEqual([2])
+  })
+  input.write('\u0003')
+  await exited
+})
+
+// Uses `script` from util-linux. The macOS program of that name takes different arguments.
+test.runIf(process.platform === 'linux')(
+  'prompts, completes and exits with 0 in a pseudo-terminal (Linux only)',
+  async () => {
+    const command = `${process.execPath} ${main.join(' ')} --tick-ms 5`
+    const child = spawn('script', ['-qefc', command, '/dev/null'], { cwd, stdio: 'pipe' })
+    let screen = ''
+    child.stdout.setEncoding('utf8').on('data', (text: string) => (screen += text))
+    await vi.waitFor(
+      () => {
+        expect(screen).toContain('leads term 1')
+      },
+      { timeout: 30_000 },
+    )
+    child.stdin.write('sub')
+    await vi.waitFor(() => {
+      expect(screen).toContain('sub')
+    })
+    // Send Tab separately, or readline treats it as pasted text.
+    child.stdin.write('\t')
+    await vi.waitFor(() => {
+      expect(screen).toContain('mit ')
+    })
+    child.stdin.write('x\r')
+    await vi.waitFor(
+      () => {
+        expect(screen).toMatch(/entry 3 is committed at tick \d+: "x"/)
+      },
+      { timeout: 30_000 },
+    )
+    child.stdin.write('quit\r')
+    const [code] = (await once(child, 'close')) as [number | null]
+    expect(code).toBe(0)
+  },
+)

@@ -1,0 +1,129 @@
+import { spawn } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
+import { TestProcess } from '../../../../../test/support/child.ts'
+import packageJson from '../../../../../package.json' with { type: 'json' }
+import { pageAddress } from '../../../visualizer/url.ts'
+import { fetchStatus } from '../../client.ts'
+import {
+  bundle,
+  eventually,
+  expectExit,
+  randomBasePort,
+  run,
+  stubServer,
+  TestCluster,
+} from '../support/cluster.ts'
+
+test.each([
+  ['unknown', "unknown command 'unknown'"],
+  ['get', "missing required argument 'key'"],
+  ['get a --unknown', "unknown option '--unknown'"],
+  ['get a --endpoints here', 'Expected an address'],
+  ['get a --endpoints 127.0.0.1:1', 'To start a cluster'],
+  ['put a b --if-absent --if-version 1', 'cannot be used with'],
+  ['up --nodes 0', 'Expected an integer from 1 to 9'],
+  ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
+  ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
+  ['start --name a --advertise-http 0.0.0.0:1 --data x', 'clients cannot connect to 0.0.0.0:1'],
+  ['get a --keys-only', '--keys-only and --limit require --prefix'],
+])('"%s" exits with 2', async (commandLine, message) => {
+  expectExit(await run(...commandLine.split(' ')), 2, message)
+})
+
+test.each([
+  ['--version', `${packageJson.version}\n`],
+  ['help get', /^Usage: kv get [^]*--endpoints[^]*--prefix/],
+])('"%s" prints information', async (commandLine, pattern) => {
+  expectExit(await run(...commandLine.split(' ')), 0, pattern)
+})
+
+describe('start', () => {
+  test('exits with 2 if the Raft port or the data directory is in use', async () => {
+    const cluster = await TestCluster.start(1, 1)
+    const args = [...cluster.startArgs(1), '--http', cluster.httpAddress(2)]
+    expectExit(await run(...args), 2, 'ERR_WAL_LOCKED')
+    expectExit(await run(...args, '--data', temporaryDirectory()), 2, 'ERR_TRANSPORT_LISTEN')
+    await cluster.ready(1)
+  })
+
+  test('does not join if the HTTP port is in use', async () => {
+    const cluster = await TestCluster.start(1, 1)
+    const result = await run(...cluster.startArgs(2), '--http', cluster.httpAddress(1))
+    expectExit(result, 2, `already in use ${cluster.httpAddress(1)}`)
+    expect((await cluster.request(1, 'GET', '/members')).json['members']).toHaveLength(1)
+  })
+
+  test('requires a secret off loopback', async () => {
+    const cluster = await TestCluster.create(1)
+    expectExit(await run(...cluster.startArgs(1), '--listen=0.0.0.0:1'), 2, 'Set QUORATE_SECRET')
+  })
+
+  test('admits only a node with the same secret, from the environment or a file', async () => {
+    const cluster = await TestCluster.create(1, 1)
+    cluster.env = { QUORATE_SECRET: 'a'.repeat(32) }
+    await cluster.startAll()
+    cluster.env = {}
+    const file = join(temporaryDirectory(), 'secret')
+    writeFileSync(file, 'b'.repeat(32))
+    expectExit(await run(...cluster.startArgs(2), '--secret-file', file), 2, 'ERR_JOIN')
+    writeFileSync(file, `${'a'.repeat(32)}\n`)
+    cluster.startNode(2, '--secret-file', file)
+    await cluster.ready(2)
+  })
+
+  test('stops on SIGTERM while it cannot join', async () => {
+    const node = (await TestCluster.create(1, 1)).startNode(2)
+    await eventually(() => node.output.includes('cannot join the cluster yet'))
+    expect(await node.kill('SIGTERM')).toBe(0)
+  })
+
+  test("shuts down when npm's shell is terminated", async () => {
+    const cluster = await TestCluster.create(1)
+    const shell = spawn('sh', ['-c', '"$@"; true', 'sh', process.execPath, bundle, ...cluster.startArgs(1)], {
+      env: { ...process.env, npm_lifecycle_event: 'kv' },
+      detached: true,
+    })
+    onTestFinished(() => {
+      if (!shell.stdout.readableEnded) process.kill(-shell.pid!, 'SIGKILL')
+    })
+    const output = text(shell.stdout)
+    await cluster.ready(1)
+    shell.kill('SIGTERM')
+    expect(await output).toContain('node n1 stopped')
+  })
+})
+
+describe('up', () => {
+  const upArgs = (port: number) => ['up', '--nodes=2', `--port=${port}`, `--data=${temporaryDirectory()}`]
+
+  test.each([
+    ['SIGINT', 0],
+    ['SIGKILL', null],
+  ] as const)('runs a cluster and leaves no node running after %s', async (signal, exitCode) => {
+    const port = randomBasePort()
+    const up = new TestProcess([bundle, ...upArgs(port)])
+    onTestFinished(async () => void (await up.kill()))
+    const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
+    await eventually(
+      async () => (await run('put', 'a', '1', '--endpoints', endpoints)).code === 0,
+      () => up.output,
+    )
+    expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
+    expect(up.output).toContain(`Pass --endpoints ${endpoints} `)
+    expect(await up.kill(signal)).toBe(exitCode)
+    for (const id of [1, 2])
+      await eventually(
+        async () => (await fetchStatus({ host: '127.0.0.1', port: port + id - 1 }, 5000)) === null,
+      )
+  })
+
+  test('exits with 2 if a node cannot start', async () => {
+    const port = randomBasePort()
+    await stubServer({}, port)
+    expectExit(await run(...upArgs(port)), 2, 'node n1 cannot start: listen EADDRINUSE')
+  })
+})

@@ -1,0 +1,245 @@
+/** Free play: actions, time, links, panels, layout and accessibility. */
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { deflateRawSync, gzipSync } from 'node:zlib'
+import type { Page } from 'playwright-core'
+import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { faultFreeConfig, type ScheduledAction, type SimConfig } from '../../../../../tools/sim/core/index.ts'
+import { toFragment } from '../../session/link.ts'
+import {
+  advance,
+  elected,
+  linkTo,
+  navigate,
+  readHeader,
+  readLogs,
+  violations,
+  waitForLeader,
+} from './site.ts'
+import { useSite } from './use-site.ts'
+
+const site = await useSite()
+let page: Page
+beforeAll(async () => {
+  // With reduced motion, the nodes are in their final positions at once.
+  page = await site.open(elected, { reducedMotion: 'reduce' })
+  await page.evaluate(() => document.fonts.ready)
+})
+beforeEach(() => navigate(page, elected))
+
+const texts = (selector: string): Promise<string[]> => page.locator(selector).allTextContents()
+const click = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click()
+const openTab = (name: string): Promise<void> => page.getByRole('tab', { name }).click()
+
+/** Performs an action of the inspector on a node. */
+async function actOn(node: number, action: string): Promise<void> {
+  await page.locator(`.node[data-node="${node}"]`).click()
+  await page.locator('#side h2', { hasText: `n${node}` }).waitFor()
+  await click(action)
+}
+
+async function submit(command: string): Promise<void> {
+  await page.locator('#command').fill(command)
+  await click('Submit')
+  await advance(page, 300)
+}
+
+function runLink(overrides: Partial<SimConfig>, script: ScheduledAction[], at: number | null): string {
+  const config = { ...faultFreeConfig(7), ...overrides }
+  return linkTo({ config, excludedFaults: [], script, checkRecovery: at === null }, at)
+}
+
+test('plays an election, replicates a command, reads it, and replaces a crashed leader', async () => {
+  await navigate(page, '#seed=7')
+  expect(await waitForLeader(page)).toBe('n4')
+  await submit('Pet=Cat')
+  expect(await texts('.node .value')).toEqual(Array.from({ length: 5 }, () => 'Pet=Cat'))
+  await click('Read')
+  await advance(page, 300)
+  expect(await texts('#client li')).toEqual(['set Pet=Cat OK', 'read Pet Pet=Cat'])
+  await actOn(4, 'Crash')
+  await advance(page, 2500)
+  expect(await readHeader(page)).toMatchObject({ term: 2, committed: 4 })
+})
+
+test('draws a partition with its majority and its old values, until it is healed', async () => {
+  await submit('x=1')
+  await actOn(2, 'Cut off')
+  await actOn(3, 'Cut off')
+  await submit('x=2')
+  expect(await texts('.side text')).toEqual(['Majority', '3 of 5 voters', 'No majority', '2 of 5 voters'])
+  expect(await texts('.node .value')).toEqual(['x=2', 'x=1 (old)', 'x=1 (old)', 'x=2', 'x=2'])
+  await click('Heal')
+  await expect.poll(() => page.locator('.wall').count()).toBe(0)
+})
+
+test('adds a learner, promotes it, makes it the leader, and lists the events by topic and node', async () => {
+  await click('Add node')
+  for (const action of ['Promote', 'Make leader']) {
+    await advance(page, 600)
+    await actOn(6, action)
+  }
+  await advance(page, 600)
+  expect((await readHeader(page)).leader).toBe('n6')
+  await openTab('Events')
+  await page.getByLabel('Filter by topic').selectOption('Elections')
+  await page.getByLabel('Filter by node').selectOption('n4')
+  await expect.poll(async () => (await texts('.event')).filter((text) => !/s(n4)/.test(text))).toEqual([])
+  await page.locator('.event', { hasText: 'n4 transfers leadership to n6' }).click()
+  await expect.poll(async () => (await readHeader(page)).leader).toBe('n4')
+})
+
+test('delays and labels messages, and shows their content under the pointer', async () => {
+  await page.getByLabel('Message delay').fill('200')
+  await advance(page, 150)
+  await submit('x=1')
+  const message = page.locator('.message[data-tip^="append response, n1"]').first()
+  await message.dispatchEvent('pointermove')
+  expect(await message.textContent()).toBe('stored')
+  expect(await page.locator('#tip').innerText()).toContain('durable up to index 3')
+})
+
+test('rewinds on the timeline, shares the run, and discards the future after an action', async () => {
+  await submit('x=1')
+  const logs = await readLogs(page)
+  await click('Share this run')
+  const link = await page.getByRole('textbox', { name: 'Link' }).inputValue()
+  await click('Close')
+  await page.locator('#timeline').fill('1000000')
+  await expect.poll(() => texts('.clock')).toEqual(['1.000 s'])
+  await actOn(1, 'Pause')
+  await advance(page, 1000)
+  expect((await readLogs(page)).join()).not.toContain('x=1')
+  expect(await page.locator('.node[data-node="1"] .queue rect').count()).toBeGreaterThan(1)
+  await navigate(page, link.slice(link.indexOf('#')))
+  expect(await readLogs(page)).toEqual(logs)
+})
+
+test('works with the keyboard', async () => {
+  await page.locator('.node[data-node="1"]').press('Enter')
+  await page.getByRole('button', { name: 'Start election' }).press('Enter')
+  await page.locator('.node[data-node="1"]').press('.')
+  await expect
+    .poll(() => texts('#caption'))
+    .toEqual([expect.stringMatching(/ignores the vote request from n1/)])
+  await page.keyboard.press('Space')
+  await expect.poll(() => page.locator('#play').getAttribute('aria-label')).toBe('Pause')
+})
+
+test('explains an invalid command and a rejected action', async () => {
+  await page.locator('#command').fill('x')
+  await click('Submit')
+  expect(await texts('#live-region')).toEqual(['Enter a key and a value, as in x=1'])
+  await actOn(4, 'Crash')
+  await submit('x=1')
+  expect(await texts('#live-region')).toEqual(['Action rejected: there is no leader'])
+})
+
+describe('a failing run', () => {
+  const twoCandidates = [1, 2].map((node) => ({ at: 1, action: { kind: 'campaign', node } }) as const)
+
+  test('results from switching off a rule', async () => {
+    await navigate(page, runLink({}, twoCandidates, 500_000))
+    await openTab('Safety')
+    await page.getByRole('switch', { name: 'votes once' }).click()
+    await expect.poll(() => texts('.properties [data-state="violated"] b')).toEqual(['✗ One leader per term'])
+  })
+
+  test('opens at its violation, or reports that it no longer fails', async () => {
+    await navigate(page, runLink({ faultPhaseMs: 1000, disabledRules: ['one-vote'] }, twoCandidates, null))
+    expect(await texts('#caption')).toEqual([expect.stringContaining('ElectionSafety')])
+    expect(await page.locator('#notice').isVisible()).toBe(false)
+    await navigate(page, runLink({ faultPhaseMs: 1000 }, twoCandidates, null))
+    expect(await page.locator('#notice').innerText()).toMatch(/failure no longer reproduces/)
+  })
+})
+
+test.each([
+  ['#1.AAAA', /damaged/],
+  ['#lesson=cooking', /no lesson "cooking"/],
+  ['#lesson=pre-vote&step=9', /has steps 1 to 5/],
+  ['#live=', /List the node addresses/],
+  ['#seed=-1', /seed must be an integer/],
+  ['#%E0%A4%A', /link is damaged/],
+  [`#${toFragment(deflateRawSync('{"seed":7,"base":"faultFree","at":9e12}'))}`, /too long to load/],
+])('shows a notice for %s', async (hash, expected) => {
+  await page.evaluate(`location.hash = '${hash}'`)
+  await expect.poll(() => page.locator('#notice').innerText(), { timeout: 30_000 }).toMatch(expected)
+  expect(await page.locator('.node').count()).toBe(5)
+})
+
+describe.each(['light', 'dark'] as const)('in the %s theme', (colorScheme) => {
+  test.each(['Inspect', 'Events', 'Dashboard', 'Safety'])(
+    'the %s tab has no serious axe violations',
+    async (tab) => {
+      await page.emulateMedia({ colorScheme })
+      await page.evaluate(`{
+      visualizer.act({ kind: 'partition', nodes: [2] })
+      visualizer.act({ kind: 'submit', node: 'leader', key: 'x', value: '1' })
+    }`)
+      await advance(page, 300)
+      await openTab(tab)
+      expect(await violations(page, tab === 'Inspect' ? 'html' : '#side')).toEqual([])
+    },
+  )
+})
+
+/** Lists the elements of the stage and the header that overlap or leave the screen. */
+function findOverlaps(): string[] {
+  document.getElementById('main')!.scrollTo(0, 0)
+  const parts = [
+    ...document.querySelectorAll('.node .body, .role, .value, #client, .wall, #tools, #bar nav > *'),
+  ]
+  return parts.flatMap((part, index) => {
+    const a = part.getBoundingClientRect()
+    const overlapped = parts.slice(index + 1).filter((other) => {
+      const b = other.getBoundingClientRect()
+      const isSameNode = part.parentElement === other.parentElement && part.closest('.node') !== null
+      return (
+        !isSameNode &&
+        a.left < b.right - 1 &&
+        b.left < a.right - 1 &&
+        a.top < b.bottom - 1 &&
+        b.top < a.bottom - 1
+      )
+    })
+    return a.left < 0 || a.right > innerWidth || overlapped.length > 0 ? part.outerHTML.slice(0, 60) : []
+  })
+}
+
+test.each([
+  [320, 640],
+  [390, 664],
+  [1024, 700],
+  [1440, 900],
+])('fits the nodes and reveals their actions on a screen of %i by %i', async (width, height) => {
+  await page.setViewportSize({ width, height })
+  const write = {
+    at: 1_300_000,
+    action: { kind: 'submit', node: 'leader', key: 'color', value: 'maroon' },
+  } as const
+  const partition = { at: 1_600_000, action: { kind: 'partition', nodes: [1, 3] } } as const
+  for (const link of [
+    runLink({ voters: 9 }, [write], 1_610_000),
+    runLink({}, [write, partition], 1_610_000),
+  ]) {
+    await navigate(page, link)
+    expect(await page.evaluate(findOverlaps)).toEqual([])
+  }
+  await page.locator('.node[data-node="2"]').click()
+  // The button has no box if it is replaced by a render during the measurement.
+  const bottomOfButton = async (): Promise<number> => {
+    const box = await page.getByRole('button', { name: 'Crash' }).boundingBox()
+    return box === null ? Infinity : box.y + box.height
+  }
+  await expect.poll(bottomOfButton).toBeLessThanOrEqual((await page.locator('#controls').boundingBox())!.y)
+})
+
+test('keeps the compressed page under 175 kB', () => {
+  const files = readdirSync(site.folder, { recursive: true, withFileTypes: true }).filter((file) =>
+    file.isFile(),
+  )
+  const sizes = files.map(({ parentPath, name }) => gzipSync(readFileSync(join(parentPath, name))).length)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(175_000)
+})

@@ -1,0 +1,345 @@
+/** Describes trace records and actions in one sentence, for the caption and the event list. */
+
+import type { TraceEvent } from 'quorate'
+import type { Action } from '../../../../tools/sim/core/index.ts'
+import { formatEntries, formatMessage } from '../stage/format-message.ts'
+import { styleOf } from '../stage/message-style.ts'
+import { formatRequest } from './client.ts'
+import type { TraceRecord } from './record.ts'
+import { nodeName } from './names.ts'
+
+/** A filter category of the event list. */
+export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'
+
+export interface Description {
+  readonly topic: Topic
+  readonly node: number | null
+  readonly text: string
+  /** Whether to show the text in the caption. */
+  readonly isNotable: boolean
+}
+
+function notable(topic: Topic, node: number | null, text: string): Description {
+  return { topic, node, text, isNotable: true }
+}
+
+function routine(topic: Topic, node: number | null, text: string): Description {
+  return { topic, node, text, isNotable: false }
+}
+
+/** Formats a configuration, such as `voters n1 n2 n3`. */
+function formatConfig(config: {
+  readonly voters: readonly number[]
+  readonly votersOutgoing: readonly number[]
+  readonly learners: readonly number[]
+}): string {
+  const { voters, votersOutgoing, learners } = config
+  const list = (ids: readonly number[]): string => ids.map((id) => nodeName(id)).join(' ')
+  const voterText =
+    votersOutgoing.length > 0
+      ? `old voters ${list(votersOutgoing)}, new voters ${list(voters)}`
+      : `voters ${list(voters)}`
+  return learners.length > 0 ? `${voterText}, learners ${list(learners)}` : voterText
+}
+
+type RecordFormatters = {
+  readonly [Type in TraceRecord['type']]: (
+    record: Extract<TraceRecord, { readonly type: Type }>,
+  ) => Description | null
+}
+
+const recordFormatters: RecordFormatters = {
+  traced: (record) => describeTraceEvent(record.event),
+  started: (record) =>
+    notable(
+      'node',
+      record.node,
+      record.at === 0
+        ? `${nodeName(record.node)} starts for the first time`
+        : `${nodeName(record.node)} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`,
+    ),
+  stopped: (record) => notable('node', record.node, `${nodeName(record.node)} is down`),
+  sent: ({ node, message }) =>
+    routine(
+      'message',
+      node,
+      `${nodeName(node)} → ${nodeName(message.to)} ${styleOf(message).name}, ${formatMessage(message)}`,
+    ),
+  lost: ({ node, message }) =>
+    routine(
+      'message',
+      node,
+      `The ${styleOf(message).name} from ${nodeName(node)} to ${nodeName(message.to)} is lost`,
+    ),
+  refused: (record) =>
+    routine(
+      'message',
+      record.node,
+      `${nodeName(record.node)} rejects the ${styleOf(record.message).name}: ${record.code}`,
+    ),
+  synced: (record) =>
+    routine(
+      'log',
+      record.node,
+      `${nodeName(record.node)} has synced: its log is durable up to ${record.lastIndex}`,
+    ),
+  applied: (record) => routine('log', record.node, `${nodeName(record.node)} applies entry ${record.index}`),
+  configured: (record) =>
+    notable(
+      'member',
+      record.node,
+      `${nodeName(record.node)} applies the configuration at index ${record.index}: ${formatConfig(record.confState)}`,
+    ),
+  snapshotted: (record) =>
+    notable(
+      'log',
+      record.node,
+      `${nodeName(record.node)} takes a snapshot at index ${record.index} and compacts its log (§7)`,
+    ),
+  restored: (record) =>
+    notable(
+      'log',
+      record.node,
+      `${nodeName(record.node)} installs the snapshot at index ${record.index} (§7)`,
+    ),
+  action: ({ action, refused }) => {
+    const text = formatAction(action)
+    return text === null || refused !== null ? null : notable('action', null, text)
+  },
+  requested: (record) =>
+    notable(
+      'action',
+      record.node,
+      `The client asks ${nodeName(record.node)} to ${formatRequest({ ...record, response: null })}`,
+    ),
+  responded: ({ node, status }) =>
+    notable('action', node, `The request to ${nodeName(node)} ${outcomes[status]}`),
+  failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
+  raw: ({ node, text }) => notable('other', node, text),
+  arrived: () => null,
+  received: () => null,
+  status: () => null,
+}
+
+/** Describes a record. Returns `null` for records that only update the view. */
+export function describeRecord(record: TraceRecord): Description | null {
+  return (recordFormatters[record.type] as (record: TraceRecord) => Description | null)(record)
+}
+
+const outcomes = {
+  done: 'has succeeded',
+  lost: 'has failed and can be retried',
+  unknown: 'may or may not take effect',
+} as const
+
+type EventFormatters = {
+  readonly [Type in TraceEvent['type']]?: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
+}
+
+const voteRejections = {
+  'stale-term': 'the candidate’s term is stale',
+  'already-voted': 'it has already voted in this term (§5.2)',
+  'leader-known': 'it already has a leader (thesis §4.2.3)',
+  'stale-log': 'its own log is more up to date (§5.4.1)',
+  'lower-priority': 'its own priority is higher',
+} as const
+
+const transferFailures = {
+  timeout: 'it timed out (thesis §3.10)',
+  replaced: 'another transfer replaced it',
+  removed: 'the target is no longer a voter',
+} as const
+
+const eventFormatters: EventFormatters = {
+  electionStarted: ({ node, term, preVote, reason }) => {
+    const cause = {
+      timeout: 'after a timeout',
+      campaign: 'on request',
+      transfer: 'for a leadership transfer',
+    }[reason]
+    const text = preVote ? `a pre-vote ${cause} (thesis §9.6)` : `an election in term ${term} ${cause} (§5.2)`
+    return notable('election', node, `${nodeName(node)} starts ${text}`)
+  },
+  electionSkipped: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} cannot start an election: ${formatReason(event.reason)}`,
+    ),
+  voteGranted: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} grants ${nodeName(event.candidate)} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm} (§5.2)`,
+    ),
+  voteRejected: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} rejects the ${event.preVote ? 'pre-vote' : 'vote'} request from ${nodeName(event.candidate)}: ${voteRejections[event.reason]}`,
+    ),
+  voteIgnored: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} has an active leader and ignores the vote request from ${nodeName(event.candidate)} (thesis §4.2.3)`,
+    ),
+  voteCounted: (event) =>
+    routine(
+      'election',
+      event.node,
+      `${nodeName(event.node)} counts a ${event.granted ? 'vote' : 'rejection'} from ${nodeName(event.voter)}`,
+    ),
+  electionLost: (event) => notable('election', event.node, `${nodeName(event.node)} loses the election`),
+  leaderElected: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} has a majority and leads term ${event.term} (§5.2)`,
+    ),
+  steppedDown: (event) =>
+    notable(
+      'election',
+      event.node,
+      event.reason === 'removed'
+        ? `${nodeName(event.node)} steps down: it is no longer a voter`
+        : `${nodeName(event.node)} steps down: it has lost contact with a majority (thesis §6.2)`,
+    ),
+  roleChanged: (event) =>
+    routine('election', event.node, `${nodeName(event.node)}: ${event.from} → ${event.to}`),
+  termChanged: (event) =>
+    routine('election', event.node, `${nodeName(event.node)} enters term ${event.term}`),
+  leaderChanged: (event) =>
+    routine(
+      'election',
+      event.node,
+      event.leader === null
+        ? `${nodeName(event.node)} has no leader`
+        : `${nodeName(event.node)} follows ${nodeName(event.leader)}`,
+    ),
+  entriesAppended: (event) =>
+    event.truncatedFrom === null
+      ? routine('log', event.node, `${nodeName(event.node)} appends ${formatEntries(event.entries)}`)
+      : notable(
+          'log',
+          event.node,
+          `${nodeName(event.node)} discards conflicting entries from index ${event.truncatedFrom} and appends ${formatEntries(event.entries)} (§5.3)`,
+        ),
+  appendRejected: (event) =>
+    notable(
+      'log',
+      event.node,
+      `${nodeName(event.node)} rejects an append: no matching entry at index ${event.prevLogIndex} (§5.3)`,
+    ),
+  committed: (event) =>
+    notable('log', event.node, `${nodeName(event.node)} advances its commit index to ${event.to} (§5.4.2)`),
+  configChanged: (event) =>
+    routine('member', event.node, `${nodeName(event.node)}: ${formatConfig(event.confState)}`),
+  confChangeRefused: (event) =>
+    notable(
+      'member',
+      event.node,
+      `${nodeName(event.node)} rejects the membership change: ${formatReason(event.reason)}`,
+    ),
+  snapshotSent: (event) =>
+    notable(
+      'log',
+      event.node,
+      `${nodeName(event.node)} sends ${nodeName(event.to)} the snapshot at index ${event.index}: the missing entries are compacted (§7)`,
+    ),
+  transferStarted: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} transfers leadership to ${nodeName(event.target)} (thesis §3.10)`,
+    ),
+  transferAborted: (event) =>
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} aborts the transfer to ${nodeName(event.target)}: ${transferFailures[event.reason]}`,
+    ),
+  proposalDropped: (event) =>
+    notable('log', event.node, `${nodeName(event.node)} drops a proposal: ${formatReason(event.reason)}`),
+}
+
+function describeTraceEvent(event: TraceEvent): Description {
+  const formatter = eventFormatters[event.type] as ((event: TraceEvent) => Description) | undefined
+  return (
+    formatter?.(event) ??
+    routine(
+      'log',
+      event.node,
+      `${nodeName(event.node)}: ${event.type.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`,
+    )
+  )
+}
+
+/** Returns `null` for an action whose effect has a record of its own. */
+function formatAction(action: Action): string | null {
+  switch (action.kind) {
+    case 'submit':
+    case 'read':
+    case 'crash':
+    case 'restart':
+      return null
+    case 'pause':
+    case 'resume':
+      return `${formatTarget(action.node)} ${action.kind}s`
+    case 'campaign':
+      return `${formatTarget(action.node)} is asked to start an election`
+    case 'transfer':
+      return `Transfer leadership to ${nodeName(action.to)}`
+    case 'change':
+      return action.changes.length === 0
+        ? 'Leave the joint configuration'
+        : `Membership: ${action.changes.map(({ type, nodeId }) => `${changeLabels[type]} ${nodeName(nodeId)}`).join(', ')}`
+    case 'partition':
+      return action.nodes.length === 0
+        ? 'The network is repaired'
+        : `A partition cuts off ${action.nodes.map((id) => nodeName(id)).join(', ')}`
+    case 'delay':
+      return `Messages are delayed by ${action.delay / 1000} ms`
+  }
+}
+
+const changeLabels = {
+  AddNode: 'voter',
+  RemoveNode: 'remove',
+  AddLearnerNode: 'learner',
+  UpdateNode: 'update',
+} as const
+
+function formatTarget(target: number | 'leader'): string {
+  return target === 'leader' ? 'the leader' : nodeName(target)
+}
+
+const reasonLabels: Readonly<Record<string, string>> = {
+  // Elections
+  'not-promotable': 'it is not a voter, or is installing a snapshot',
+  'in-lease': 'the leader’s lease has not expired (thesis §6.4.1)',
+  'unapplied-conf-change': 'it has to apply a membership change first',
+  // Leadership transfers
+  'not-a-voter': 'only a voter can lead',
+  'already-leader': 'it is already the leader',
+  'in-progress': 'the transfer is already in progress',
+  // Proposals and reads
+  'no-leader': 'there is no leader',
+  'not-leader': 'it is not the leader, and forwarding is disabled',
+  transferring: 'a leadership transfer is in progress',
+  overloaded: 'too many entries are uncommitted',
+  removed: 'it is no longer a member',
+  'leadership-lost': 'it is no longer the leader',
+  // Membership changes
+  'conf-change-in-progress': 'another change is not applied yet',
+  'already-joint': 'the cluster must leave the joint configuration first (§6)',
+  'not-joint': 'the configuration is not joint',
+  'invalid-conf-change': 'the resulting configuration would be invalid',
+  // Simulator
+  'the run is over': 'the run has ended; rewind to try something else',
+}
+
+/** Explains a reason code. Other text is returned unchanged. */
+export function formatReason(code: string): string {
+  return reasonLabels[code] ?? code
+}

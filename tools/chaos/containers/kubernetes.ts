@@ -1,0 +1,123 @@
+/** The Kubernetes procedures of examples/apps/kv/deploy and examples/shop, each in a namespace of its own. */
+
+import type { Scenario, Step } from './scenario.ts'
+
+interface Example {
+  /** The name of the StatefulSet, of its Secret and of its `app` label. */
+  readonly name: string
+  readonly folder: string
+  readonly writerArguments: string
+  readonly steps: readonly Step[]
+}
+
+function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario {
+  return {
+    probe: 'kubectl get --raw /readyz --request-timeout=10s',
+    prelude: `
+      kubectl() { command kubectl --namespace "$RUN" "$@"; }
+      in_writer() { kubectl exec writer -- "$@"; }
+      quorate() { kubectl exec ${name}-0 -- quorate "$@"; }
+      # Waits until the StatefulSet has exactly its pods, and all are ready and not terminating.
+      await_members() {
+        local replicas=$(kubectl get statefulset/${name} -o jsonpath='{.spec.replicas}')
+        until kubectl get pods -l app=${name} --no-headers | awk -v n=$replicas \\
+          '$2 == "1/1" && $3 == "Running" { ready++ } END { exit !(NR == n && ready == n) }'; do sleep 1; done
+      }
+      apply() {
+        kubectl apply -f ${folder}/kubernetes.yaml
+        await_members
+        for deployment in $(kubectl get deployments -o name); do kubectl rollout status $deployment; done
+      }
+      evict() {
+        printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' $1 |
+          kubectl create --raw /api/v1/namespaces/$RUN/pods/$1/eviction -f -
+      }`,
+    start: `
+      kubectl create namespace "$RUN"
+      kubectl create secret generic ${name} --from-literal=secret=$QUORATE_SECRET --from-literal=token=$QUORATE_KV_TOKEN
+      apply
+      kubectl run writer --image=quorate-${name} --image-pull-policy=IfNotPresent --labels=kv-client=true \\
+        --env=QUORATE_KV_TOKEN=$QUORATE_KV_TOKEN --command -- node --input-type=module --eval "$WRITER" ${writerArguments}`,
+    steps: [
+      {
+        name: 'rolling update of the members',
+        script: `kubectl rollout restart statefulset/${name}; kubectl rollout status statefulset/${name}; await_members`,
+      },
+      ...steps,
+      {
+        name: 'eviction of two members',
+        script: `for pod in ${name}-{1,2}; do until evict $pod; do sleep 1; done; done; await_members`,
+        mayFailRequests: true,
+      },
+      {
+        name: 'forced deletion of the leader',
+        script: `
+          until status=$(quorate status); do sleep 1; done
+          kubectl delete pod --force --grace-period=0 $(awk '$2 == "leader" { print $1 }' <<< "$status")
+          await_members`,
+        mayFailRequests: true,
+      },
+      {
+        name: 'lost volume',
+        script: `kubectl delete pvc/data-${name}-0 pod/${name}-0; await_members`,
+        mayFailRequests: true,
+      },
+    ],
+    backUp: `quorate backup /data/${name}.backup; kubectl cp ${name}-0:/data/${name}.backup "$BACKUP"`,
+    deleteData: `kubectl delete statefulset/${name}; kubectl delete pvc -l app=${name}`,
+    restore: `
+      kubectl apply -f ${folder}/kubernetes-restore.yaml
+      kubectl wait --for=condition=Ready --timeout=5m pod/${name}-restore
+      kubectl cp "$BACKUP" ${name}-restore:/data/${name}.backup
+      kubectl exec ${name}-restore -- sh -c 'quorate restore /data/${name}.backup /data --name ${name}-0 --yes && rm /data/${name}.backup'
+      kubectl delete pod/${name}-restore
+      apply`,
+    logs: 'kubectl get pods && kubectl logs -l app --prefix --tail=30',
+    cleanUp: 'kubectl delete namespace --ignore-not-found "$RUN"',
+  }
+}
+
+/** Adds one member to `size`, and removes it again. */
+function scaling(name: string, size: number): Step {
+  return {
+    name: 'scaling up and down',
+    script: `
+      kubectl scale statefulset/${name} --replicas=${size + 1}
+      await_members
+      quorate member remove ${name}-${size} --yes
+      kubectl scale statefulset/${name} --replicas=${size}
+      kubectl delete pvc/data-${name}-${size}
+      apply`,
+    mayFailRequests: true,
+  }
+}
+
+export const kv: Scenario = scenarioOf({
+  name: 'kv',
+  folder: 'examples/apps/kv/deploy',
+  writerArguments: 'PUT http://kv:8000/kv/',
+  steps: [scaling('kv', 5)],
+})
+
+const fourMembers = Object.fromEntries([0, 1, 2, 3].map((n) => [`shop-${n}`, `shop-${n}.shop:7100`]))
+
+export const shop: Scenario = scenarioOf({
+  name: 'shop',
+  folder: 'examples/shop',
+  writerArguments: 'POST http://web:8000/',
+  steps: [
+    {
+      name: 'rolling update of the clients',
+      script: `
+        old=$(kubectl get pods -l app=web -o name)
+        kubectl rollout restart deployment/web
+        kubectl rollout status deployment/web
+        kubectl wait --for=delete --timeout=25s $old`,
+    },
+    {
+      name: 'a fourth address in the ConfigMap',
+      script: `kubectl patch configmap/shop -p '${JSON.stringify({ data: { MEMBERS: JSON.stringify(fourMembers) } })}'`,
+    },
+    scaling('shop', 3),
+  ],
+})

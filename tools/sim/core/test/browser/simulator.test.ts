@@ -1,0 +1,35 @@
+import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
+import { describe, expect, test } from 'vitest'
+import { randomConfig, simulateRawNode } from '../../index.ts'
+import { chromiumPath, launch } from '../../../../../test/support/browser/chromium.ts'
+
+const seeds = Array.from({ length: 4 }, (_, i) => i + 100)
+const ms = 2_000
+
+describe('the simulator in a browser', () => {
+  test('produces the same trace hashes as in Node', async () => {
+    const path = chromiumPath()
+    if (path === null) throw new Error('Chromium was not found. Install it or set CHROMIUM_PATH')
+    const bundled = await build({
+      entryPoints: [fileURLToPath(new URL('simulator-page.ts', import.meta.url))],
+      bundle: true,
+      write: false,
+      platform: 'browser',
+      format: 'iife',
+      target: 'es2022',
+      logLevel: 'silent',
+    })
+    const browser = await launch(path)
+    try {
+      const page = await browser.newPage()
+      await page.addScriptTag({ content: bundled.outputFiles[0]?.text ?? '' })
+      const inBrowser = await page.evaluate(`hashesOf(${JSON.stringify(seeds)}, ${ms})`)
+      const inNode = seeds.map((seed) => simulateRawNode({ ...randomConfig(seed), faultPhaseMs: ms }).hash)
+      expect(inBrowser).toEqual(inNode)
+      expect(new Set(inNode).size).toBe(seeds.length)
+    } finally {
+      await browser.close()
+    }
+  })
+})

@@ -1,0 +1,183 @@
+/** A computer has a disk, and a supervisor that restarts its process. */
+
+import type { NodeId } from '../../../src/core/types.ts'
+import type { JoinError } from '../../../src/node/api/errors.ts'
+import type { Health } from '../../../src/node/api/health.ts'
+import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
+import type { Rng } from '../common/env/rng.ts'
+import type { Deployment } from './deployment.ts'
+import { Disk } from './disk.ts'
+import type { History } from './history.ts'
+import { Process, type RunningProcess } from './process.ts'
+import { firstPort, formatAddress, serviceName } from './transport.ts'
+import type { World } from './world.ts'
+
+export class Computer {
+  /** Identifies the computer on the network and in messages. An unnamed node has it as its id. */
+  readonly number: number
+  readonly disk: Disk
+  readonly #deployment: Deployment
+  readonly #world: World
+  readonly #rng: Rng
+  /** The name of its node. */
+  name: string | undefined
+  port: number = firstPort
+  process: Process | null = null
+  /** Whether the supervisor has given up on this computer, or the operator has turned it off. */
+  isOff = false
+  wasWiped = false
+  /** The id that the node had at its latest start. A named node has none before its first one. */
+  id: NodeId | null
+  role: 'voter' | 'learner' = 'voter'
+  zone: string | undefined
+  /** Whether the orchestrator has created the computer, which then joins through the DNS name of the service. */
+  isReplica = false
+  /** Whether the DNS name of the service lists the computer. */
+  isListed = true
+  /** The computers in the `bootstrap` or `members` option. */
+  initialMembers: readonly number[] | null
+  /** The computers in the `join` option, or `null` for all. */
+  contacts: readonly Computer[] | null = null
+  /** The latest failure to join, until the node has started. */
+  joinError: JoinError | null = null
+  /** The names that the previous process had revoked, until the computer leaves its history. */
+  revoked: readonly string[] = []
+  /** The process that sent each read context. */
+  readonly readContexts: Map<string, Process> = new Map()
+  /** The cluster that the node must rejoin, because it has set its corrupt data aside. */
+  repairing: History | null = null
+  #history: History | null = null
+  #starts = 0
+
+  constructor(deployment: Deployment, number: number, initialMembers: readonly number[] | null) {
+    const { world } = deployment
+    const { isNamed } = world.config
+    this.number = number
+    this.name = isNamed ? `node-${number}` : undefined
+    this.#deployment = deployment
+    this.#world = world
+    this.#rng = world.rng.fork('host', number)
+    this.id = isNamed ? null : number
+    this.initialMembers = initialMembers
+    const { zones } = world.config.orchestrator
+    this.zone = isNamed ? zones[number % zones.length] : undefined
+    this.disk = new Disk(world, number)
+    world.observers.add(this.disk.checkCompaction)
+    this.disk.onSetAside = () => {
+      const { owner } = this.disk
+      if (owner !== null && this.history?.members.includes(owner) === true)
+        world.violated(
+          'StorageDurability',
+          `node ${number} set its data aside while its id ${owner} was a member`,
+        )
+    }
+    this.disk.onReplaced = () => {
+      const { history } = this
+      this.leaveHistory()
+      this.repairing = history
+    }
+  }
+
+  get address(): string {
+    return formatAddress(this.number, this.port)
+  }
+
+  /** The options that place the node in a cluster, with the current addresses of the other computers. */
+  get placement(): Pick<
+    RaftNodeOptions<never, never, never, never>,
+    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
+  > {
+    const { name, role, initialMembers, contacts } = this
+    const { all } = this.#deployment
+    if (name === undefined)
+      return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
+    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
+    if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
+    if (this.isReplica && contacts === null) return { name, join: [serviceName] }
+    const members = all.filter(({ number }) => initialMembers?.includes(number))
+    return {
+      name,
+      role,
+      members: Object.fromEntries(members.map((computer) => [computer.name as string, computer.address])),
+      join: (contacts ?? all).filter((computer) => computer !== this).map(({ address }) => address),
+    }
+  }
+
+  get running(): RunningProcess | null {
+    return this.process?.node ? (this.process as RunningProcess) : null
+  }
+
+  /** The history of the cluster that the disk belongs to. */
+  get history(): History | null {
+    if (this.#history !== null) return this.#history
+    const { cluster } = this.disk
+    this.#history = cluster && this.#deployment.historyOf(cluster, this)
+    return this.#history
+  }
+
+  /** Detaches a stopped computer from its history, because its disk is about to be wiped or recovered. */
+  leaveHistory(): void {
+    this.#history = null
+    this.revoked = []
+    this.repairing = null
+  }
+
+  checkRejoined(): void {
+    if (this.repairing === null) return
+    const world = this.#world
+    if (this.history !== this.repairing)
+      world.violated('ClusterIsolation', `node ${this.number} did not rejoin its cluster after a repair`)
+    world.cover('corrupt member replaced')
+    this.repairing = null
+  }
+
+  start(): void {
+    if (this.process !== null || this.isOff) return
+    this.process = new Process(this.#deployment, this, this.#rng.fork('process', ++this.#starts))
+    this.#world.spawn(this.process.start())
+  }
+
+  /** Ends the process at once, and schedules a restart. */
+  kill(how: 'crash' | 'powerLoss'): void {
+    const { process } = this
+    this.process = null
+    if (how === 'crash') process?.transport.hintExit()
+    process?.exited()
+    this.disk.release(how)
+    if (process === null) return
+    const isQuick = this.#rng.below(3) === 0 || !this.#world.faults.isActive
+    this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
+  }
+
+  /** Follows the advice for a member with old data: stops it, empties its disk, and starts it with `join`. */
+  replaceOldData(): void {
+    this.#world.note(`the operator empties the disk of node ${this.number}, whose data is old`)
+    this.#world.cover('old data replaced by the operator')
+    this.kill('crash')
+    this.leaveHistory()
+    this.disk.wipe()
+    this.initialMembers = null
+    this.contacts = null
+  }
+
+  /** Starts once without the volume, which replaces the member, and then with it, after which the operator must step in. */
+  async missVolume(): Promise<void> {
+    const world = this.#world
+    const expectHealth = async (health: Health, where: string): Promise<void> => {
+      if (!(await world.waitFor(() => this.process?.node?.health() === health)))
+        world.violated('Liveness', `node ${this.number} does not become ${health} ${where}`)
+    }
+    world.note(`node ${this.number} starts without its volume, and then with it`)
+    this.wasWiped = true
+    this.kill('powerLoss')
+    this.leaveHistory()
+    const mount = this.disk.unmount()
+    await expectHealth('ready', 'without its volume')
+    this.kill('powerLoss')
+    this.leaveHistory()
+    mount()
+    await expectHealth('removed', 'on its old volume')
+    this.replaceOldData()
+    await expectHealth('ready', 'on its emptied volume')
+  }
+}

@@ -1,0 +1,56 @@
+/** Chooses the internal limits of a run, so that a few hundred entries reach each of them. */
+
+import { defaultLimits, type Limits } from '../../../src/node/api/internals.ts'
+import type { Rng } from '../common/env/rng.ts'
+
+/** The low values of each limit. The type makes it an error to add a limit without listing it here. */
+const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = {
+  maxSessions: [1, 2, 4, 8],
+  maxResultsPerSession: [1, 2, 4],
+  maxSessionBytes: [100, 500],
+  sessionIdleMs: [500, 3_000],
+  maxKeys: [1, 2, 4, 16],
+  // The record of one key must fit.
+  maxKeyBytes: [150, 400],
+  keyRetentionMs: [50, 300, 2_000],
+  keyBlockBytes: [1, 100],
+  maxBacklogMs: [50, 200],
+  maxBacklogCommands: [2, 4, 32],
+  minWindow: [1, 4],
+  maxWindow: [2, 8],
+  maxStandingQueue: [16, 64],
+  maxPriorityQueue: [1, 2],
+  maxApplyBatchOperations: [1, 2, 5],
+  maxAsyncBatchMs: [0, 8],
+  maxCommittedBytesPerReady: [1, 500],
+  minCommandTimeoutMs: [0],
+  maxProposalsPerBatch: [1, 2, 5],
+  maxProposalBatchBytes: [1, 300],
+  maxCommandsPerEntry: [1, 2, 3],
+  maxSharedEntryBytes: [100, 300],
+  maxPendingReads: [16],
+  maxReadsPerSlice: [1, 3],
+  maxTimeoutsPerTurn: [1, 3],
+  maxSnapshotChunkBytes: [200, 1_000],
+  handoverTimeouts: [2],
+  backupFrameBytes: [64, 500],
+  maxDeadLearners: [2],
+  maxGreetedPeers: [8],
+  maxCachedSenders: [4, 8],
+  maxCachedResponses: [4, 16],
+  maxUnwrittenBytes: [2_000, 20_000],
+}
+
+/** The limits whose effect an application can observe: after the eviction of its key, a retry is applied again. */
+const keyLimits = new Set(['maxKeys', 'maxKeyBytes', 'keyRetentionMs'])
+
+/** Lowers each limit with probability 1/2, since one low limit can keep another from being reached. */
+export function randomLimits(rng: Rng, mayEvictKeys: boolean): Limits {
+  const limits: Record<string, unknown> = { ...defaultLimits }
+  for (const [name, values] of Object.entries<readonly unknown[]>(lowValues)) {
+    const choices = rng.fork(name)
+    const isLow = choices.below(2) > 0
+    if (isLow && (mayEvictKeys || !keyLimits.has(name))) limits[name] = choices.pick(values)
+  }
+  return limits as unknown as Limits
+}

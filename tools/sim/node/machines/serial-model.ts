@@ -1,0 +1,348 @@
+/**
+ * The specification of machines: each command runs on a copy of the whole state, which replaces the state if the command
+ * returns. All replicas have the same bugs in their tables, transactions and timers, so comparing them cannot reveal those.
+ * The model must therefore share no code with them. It imports `BufferedTable` only to recognize the result of `table()`.
+ */
+
+import { describeCause } from '../../../../src/core/errors.ts'
+import type { MachineCall } from '../../../../src/machines/call.ts'
+import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/definition.ts'
+import type { AnyMigration } from '../../../../src/machines/migrations.ts'
+import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/table.ts'
+import { jsonCodec } from '../../../../src/node/api/codecs.ts'
+import { CommandRejectedError, HandlerError } from '../../../../src/node/api/errors.ts'
+import type { ApplyContext } from '../../../../src/node/api/state-machine.ts'
+
+/** The replicated data of one machine. A table is a `Map`. */
+export interface MachineData {
+  readonly state: Record<string, unknown>
+  readonly timers: ReadonlyMap<string, Timer>
+  readonly lastEvent: number
+}
+
+/** The events of one command, by machine. */
+export type EmittedEvents = ReadonlyMap<string, readonly (readonly [key: string, event: unknown])[]>
+
+export type Timer = readonly [index: 'elapsed' | 'timestamp' | 'retries', dueAt: number, failures: number]
+
+interface Stored {
+  /** The output of `encodeState`. */
+  readonly state: Uint8Array
+  /** The latest version whose migration the state has had, or 0 before the first write. */
+  readonly version: number
+  /** The version of the latest migration that has run, or 1. */
+  readonly shape: number
+  /** The fields whose initial values have been stored. */
+  readonly initialized: readonly string[]
+  readonly timers: ReadonlyMap<string, Timer>
+  readonly lastEvent: number
+}
+
+/** What a leader has decided by its own clock and limits. The model checks that each decision was allowed. */
+interface Choices {
+  readonly outcome: unknown
+  /** The machine of each change in the effect. */
+  readonly machines: readonly string[]
+}
+
+const codec = jsonCodec()
+
+export class SerialModel {
+  readonly #stored = new Map<string, Stored>()
+  /** For each machine whose migration is in progress, the term in which it began. */
+  readonly #migrationTerms = new Map<string, number>()
+  #events = new Map<string, (readonly [string, unknown])[]>()
+
+  /**
+   * Returns the result or the rejection of a command, and its events.
+   * @param machines - the release that runs the command
+   */
+  apply(
+    machines: Machines,
+    call: MachineCall,
+    entry: ApplyContext,
+    choices: Choices,
+  ): { result: unknown; events: EmittedEvents } {
+    this.#events = new Map()
+    const [name, method, ...args] = call
+    const machineOf = (one: string): ResolvedMachine => machines[one]?.resolved as ResolvedMachine
+    let result: unknown
+    if (name === undefined)
+      result = choices.machines.filter((one) => this.#fireTimer(one, machineOf(one), entry)).length
+    else if (method === undefined) result = this.#migrate(name, machineOf(name), entry, choices)
+    else result = this.#call(name, machineOf(name), method, args, entry)
+    return { result, events: this.#events }
+  }
+
+  /** Returns the data that a replica of the given release must have. */
+  data(machines: Machines, version: number): Map<string, MachineData> {
+    const data = new Map<string, MachineData>()
+    for (const [name, { resolved }] of Object.entries(machines)) {
+      const { state, timers, lastEvent } = this.#load(name, resolved, version)
+      data.set(name, { state: decodeState(state, (rows) => rows), timers, lastEvent })
+    }
+    return data
+  }
+
+  #call(
+    name: string,
+    machine: ResolvedMachine,
+    method: string,
+    args: unknown[],
+    entry: ApplyContext,
+  ): unknown {
+    try {
+      return this.#run(name, machine, entry, (context) => machine.commands.get(method)?.(context, ...args))
+    } catch (error) {
+      const message = `The command ${name}.${method} threw: ${describeCause(error)}`
+      return error instanceof CommandRejectedError ? error : new HandlerError('exception', message)
+    }
+  }
+
+  /** Fires the timer that has been due for the longest time, where retries come last. Returns false if none is due. */
+  #fireTimer(name: string, machine: ResolvedMachine, entry: ApplyContext): boolean {
+    const stored = this.#stored.get(name) as Stored
+    const lateMs = ([index, dueAt]: Timer): number => entry[index === 'retries' ? 'elapsed' : index] - dueAt
+    const rank = ([index]: Timer): number => Number(index === 'retries')
+    const [due] = [...stored.timers]
+      .filter(([, timer]) => lateMs(timer) >= 0)
+      .sort(
+        ([a, x], [b, y]) =>
+          rank(x) - rank(y) || lateMs(y) - lateMs(x) || compare(x[0], y[0]) || compare(a, b),
+      )
+    if (due === undefined) return false
+    const [key, [, , failures]] = due
+    try {
+      this.#run(name, machine, entry, (context) => {
+        context.clearTimer(key)
+        machine.onTimer?.(context, key)
+      })
+    } catch {
+      const retry: Timer = ['retries', entry.elapsed + 1000 * 2 ** Math.min(failures, 4), failures + 1]
+      this.#stored.set(name, { ...stored, timers: new Map(stored.timers).set(key, retry) })
+    }
+    return true
+  }
+
+  /** A migration takes effect at its last step, as if it had run then. Returns the outcome that the step must have had. */
+  #migrate(
+    name: string,
+    machine: ResolvedMachine,
+    { version, term }: ApplyContext,
+    { outcome, machines }: Choices,
+  ): unknown {
+    const claimed: unknown = JSON.parse(outcome as string)
+    const before = this.#load(name, machine, version)
+    if (before !== this.#stored.get(name)) {
+      this.#stored.set(name, before)
+      return 'initialized'
+    }
+    if (machines.length === 0) return claimed
+    const firstTerm = this.#migrationTerms.get(name) ?? term
+    this.#migrationTerms.delete(name)
+    if (pendingVersion(machine, before, version) === undefined) {
+      this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
+      return 'idle'
+    }
+    // A new leader must discard the copy of its predecessor, which may have run other code.
+    if (firstTerm !== term) return 'idle'
+    if (claimed === 'staged') {
+      this.#migrationTerms.set(name, term)
+      return claimed
+    }
+    const after = migrated(machine, before, version)
+    if (after !== null) this.#stored.set(name, after)
+    return after === null ? 'failed' : 'published'
+  }
+
+  #run(
+    name: string,
+    machine: ResolvedMachine,
+    entry: ApplyContext,
+    handler: (context: CommandContext<unknown>) => unknown,
+  ): unknown {
+    const before = this.#load(name, machine, entry.version)
+    if (before.shape < machine.minVersion || before.shape > machine.version)
+      throw new Error(`${name} must be paused, because its data has version ${before.shape}`)
+    const state = open(before)
+    const timers = new Map(before.timers)
+    const events: [string, unknown][] = []
+    const result = handler({
+      ...entry,
+      version:
+        (pendingVersion(machine, before, entry.version) ?? Math.max(entry.version, machine.minVersion) + 1) -
+        1,
+      state,
+      emit: (event) => void events.push([machine.eventKey?.(event) ?? '', codec.decode(codec.encode(event))]),
+      setTimer: (key, { afterMs, at }) =>
+        void timers.set(
+          key,
+          afterMs === undefined ? ['timestamp', at, 0] : ['elapsed', entry.elapsed + afterMs, 0],
+        ),
+      clearTimer: (key) => void timers.delete(key),
+    })
+    const lastEvent = before.lastEvent + events.length
+    this.#stored.set(name, { ...before, state: encodeState(state), timers, lastEvent })
+    if (events.length > 0) this.#events.set(name, [...(this.#events.get(name) ?? []), ...events])
+    return result
+  }
+
+  /** Returns the data with the initial fields that it lacks. A new machine also has its migrations. */
+  #load(name: string, machine: ResolvedMachine, activeVersion: number): Stored {
+    const version = Math.max(activeVersion, machine.minVersion)
+    const stored = this.#stored.get(name)
+    const initial = Object.entries(machine.state() as object).filter(
+      ([field]) => stored?.initialized.includes(field) !== true,
+    )
+    if (stored !== undefined) {
+      if (initial.length === 0) return stored
+      const state = encodeState({ ...Object.fromEntries(initial), ...open(stored) })
+      return { ...stored, state, initialized: [...stored.initialized, ...initial.map(([field]) => field)] }
+    }
+    const initialized = initial.map(([field]) => field)
+    let created: Stored = {
+      state: encodeState(Object.fromEntries(initial)),
+      version: 1,
+      shape: 1,
+      initialized,
+      timers: new Map(),
+      lastEvent: 0,
+    }
+    while (pendingVersion(machine, created, version) !== undefined) {
+      const next = migrated(machine, created, version)
+      if (next === null) return created
+      created = next
+    }
+    return { ...created, version }
+  }
+}
+
+function pendingVersion(
+  { migrations }: ResolvedMachine,
+  stored: Stored,
+  version: number,
+): number | undefined {
+  return [...migrations.keys()].find((one) => one > stored.version && one <= version)
+}
+
+/** Returns the data after its next migration, or `null` if that throws. */
+function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: number): Stored | null {
+  const version = pendingVersion(machine, stored, activeVersion) as number
+  const migration = machine.migrations.get(version) as AnyMigration
+  const state = open(stored)
+  try {
+    if ('step' in migration)
+      for (let cursor = migration.step({ state }); cursor !== undefined;)
+        cursor = migration.step({ state }, cursor as string)
+    else
+      for (const [field, convert] of Object.entries(migration.rows)) {
+        const rows = state[field] as ModelTable
+        for (const [key, row] of rows) rows.set(key, convert(row, key) ?? row)
+      }
+  } catch {
+    return null
+  }
+  return { ...stored, state: encodeState(state), version, shape: version }
+}
+
+/** Returns a copy of the state, as a command sees it. */
+function open(stored: Stored): Record<string, unknown> {
+  const fields = decodeState(stored.state, (rows) => new ModelTable(rows))
+  return new Proxy(fields, { ownKeys: () => Object.keys(fields).sort() })
+}
+
+function encodeState(state: unknown): Uint8Array {
+  return codec.encode(
+    Object.entries(state as object).map(([name, value]: [string, unknown]) =>
+      value instanceof ModelTable || value instanceof BufferedTable
+        ? [name, true, [...(value instanceof ModelTable ? value.rows() : value)]]
+        : [name, false, value],
+    ),
+  )
+}
+
+function decodeState(
+  bytes: Uint8Array,
+  toTable: (rows: Map<string, unknown>) => object,
+): Record<string, unknown> {
+  const state = Object.create(null) as Record<string, unknown>
+  for (const [name, isTable, value] of codec.decode(bytes) as [string, boolean, [string, unknown][]][])
+    state[name] = isTable ? toTable(new Map(value)) : value
+  return state
+}
+
+function compare(a: string, b: string): number {
+  return Number(a > b) - Number(a < b)
+}
+
+class ModelTable implements Table<unknown> {
+  readonly #rows: Map<string, unknown>
+
+  constructor(rows: Map<string, unknown>) {
+    this.#rows = rows
+  }
+
+  /** Unlike `entries`, it takes linear time. */
+  rows(): Iterable<[string, unknown]> {
+    return this.#rows
+  }
+
+  get size(): number {
+    return this.#rows.size
+  }
+
+  get(key: string): unknown {
+    return this.#rows.get(key)
+  }
+
+  has(key: string): boolean {
+    return this.#rows.has(key)
+  }
+
+  set(key: string, value: unknown): void {
+    // Throws for a value that cannot be stored.
+    codec.encode(value)
+    this.#rows.set(key, value)
+  }
+
+  delete(key: string): boolean {
+    return this.#rows.delete(key)
+  }
+
+  clear(): void {
+    this.#rows.clear()
+  }
+
+  *keys({
+    prefix = '',
+    after,
+    before,
+    reverse = false,
+    limit = Infinity,
+  }: TableRange = {}): IterableIterator<string> {
+    const isSelected = (key: string): boolean =>
+      key.startsWith(prefix) && (after === undefined || key > after) && (before === undefined || key < before)
+    const precedes = (a: string | undefined, b: string | undefined): boolean =>
+      a === undefined || b === undefined || (reverse ? a > b : a < b)
+    let last: string | undefined
+    for (let count = 0; count < limit; count++) {
+      let next: string | undefined
+      for (const key of this.#rows.keys())
+        if (isSelected(key) && precedes(last, key) && precedes(key, next)) next = key
+      if (next === undefined) return
+      yield (last = next)
+    }
+  }
+
+  *values(range?: TableRange): IterableIterator<unknown> {
+    for (const key of this.keys(range)) yield this.get(key)
+  }
+
+  *entries(range?: TableRange): IterableIterator<[string, unknown]> {
+    for (const key of this.keys(range)) yield [key, this.get(key)]
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, unknown]> {
+    return this.entries()
+  }
+}

@@ -1,0 +1,262 @@
+/** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
+
+import type { ServingMember } from '../../../../src/server/client-service.ts'
+import { argumentError, describeCause } from '../../../../src/core/errors.ts'
+import { fireTimers, type MachineCall, type MachineHandle } from '../../../../src/machines/call.ts'
+import { type ClientContext, createClient } from '../../../../src/machines/client.ts'
+import type { MachineClients, Machines } from '../../../../src/machines/definition.ts'
+import { LockLostError, PositionError } from '../../../../src/machines/errors.ts'
+import { eventOf } from '../../../../src/machines/history.ts'
+import type { Instance } from '../../../../src/machines/instance.ts'
+import { MachineSet } from '../../../../src/machines/machine-set.ts'
+import { validateArguments } from '../../../../src/machines/schema.ts'
+import { BufferedTable } from '../../../../src/machines/table.ts'
+import { jsonCodec } from '../../../../src/node/api/codecs.ts'
+import {
+  CommandRejectedError,
+  HandlerError,
+  OutcomeUnknownError,
+  RefusedError,
+} from '../../../../src/node/api/errors.ts'
+import type { Log } from '../../../../src/node/api/logger.ts'
+import type { NodeEnvironment } from '../../../../src/node/raft-node.ts'
+import { promiseTry } from '../../../../src/node/util/async.ts'
+import type { Rng } from '../../common/env/rng.ts'
+import type { VirtualClock } from '../../common/env/virtual-clock.ts'
+import type { SimulatedClient, WorkloadRandom } from '../application.ts'
+import type { CommandLog } from '../command-log.ts'
+import type { World } from '../world.ts'
+import type { EmittedEvents, MachineData, Timer } from './serial-model.ts'
+
+/** The argument of the workload of machines. */
+export interface MachineWorkload<M extends Machines> {
+  /**
+   * The commands and queries, each on a node that the simulator chooses. They ignore the options of `with`. Watchers and
+   * methods that use a `ClientContext`, such as those of locks, belong to one node, so they are available only in `onNodeStarted`.
+   */
+  readonly machines: MachineClients<M>
+  /** Waits for `ms` milliseconds of simulated time. */
+  readonly sleep: (ms: number) => Promise<void>
+  readonly random: WorkloadRandom
+}
+
+/** A node that has started. After a crash, none of its promises settle. */
+export interface SimulatedMember<M extends Machines> {
+  /** Like `node.machines`. */
+  readonly machines: MachineClients<M>
+  /** Aborted when the node stops or the faults end. The member must then stop making calls. */
+  readonly signal: AbortSignal
+  /** Waits for `ms` milliseconds by the clock of the node. */
+  readonly sleep: (ms: number) => Promise<void>
+  readonly random: WorkloadRandom
+}
+
+/** The process in which the machines run. */
+export interface MachineProcess {
+  readonly world: World
+  readonly clock: VirtualClock
+  readonly rng: Rng
+  /** Returns the commands of the node's cluster. The object also identifies that cluster. */
+  readonly cluster: () => CommandLog
+}
+
+/** The process of a member that has started. */
+export interface MemberProcess extends MachineProcess {
+  /** Delays the member's commands of the next `ms` milliseconds until then, as a partition would. */
+  readonly stall: (ms: number) => void
+  /** Lets a client suffer a fault while it holds a lease. Members lack this, because the nemesis accounts for their faults. */
+  readonly client?: { pause(ms: number): void; close(): void }
+}
+
+/** The process of a member, as opposed to that of a client. */
+export interface ServingProcess extends MemberProcess {
+  readonly serving: ServingMember
+}
+
+export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
+
+/** A node whose commands and queries have the simulator's tags. */
+export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'whileLeader'> {
+  propose(command: { id: number; bytes: Uint8Array }, options?: object): ReturnType<MachineHandle['propose']>
+  read(query: { query: unknown; floors: Map<never, never> }, options?: object): Promise<unknown>
+}
+
+/** The only exception of a command or a timer handler that does not fail a run. */
+export const expectedFailure: Error = new Error('expected failure')
+
+const failuresOfCalls = [
+  CommandRejectedError,
+  HandlerError,
+  RefusedError,
+  OutcomeUnknownError,
+  LockLostError,
+  PositionError,
+]
+const codec = jsonCodec<MachineCall>()
+
+export class SimulatedMachines extends MachineSet {
+  readonly definitions: Machines
+  readonly #onNodeStarted: OnNodeStarted | undefined
+  #isAtRest = false
+  /** Set once the node has started. After the faults, timers fire only through `fireTimers`. */
+  attached: (MachineProcess & { readonly fireTimers: () => Promise<unknown> }) | null = null
+
+  constructor(machines: Machines, onNodeStarted?: OnNodeStarted) {
+    super(machines)
+    this.definitions = machines
+    this.#onNodeStarted = onNodeStarted
+  }
+
+  /** Returns the state of each machine, as a query would see it. */
+  states(): object {
+    return Object.fromEntries(
+      Array.from(this.instances, ([name, instance]) => [
+        name,
+        instance.begin(instance.view(this.activeVersion)).state,
+      ]),
+    )
+  }
+
+  /** Returns what must be equal on all replicas. They may retain different numbers of events. */
+  replicatedData(): ReadonlyMap<string, MachineData> {
+    const data = new Map<string, MachineData>()
+    for (const [name, instance] of this.instances) {
+      const transaction = instance.begin(instance.view(this.activeVersion))
+      const fields = Object.entries(transaction.state).map(
+        ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
+      )
+      const timers = new Map(
+        Array.from(
+          transaction.table<readonly [Timer[0], number, number?]>('timers'),
+          ([key, [index, dueAt, failures = 0]]) => [key, [index, dueAt, failures] as const],
+        ),
+      )
+      data.set(name, { state: Object.fromEntries(fields), timers, lastEvent: instance.history.last })
+    }
+    return data
+  }
+
+  /** Returns those events of the latest command that are retained, and that a watcher can therefore receive. */
+  eventsOf(revision: number): EmittedEvents {
+    const events = new Map<string, [string, unknown][]>()
+    for (const [name, { history }] of this.allInstances)
+      for (let sequence = history.last; ; sequence--) {
+        const stored = history.at(sequence)
+        if (stored?.revision !== revision) break
+        events.set(name, [[stored.key, eventOf(stored)], ...(events.get(name) ?? [])])
+      }
+    return events
+  }
+
+  /** Refuses a call of the workload that only the other release has. */
+  assertHas(type: 'commands' | 'queries', [name = '', method]: MachineCall): void {
+    if (method !== undefined && this.definitions[name]?.resolved[type].has(method) !== true)
+      throw new RefusedError('unknown-command', `The release of this node does not have ${name}.${method}`)
+  }
+
+  override commandVersion(call: MachineCall): number {
+    this.assertHas('commands', call)
+    return super.commandVersion(call)
+  }
+
+  protected override timerInstances(): Instance[] {
+    return this.#isAtRest ? [] : super.timerInstances()
+  }
+
+  started(
+    node: TaggedNode,
+    { config, lifecycle, stopHooks, health, events, applier, reads, versions }: NodeEnvironment,
+    process: MachineProcess,
+  ): void {
+    const { world, clock, rng } = process
+    const controller = new AbortController()
+    const { signal } = controller
+    lifecycle.onStopped(() => controller.abort())
+    // The checks after the faults need a cluster that comes to rest.
+    signal.addEventListener('abort', () => {
+      this.#isAtRest = true
+      this.migrate({ version: this.activeVersion })
+    })
+    const poll = (): void => {
+      if (!world.faults.isActive) controller.abort()
+      else if (!signal.aborted) clock.setTimer(100, poll)
+    }
+    poll()
+    const log: Log = (level, message, fields) => {
+      if (
+        level === 'error' &&
+        fields?.['machine'] !== undefined &&
+        describeCause(fields['err']) !== expectedFailure.message
+      )
+        world.violated('UnexpectedError', message, fields['err'])
+      return config.log(level, message, fields)
+    }
+    const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
+    let stalledUntil = 0
+    const stall = (ms: number): void => void (stalledUntil = clock.now() + ms)
+    const handle: MachineHandle = {
+      async propose(call, options) {
+        if (clock.now() < stalledUntil) await sleep(stalledUntil - clock.now())
+        return node.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, options)
+      },
+      read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
+      barrier: (options) => node.barrier(options),
+      time: () => node.time(),
+      whileLeader: (task) => node.whileLeader(task),
+    }
+    this['quorate:attach'](handle, {
+      config: { ...config, log },
+      lifecycle,
+      stopHooks,
+      health,
+      events,
+      applier,
+      reads,
+      versions,
+    })
+    this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
+    if (signal.aborted) return
+    const member = {
+      machines: this.machines as MachineClients<Machines>,
+      signal,
+      sleep,
+      random: rng.fork('member'),
+    }
+    // The simulator's node is a whole RaftNode, with the whole configuration.
+    const serving = { machines: handle, node, config } as unknown as ServingMember
+    world.spawn(
+      promiseTry(() => this.#onNodeStarted?.(member, { ...process, stall, serving })).catch(
+        (error: unknown) => {
+          if (!signal.aborted && !failuresOfCalls.some((errorClass) => error instanceof errorClass))
+            throw error
+        },
+      ),
+    )
+  }
+}
+
+/** Returns the argument of a workload, whose calls go through the simulator's client. */
+export function toWorkload<M extends Machines>(
+  machines: M,
+  { propose, read, sleep, random }: SimulatedClient<unknown, unknown, unknown, unknown>,
+): MachineWorkload<M> {
+  const node = { propose: async (call: unknown) => ({ result: await propose(call) }), read }
+  const clients = {}
+  for (const [name, { resolved }] of Object.entries(machines)) {
+    const refuse = (): never => {
+      throw argumentError(
+        `A workload can call only commands and queries of ${name}`,
+        'Use `onNodeStarted`',
+        name,
+      )
+    }
+    const owner = { name, reportException: (_: string, error: unknown) => error as Error }
+    const validate = (method: string, args: unknown[]): unknown[] | Promise<unknown[]> =>
+      validateArguments(owner, method, resolved.schemas.get(method), args)
+    const client = createClient(name, { ...resolved, validate }, node, refuse)
+    const context = new Proxy({}, { get: refuse }) as ClientContext
+    const get = (): unknown => resolved.client?.(client as never, context) ?? client
+    Object.defineProperty(clients, name, { get })
+  }
+  return { machines: clients as MachineClients<M>, sleep, random }
+}
