@@ -12,7 +12,7 @@ import {
   type Sample,
   type Values,
 } from '../../../test/codec/raftpb.ts'
-import { buildProgram } from './reference.ts'
+import { buildProgram } from '../go-module.ts'
 
 const generators: { readonly [Kind in keyof Values]: fc.Arbitrary<Values[Kind]> } = {
   Message: any.anyMessage,

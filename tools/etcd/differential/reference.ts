@@ -1,10 +1,8 @@
 /** Builds and runs the reference: etcd/raft behind the Go harness in reference/. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
-import { compile, exe, goToolchain } from '../../../test/support/compile.ts'
+import { buildProgram } from '../go-module.ts'
 import { render, type Script } from './script.ts'
 
 /** The states that a cluster reached during a script. */
@@ -55,24 +53,7 @@ function parseLine(text: string): HarnessResponse | null {
   return text.startsWith('{') ? (JSON.parse(text) as HarnessResponse) : null
 }
 
-/**
- * Builds a Go program in reference/ and returns its path. Throws the errors of {@link compile}.
- * @param goCommand - the arguments of `go` that precede the flags
- */
-export async function buildProgram(
-  name: string,
-  goCommand: readonly string[],
-  goPackage: string,
-): Promise<string> {
-  const source = fileURLToPath(new URL('reference', import.meta.url))
-  const folder = fileURLToPath(new URL('../../../.differential', import.meta.url))
-  const program = join(folder, `${name}${exe}`)
-  const command = ['go', ...goCommand, '-mod=readonly', '-o', program, goPackage] as const
-  await compile({ ...goToolchain, source, folder, command }, () => {})
-  return program
-}
-
-/** Builds the harness and returns a client for it. Throws the errors of {@link compile}. */
+/** Builds the harness and returns a client for it. Throws the errors of {@link buildProgram}. */
 export async function buildReference(): Promise<Reference> {
   const program = await buildProgram('reference', ['test', '-c'], '.')
   return new Reference([program, '-test.run=^TestServe$', '-test.timeout=0'])
