@@ -28,7 +28,6 @@ const steps = [
       'depcruise --config tools/layers.config.mjs src examples tools/sim/core tools/sim/node tools/sim/common',
     ],
   ],
-  ['citations', ['node tools/citations.mjs']],
   [
     'types',
     [

@@ -16,7 +16,7 @@ export interface Snippet {
 const block = /^( *)```(ts|js)\n(.*?)^\1```$(?:\s*^\1```text\n(.*?)^\1```$)?/gms
 
 /** Returns a Markdown file, or a source file without the margin of its doc comments. */
-export function readPage(page: string): string {
+function readPage(page: string): string {
   const source = readSource(page)
   return page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
 }

@@ -27,7 +27,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'errors events command requests cluster machines client core contracts transport storage-format wire-format compatibility',
     ),
     Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
-    Internals: under('docs/internals', 'architecture protocol simulator testing adr/README'),
+    Internals: under('docs/internals', 'architecture simulator testing adr/README'),
   },
   Examples: {
     Services: under('examples', 'README shop/README sqlite/README apps/kv/README apps/kv/deploy/README'),

@@ -118,8 +118,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly name?: string | undefined
   /**
-   * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the cluster once a majority of them
-   * is running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
+   * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the cluster once all of them
+   * are running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
    * node bootstraps a cluster alone.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
