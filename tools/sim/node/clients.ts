@@ -319,7 +319,7 @@ export class Clients {
           'ReadYourWrites',
           `node ${number} acknowledged command #${command.id} before applying it`,
         )
-      world.clocks.check(commands, commands.contextOf(command.id), startedAt)
+      world.clocks.check(commands, commands.contextOf(command.id), startedAt, target.clock.reached / 1000)
       if (world.faults.shouldInject('readProbe', turn.client.rng, number)) this.probeAllNodes(turn.client.rng)
       return result
     })

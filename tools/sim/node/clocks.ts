@@ -36,6 +36,8 @@ interface Progress {
 /** The speed of a clock that is 500 ppm slow, which is the most that NTP corrects. Leases must tolerate it. */
 export const leaseSafeSpeed = 0.9995
 
+/** Times are rounded to milliseconds. */
+const slackMs = 2
 const maxSkewMs = 2_000
 const yearMs = 365 * 86_400_000
 
@@ -143,12 +145,15 @@ export class Clocks {
     }
   }
 
-  /** Checks the time of a command whose call began at `startedAt` and has just completed. `log` identifies its cluster. */
-  check(log: object, { index, term, timestamp, elapsed }: ApplyContext & EntryId, startedAt: number): void {
+  /** Checks the time of a command whose call has just completed. `log` identifies its cluster. */
+  check(
+    log: object,
+    { index, term, timestamp, elapsed }: ApplyContext & EntryId,
+    startedAt: number,
+    endedAt: number,
+  ): void {
     const world = this.#world
-    const endedAt = world.time.now
     const drift = world.config.faults.skew / 100
-    const slackMs = this.#slackMs
     const fail = (invariant: 'Timestamps' | 'ElapsedTime', problem: string): never =>
       world.violated(
         invariant,
@@ -185,18 +190,11 @@ export class Clocks {
     return this.#everWrong.size < this.#smallestQuorum && !this.#hasUncheckedStart
   }
 
-  /** Times are rounded, and a process that is blocked in `apply` is ahead of the simulated time. */
-  get #slackMs(): number {
-    const { faults, applyMs } = this.#world.config
-    const blockedMs = faults.slowApply + applyMs
-    return 2 + (blockedMs > 0 ? 4 * (blockedMs + 4) : 0)
-  }
-
   /** Returns the most by which the time of a correct majority can differ from the true time `now`. */
   #errorMs(now: number): number {
     const drift = this.#world.config.faults.skew / 100
     const wrongMs = this.#everWrong.size > 0 ? maxClockErrorMs : 0
-    return this.#slackMs + wrongMs + (drift > 0 ? maxSkewMs + 2 * drift * now : 0)
+    return slackMs + wrongMs + (drift > 0 ? maxSkewMs + 2 * drift * now : 0)
   }
 
   #set({ number, process }: Computer, offsetMs: number): void {

@@ -10,7 +10,7 @@ import { decodeEffect } from '../../../src/machines/effect.ts'
 import type { EffectResult, Effects } from '../../../src/node/state/effects.ts'
 import { isThenable } from '../../../src/node/util/async.ts'
 import { timeSliceMs } from '../../../src/node/util/clock.ts'
-import { CommandRejectedError, HandlerError, RefusedError } from '../../../src/node/api/errors.ts'
+import { CommandRejectedError, HandlerError } from '../../../src/node/api/errors.ts'
 import { concatChunks } from '../../../src/node/util/chunks.ts'
 import {
   type AnyDurableStateMachine,
@@ -285,6 +285,12 @@ export class ObservedMachine {
         if (query !== probe) commands.queried(this.#source, position, query, result)
         return result
       },
+      (error) => {
+        const machine = this.#machine
+        if (machine instanceof SimulatedMachines && machine.mayRefuse(query as MachineCall, error))
+          throw error
+        this.#threw('query', error)
+      },
     )
   }
 
@@ -489,19 +495,15 @@ export class ObservedMachine {
     this.#owner.commands().compareState(this.#source, this.#position, this.#machine)
   }
 
-  #read<T, R>(method: string, call: () => T | PromiseLike<T>, returned: (value: T) => R): R | Promise<R> {
+  #read<T, R>(
+    method: string,
+    call: () => T | PromiseLike<T>,
+    returned: (value: T) => R,
+    threw = (error: unknown): never => this.#threw(method, error),
+  ): R | Promise<R> {
     this.#assertReadable(method)
     this.#readers++
-    return this.#invoke(
-      call,
-      returned,
-      (error) => {
-        // A machine refuses a query while it is paused, or lacks its initial values.
-        if (this.hasEffects && error instanceof RefusedError) throw error
-        this.#threw(method, error)
-      },
-      () => this.#readers--,
-    )
+    return this.#invoke(call, returned, threw, () => this.#readers--)
   }
 
   #write<T, R>(

@@ -7,6 +7,7 @@ import type { ClusterTransport, ClusterTransportHandler } from '../../../src/tra
 import type { TransportMessage } from '../../../src/transport/transport.ts'
 import { Network } from '../common/env/network.ts'
 import type { Rng } from '../common/env/rng.ts'
+import type { Micros } from '../common/env/scheduler.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
 import type { World } from './world.ts'
 
@@ -257,9 +258,15 @@ export class SimulatedTransport implements ClusterTransport {
       // RaftNode uses a new signal for each request, so the listener need not be removed.
       signal?.addEventListener('abort', () => fail('the request was aborted'))
       const lost = (): void => this.#maybeReport(() => fail('the connection was reset'))
-      const respond = (response: Uint8Array): void => {
+      const respond = (peer: SimulatedTransport, response: Uint8Array): void => {
         const arrive = (): void => clock.dispatch(() => resolve(response))
-        this.#transmit(computer, response, { type: 'response', to: number, isBulk: false, lost, arrive })
+        this.#transmit(peer.#endpoint, response, {
+          type: 'response',
+          to: number,
+          isBulk: false,
+          lost,
+          arrive,
+        })
       }
       let isDelivered = false
       const deliver = (peer: SimulatedTransport): void => {
@@ -268,11 +275,11 @@ export class SimulatedTransport implements ClusterTransport {
         if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, number)) this.#disconnect()
         // A violation throws, after the world has recorded it.
         handle(peer.handler)
-          .then((response) => (peer.handler === null ? lost() : respond(response)), lost)
+          .then((response) => (peer.handler === null ? lost() : respond(peer, response)), lost)
           .catch(() => {})
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, request, { type: 'request', to: computer, isBulk, lost, arrive }, signal)
+      this.#transmit(this.#endpoint, request, { type: 'request', to: computer, isBulk, lost, arrive }, signal)
     })
   }
 
@@ -292,7 +299,7 @@ export class SimulatedTransport implements ClusterTransport {
         this.handler?.unreachable(to)
       })
     const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-    this.#transmit(this.#endpoint.number, bytes, { type, to: computerOf(address), isBulk, lost, arrive })
+    this.#transmit(this.#endpoint, bytes, { type, to: computerOf(address), isBulk, lost, arrive })
   }
 
   #disconnect(): void {
@@ -303,15 +310,22 @@ export class SimulatedTransport implements ClusterTransport {
     this.#world.after(ms, () => this.#wire.network.isolate(number, false))
   }
 
-  #transmit(from: number, bytes: Uint8Array, packet: Packet, signal?: AbortSignal): void {
+  #transmit(
+    { number: from, clock }: Endpoint,
+    bytes: Uint8Array,
+    packet: Packet,
+    signal?: AbortSignal,
+  ): void {
+    // A busy process is ahead of the scheduler. If its packet left at once, a peer would receive a timestamp from the future.
+    const sentAt = clock.reached
     this.#world.trace(from, crc32(bytes))
     if (bytes.length > this.maxMessageBytes)
       this.#world.violated('BoundedResources', `node ${from} sent a ${packet.type} of ${bytes.length} bytes`)
     const throttle = this.#wire.throttles.get(packet.to)
     const { onSnapshotPart } = this.#wire
     if (throttle === undefined && onSnapshotPart !== null && isSnapshotPart(bytes))
-      return this.#world.after(onSnapshotPart(from, packet.to), () => this.#depart(from, packet))
-    if (throttle === undefined) return this.#depart(from, packet)
+      return this.#world.after(onSnapshotPart(from, packet.to), () => this.#depart(from, packet, sentAt))
+    if (throttle === undefined) return this.#depart(from, packet, sentAt)
     const { now } = this.#world.time
     const connection = `${from} ${packet.isBulk}`
     const idleAt = Math.max(now, throttle.idleAt.get(connection) ?? 0) + bytes.length / throttle.bytesPerMs
@@ -320,17 +334,17 @@ export class SimulatedTransport implements ClusterTransport {
     this.#queued.add(signal)
     this.#world.after(idleAt - now, () => {
       this.#queued.delete(signal)
-      this.#depart(from, packet)
+      this.#depart(from, packet, sentAt)
     })
   }
 
-  #depart(from: number, packet: Packet): void {
+  #depart(from: number, packet: Packet, sentAt: Micros): void {
     const { network, filters, intercept } = this.#wire
     if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
     else if (intercept?.(from, packet.to, packet.type) === false) packet.lost()
     else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))
-      this.#world.after(this.#rng.exponential(1_000), () => network.send(packet, from))
-    else network.send(packet, from)
+      this.#world.after(this.#rng.exponential(1_000), () => network.send(packet, from, sentAt))
+    else network.send(packet, from, sentAt)
   }
 
   /** Calls `deliver` in the process that is listening at `address`. */

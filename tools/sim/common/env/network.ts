@@ -91,7 +91,8 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
     this.#delivery = delivery
   }
 
-  send(message: M, sender: NodeId): void {
+  /** @param sentAt - later than now if the sender is in the middle of synchronous work */
+  send(message: M, sender: NodeId, sentAt: Micros = 0): void {
     const link = this.#link(sender, message.to)
     const { rng } = link
     if (!this.isOpen(sender, message.to) || message.type === this.#filteredType)
@@ -99,11 +100,17 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
     if (link.inFlight >= this.#config.linkCapacity || this.#shouldInject('drop', link, sender, message.to))
       return this.#drop(message, sender)
     if (rng.chance(link.loss)) return this.#drop(message, sender)
-    this.#transmit(link, sender, message, this.#delay(link, sender, message.to))
+    this.#transmit(link, sender, message, sentAt, this.#delay(link, sender, message.to))
     if (this.#shouldInject('duplicate', link, sender, message.to))
-      this.#transmit(link, sender, message, this.#delay(link, sender, message.to))
+      this.#transmit(link, sender, message, sentAt, this.#delay(link, sender, message.to))
     if (this.#shouldInject('replay', link, sender, message.to))
-      this.#transmit(link, sender, message, rng.exponential(100 * 1000 * (1 + this.#config.meanDelayMs)))
+      this.#transmit(
+        link,
+        sender,
+        message,
+        sentAt,
+        rng.exponential(100 * 1000 * (1 + this.#config.meanDelayMs)),
+      )
   }
 
   /** Returns whether messages from `from` can reach `to`. */
@@ -162,9 +169,9 @@ export class Network<M extends { readonly type: string; readonly to: NodeId } = 
     }
   }
 
-  #transmit(link: Link, sender: NodeId, message: M, delay: Micros): void {
+  #transmit(link: Link, sender: NodeId, message: M, sentAt: Micros, delay: Micros): void {
     const { now } = this.#scheduler
-    let arrival = Math.max(now + delay, link.cloggedUntil)
+    let arrival = Math.max(Math.max(now, sentAt) + delay, link.cloggedUntil)
     if (this.#config.fifo && delay < 1_000_000) {
       arrival = Math.max(arrival, link.lastArrival)
       link.lastArrival = arrival

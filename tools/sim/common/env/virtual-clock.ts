@@ -94,6 +94,11 @@ export class VirtualClock {
     return this.#blockedFor > 0
   }
 
+  /** The virtual time that the process has reached, which is ahead of the scheduler during `advance`. */
+  get reached(): Micros {
+    return Math.max(this.#scheduler.now, this.#busyUntil)
+  }
+
   /** Returns whether the local time has been slowed down during the last `ms` milliseconds of virtual time. */
   wasSlowWithin(ms: number): boolean {
     return this.#slowUntil > 0 && this.#slowUntil >= this.#scheduler.now - 1000 * ms
@@ -101,7 +106,7 @@ export class VirtualClock {
 
   /** Returns the local time in milliseconds. It never decreases. */
   now(): number {
-    return (this.#offset + this.#rate * this.#time) / 1000
+    return (this.#offset + this.#rate * this.reached) / 1000
   }
 
   /** Returns the local wall time in whole milliseconds since the Unix epoch. */
@@ -114,7 +119,7 @@ export class VirtualClock {
     let pending: (() => void) | null = callback
     const dueAt = this.now() + ms
     const wait = (remainingMs: number): void => {
-      const slowFor = this.#slowUntil - this.#time
+      const slowFor = this.#slowUntil - this.reached
       const delay = Math.min(Math.ceil((remainingMs * 1000) / this.#rate), slowFor > 0 ? slowFor : Infinity)
       this.schedule(Math.max(1, delay), () => {
         // A slowdown may have begun or ended since.
@@ -136,7 +141,7 @@ export class VirtualClock {
   /** Calls `callback` in this process after `delay` of virtual time, for example to complete I/O. */
   schedule(delay: Micros, callback: () => void): void {
     if (this.#isCrashed) return
-    this.#scheduler.after(this.#time - this.#scheduler.now + delay, () => this.dispatch(callback))
+    this.#scheduler.after(this.reached - this.#scheduler.now + delay, () => this.dispatch(callback))
   }
 
   /** Calls `callback` now, or as soon as the process is no longer blocked. Call it from an event. */
@@ -148,7 +153,7 @@ export class VirtualClock {
 
   /** Simulates `ms` of synchronous work: `now()` advances at once, and other callbacks have to wait. */
   advance(ms: number): void {
-    this.#busyUntil = this.#time + Math.round(ms * 1000)
+    this.#busyUntil = this.reached + Math.round(ms * 1000)
   }
 
   /** Suspends the process for `ms` milliseconds, like SIGSTOP. Its time keeps passing. */
@@ -158,7 +163,7 @@ export class VirtualClock {
 
   /** Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set are not affected. */
   setRate(rate: number): void {
-    this.#offset += (this.#rate - rate) * this.#time
+    this.#offset += (this.#rate - rate) * this.reached
     this.#rate = rate
   }
 
@@ -170,11 +175,11 @@ export class VirtualClock {
     if (this.wasSlowWithin(0)) return
     const rate = this.#rate
     const delay = Math.round(ms * 1000)
-    const since = this.#time
+    const since = this.reached
     this.#slowUntil = this.#scheduler.now + delay
     this.setRate(rate * factor)
     this.#scheduler.after(delay, () => {
-      this.#lostMs += (rate * (1 - factor) * (this.#time - since)) / 1000
+      this.#lostMs += (rate * (1 - factor) * (this.reached - since)) / 1000
       this.setRate(rate)
     })
   }
@@ -183,11 +188,6 @@ export class VirtualClock {
   crash(): void {
     this.#isCrashed = true
     this.#backlog.length = 0
-  }
-
-  /** The virtual time that the process has reached, which is ahead of the scheduler during `advance`. */
-  get #time(): Micros {
-    return Math.max(this.#scheduler.now, this.#busyUntil)
   }
 
   get #blockedFor(): Micros {

@@ -45,13 +45,14 @@ export class ClientNetwork implements ClientTransport {
     }
     let isBroken = false
     const pipe = (direction: 'request' | 'response', to: () => End) => {
+      const sender = direction === 'request' ? this.#clock : server.clock
       let arrivesAt = 0
       return (message: string): void => {
         const delayMs = isBroken ? 'cut' : this.route(message, direction)
         const { scheduler } = this.#time
         if (delayMs === 'reset') for (const end of [near, far]) scheduler.after(1000, () => end.receive(fin))
         if (typeof delayMs === 'string') return void (isBroken = true)
-        arrivesAt = Math.max(arrivesAt + 1, scheduler.now + Math.ceil(1000 * delayMs))
+        arrivesAt = Math.max(arrivesAt + 1, sender.reached + Math.ceil(1000 * delayMs))
         scheduler.after(arrivesAt - scheduler.now, () => to().receive(message))
       }
     }

@@ -26,7 +26,10 @@ interface Commands {
   close(context: Context, opened: string, range: TableRange): unknown
 }
 
-type Client = MachineClient<Commands, { account: string; balance: number }>
+type Client = MachineClient<
+  Commands & { transfers(context: never): number },
+  { account: string; balance: number }
+>
 
 const commandsWith = (fee: number): Commands => ({
   transfer(context, from, to, amount) {
@@ -126,6 +129,7 @@ export function ledger(release: 'previous' | 'next', versions: Versions = {}): M
     eventKey: (event: { account: string; balance: number }) => event.account,
     history: { maxBytes: 2000 },
     commands: { ...commandsWith(Number(isNext)) },
+    queries: { transfers: ({ state }) => state.transfers },
     onTimer(context, account) {
       if (credit(context, account, isNext ? 2 : 1) % 3 === 0) throw expectedFailure
     },
@@ -135,6 +139,7 @@ export function ledger(release: 'previous' | 'next', versions: Versions = {}): M
 
 export function callLedger(client: Client, random: WorkloadRandom): Promise<unknown> {
   const account = (): string => random.pick(['a', 'b', 'c']) + random.pick(['', '0', '1'])
+  if (random.between(0, 7) === 0) return client.transfers()
   if (random.between(0, 3) > 0) return client.transfer(account(), account(), random.between(1, 40))
   const range = {
     prefix: random.pick(['', 'a', 'b']),

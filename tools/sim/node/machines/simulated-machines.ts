@@ -9,6 +9,7 @@ import { LockLostError, PositionError } from '../../../../src/machines/errors.ts
 import { eventOf } from '../../../../src/machines/history.ts'
 import type { Instance } from '../../../../src/machines/instance.ts'
 import { MachineSet } from '../../../../src/machines/machine-set.ts'
+import { dataVersion } from '../../../../src/machines/migrations.ts'
 import { validateArguments } from '../../../../src/machines/schema.ts'
 import { BufferedTable } from '../../../../src/machines/table.ts'
 import { jsonCodec } from '../../../../src/node/api/codecs.ts'
@@ -152,6 +153,17 @@ export class SimulatedMachines extends MachineSet {
   assertHas(type: 'commands' | 'queries', [name = '', method]: MachineCall): void {
     if (method !== undefined && this.definitions[name]?.resolved[type].has(method) !== true)
       throw new RefusedError('unknown-command', `The release of this node does not have ${name}.${method}`)
+  }
+
+  /** Returns whether the error of a query is a refusal that the data justifies: it lacks initial values, or the machine is paused. */
+  mayRefuse([name = '']: MachineCall, error: unknown): boolean {
+    const instance = this.instances.get(name)
+    if (instance === undefined || !(error instanceof RefusedError)) return false
+    const { reason } = error
+    if (reason === 'migrating' && !instance.isComplete(instance.store)) return true
+    const version = dataVersion(instance.view(this.activeVersion))
+    const isPaused = version < instance.machine.minVersion || version > instance.machine.version
+    return isPaused && ['migrating', 'version-not-active', 'incompatible-data'].includes(reason)
   }
 
   override commandVersion(call: MachineCall): number {

@@ -1,6 +1,7 @@
 /** Bugs that the simulator found, each reproduced by a script instead of a seed. */
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import type { ClusterTransportHandler } from '../../../../src/transport/cluster-transport.ts'
 import type { Computer } from '../computer.ts'
 import { hasOnlyHarmlessFaults, type MachineKind, randomConfig } from '../config.ts'
 import { builtInApplication } from '../counters.ts'
@@ -194,3 +195,16 @@ test('availability is required despite replayed messages, unless they delay an o
   expect(hasOnlyHarmlessFaults({ ...config, fifo: false })).toBe(true)
   expect(hasOnlyHarmlessFaults({ ...config, fifo: true })).toBe(false)
 })
+
+test('a packet of a busy process arrives after the time at which that process has sent it', () =>
+  runScript(async ({ deployment }, first, second) => {
+    const { clock, transport } = first.process as Process
+    const handler = (second.process as Process).transport.handler as ClusterTransportHandler
+    const describe = vi.spyOn(handler, 'describe')
+    clock.advance(200)
+    const response = transport.discover(second.address, undefined, true)
+    await deployment.world.sleep(199)
+    expect(describe).not.toHaveBeenCalledWith(first.address)
+    await response
+    expect(describe).toHaveBeenCalledWith(first.address)
+  }))
