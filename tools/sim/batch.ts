@@ -10,6 +10,12 @@ export interface FailedSeed {
   readonly atMs: number
 }
 
+/** The number of runs that have a property, and the number of those to which it applies. */
+interface Share {
+  readonly runs: number
+  readonly of: number
+}
+
 export interface Totals {
   seeds: number
   simulatedMs: number
@@ -17,6 +23,7 @@ export interface Totals {
   commits: number
   elections: number
   operations: number
+  readonly shares: Record<string, Share>
   readonly faults: Record<string, number>
   readonly coverage: Record<string, number>
   readonly failures: FailedSeed[]
@@ -41,6 +48,7 @@ export function emptyTotals(simulator: SimulatorName): Totals {
     commits: 0,
     elections: 0,
     operations: 0,
+    shares: {},
     faults: Object.fromEntries(faultKinds.map((kind) => [kind, 0])),
     coverage: Object.fromEntries(requiredCoverage.map((point) => [point, 0])),
     failures: [],
@@ -60,6 +68,7 @@ export async function runSeed(
   totals.commits += result.commits
   totals.elections += result.coverage.get('leader elected') ?? 0
   totals.operations += result.operations
+  for (const [name, holds] of Object.entries(result.shares ?? {})) addShare(totals, name, { runs: Number(holds), of: 1 })
   for (const [kind, count] of result.faults) totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of result.coverage) totals.coverage[point] = (totals.coverage[point] ?? 0) + count
   if (result.failure !== null) {
@@ -67,6 +76,11 @@ export async function runSeed(
     totals.failures.push({ seed, invariant, message, atMs })
   } else if (twice && !(await result.replays()))
     totals.failures.push({ seed, invariant: 'Determinism', message: 'two runs of the seed differ', atMs: 0 })
+}
+
+function addShare({ shares }: Totals, name: string, more: Share): void {
+  const { runs, of } = shares[name] ?? { runs: 0, of: 0 }
+  shares[name] = { runs: runs + more.runs, of: of + more.of }
 }
 
 /** The batch size from which missing coverage is a failure. */
@@ -89,6 +103,7 @@ export function addTotals(totals: Totals, more: Totals): void {
   totals.commits += more.commits
   totals.elections += more.elections
   totals.operations += more.operations
+  for (const [name, share] of Object.entries(more.shares)) addShare(totals, name, share)
   for (const [kind, count] of Object.entries(more.faults))
     totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of Object.entries(more.coverage))

@@ -19,6 +19,9 @@ export function reportLines(simulator: string, totals: Totals, seconds: number):
     ),
     row('elections won', totals.elections),
     row('entries committed', totals.commits),
+    ...Object.entries(totals.shares).map(([name, { runs, of }]) =>
+      row(`runs ${name}`, runs, `${formatInteger((100 * runs) / of)} % of ${formatInteger(of)}`),
+    ),
     '',
     'faults',
     ...counts(totals.faults),

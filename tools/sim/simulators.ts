@@ -4,6 +4,7 @@ import * as fullStackConfig from './node/config.ts'
 import { builtInApplication } from './node/counters.ts'
 import { requiredCoverage as nodeCoverage } from './node/coverage.ts'
 import * as fullStack from './node/run.ts'
+import { sharesOf } from './node/shares.ts'
 import { randomConfig } from './core/config.ts'
 import { requiredCoverage } from './core/coverage.ts'
 import { faultKinds } from './core/faults/faults.ts'
@@ -18,6 +19,7 @@ interface SeedResult {
   readonly steps: number
   readonly commits: number
   readonly operations: number
+  readonly shares?: Readonly<Record<string, boolean>>
   readonly faults: Iterable<readonly [string, number]>
   readonly coverage: ReadonlyMap<string, number>
   /** Repeats the run and returns whether its trace is the same. */
@@ -37,14 +39,14 @@ export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
     faultKinds: fullStackConfig.faultKinds,
     requiredCoverage: nodeCoverage,
     async run(seed, seconds, machine) {
-      const chosen = fullStackConfig.randomConfig(seed)
-      const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
+      const config = fullStackConfig.configOf(seed, seconds, machine)
       const app = builtInApplication(config)
       const result = await fullStack.run(config, app)
       const { succeeded, rejected, refused, unknown } = result.calls
       return {
         ...result,
         operations: succeeded + rejected + refused + unknown,
+        shares: sharesOf(result),
         replays: async () => (await fullStack.run(config, app)).hash === result.hash,
         shrink: async () => (await fullStack.shrink(result, app)).steps,
       }

@@ -122,6 +122,9 @@ const disruptiveKinds: readonly FaultKind[] = [
   'wrongBootstrap',
 ]
 
+/** The kinds that affect only the formation of the cluster. */
+const formationKinds: readonly FaultKind[] = ['lateInitialMember', 'wrongBootstrap']
+
 /** The actions of the orchestrator that change many replicas. Only the runs that are dedicated to it have them. */
 const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
 
@@ -189,6 +192,10 @@ export interface Config extends NetworkConfig {
   readonly machine: MachineKind
   /** Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns. */
   readonly isNamed: boolean
+  /** Whether all options and limits of the nodes and their storage have their defaults. */
+  readonly hasDefaults: boolean
+  /** Whether the faults begin with the first process. Otherwise they begin once the initial members are ready. */
+  readonly disturbsFormation: boolean
   readonly faultPhaseMs: number
   readonly faults: Rates<FaultKind>
   readonly load: LoadKind | null
@@ -212,22 +219,16 @@ export interface Config extends NetworkConfig {
 /**
  * Derives all settings from a seed.
  * @param kinds - the fault kinds to enable; by default the seed chooses them too
- * @param isBuiltIn - whether the application is the built-in one. That of a test may have large commands, may be expensive,
- * and may rely on its idempotency keys being retained
  */
-export function randomConfig(
-  seed: number,
-  kinds: readonly FaultKind[] | null = null,
-  isBuiltIn = true,
-): Config {
+export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null): Config {
   const rng = new Rng(seed).fork('full stack')
   const faults = { ...swarmRates(faultSpecs, rng.fork('faults')) }
   const isLoadRun =
-    isBuiltIn && (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
+    (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
   // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
-  const isBusy = sizes.below(40) === 0 && isBuiltIn
+  const isBusy = sizes.below(40) === 0
   // Most runs have no combination.
   const combination = combinations[sizes.fork('combination').below(24)]
   const service = rng.fork('orchestrator')
@@ -241,6 +242,9 @@ export function randomConfig(
   for (const kind of orchestratorKinds)
     faults[kind] = isOrchestrated && service.below(3) > 0 ? service.pick(faultSpecs[kind].rates) : 0
   for (const kind of combination ?? []) faults[kind] = faultSpecs[kind].rates.at(-1) ?? 0
+  const disturbsFormation =
+    rng.fork('formation').below(5) === 0 || formationKinds.some((kind) => kinds?.includes(kind))
+  if (!disturbsFormation) for (const kind of formationKinds) faults[kind] = 0
   for (const kind of kinds === null ? [] : faultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
@@ -257,7 +261,7 @@ export function randomConfig(
     removalTimeoutMs: electionTimeoutMs * policy.pick([1, 4, 15, Infinity]),
   }
   const maxSizePerMsg = sizes.pick([isBusy ? 2_000 : 200, 2 ** 20])
-  const hasSmallMessages = sizes.below(2) === 0 && isBuiltIn
+  const hasSmallMessages = sizes.below(2) === 0
   const maxPendingBytes = sizes.pick([isBusy ? 10_000 : 1_000, 10_000, 2 ** 26, 2 ** 26])
   const everyBytes = sizes.pick([isBusy ? 30_000 : 3_000, 2 ** 26, 2 ** 26])
   const maxInflightBytes = maxSizePerMsg * sizes.pick([1, 4, 2 ** 10])
@@ -267,8 +271,10 @@ export function randomConfig(
     seed,
     voters: Math.max(combination === undefined ? 1 : 3, rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5])),
     clients: rng.pick(isBusy ? [32] : [2, 4, 8]),
-    machine: rng.pick(['sync', seed % 4 === 0 ? 'machines' : 'sync', 'async', 'disk', 'disk']),
+    machine: isInShare(seed, Math.SQRT2) ? 'machines' : rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
     isNamed,
+    hasDefaults: false,
+    disturbsFormation,
     faultPhaseMs: 10_000,
     faults,
     load: null,
@@ -284,7 +290,7 @@ export function randomConfig(
     linkCapacity: 1_000,
     maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
     limits: {
-      ...randomLimits(rng.fork('limits'), isBuiltIn),
+      ...randomLimits(rng.fork('limits')),
       ...(isBusy && { maxWindow: 64, maxBacklogCommands: 64 }),
     },
     orchestrator: {
@@ -321,7 +327,47 @@ export function randomConfig(
       },
     },
   }
-  return isLoadRun ? withLoad(config, rng.fork('load')) : config
+  if (isLoadRun) return withLoad(config, rng.fork('load'))
+  return isInShare(seed, Math.sqrt(3)) ? withDefaults(config) : config
+}
+
+/** Returns the settings of a seed under the options `--seconds` and `--machine`. */
+export function configOf(seed: number, seconds: number, machine?: MachineKind): Config {
+  const config = randomConfig(seed)
+  const faultPhaseMs = seconds * 1000 * (config.hasDefaults ? defaultsTimeScale : 1)
+  return { ...config, faultPhaseMs, machine: machine ?? config.machine }
+}
+
+/**
+ * Selects 35 % of the seeds. The multiples of an irrational number are a low-discrepancy sequence, so even a short range of
+ * seeds has nearly that share, which random choices would not ensure.
+ */
+function isInShare(seed: number, irrational: number): boolean {
+  return Math.abs(seed * irrational) % 1 < 0.35
+}
+
+/** The default timeouts are longer than those of other runs. The fault phase and its intervals grow by this factor. */
+const defaultsTimeScale = 2
+
+/** Keeps the fault kinds, and replaces the settings with those of a named member on TCP that is given no options. */
+function withDefaults(config: Config): Config {
+  const faults = { ...config.faults }
+  for (const kind of faultKinds) if (faultSpecs[kind].unit === 'interval') faults[kind] *= defaultsTimeScale
+  return {
+    ...config,
+    isNamed: true,
+    hasDefaults: true,
+    faultPhaseMs: config.faultPhaseMs * defaultsTimeScale,
+    faults,
+    thinkMs: config.thinkMs * defaultsTimeScale,
+    segmentSize: 64 * 2 ** 20,
+    cacheSize: 32 * 2 ** 20,
+    fifo: true,
+    maxMessageBytes: 16 * 2 ** 20,
+    limits: defaultLimits,
+    // The checks read these two options.
+    node: { electionTimeoutMs: 1_000, timeoutMs: 10_000 },
+  }
 }
 
 /** Replaces the faults with a load, and the settings with ones that are close to the defaults. */

@@ -41,16 +41,13 @@ const lowValues: { readonly [Name in keyof Limits]: readonly Limits[Name][] } = 
   maxUnwrittenBytes: [2_000, 20_000],
 }
 
-/** The limits whose effect an application can observe: after the eviction of its key, a retry is applied again. */
-const keyLimits = new Set(['maxKeys', 'maxKeyBytes', 'keyRetentionMs'])
-
 /** Lowers each limit with probability 1/2, since one low limit can keep another from being reached. */
-export function randomLimits(rng: Rng, mayEvictKeys: boolean): Limits {
+export function randomLimits(rng: Rng): Limits {
   const limits: Record<string, unknown> = { ...defaultLimits }
   for (const [name, values] of Object.entries<readonly unknown[]>(lowValues)) {
     const choices = rng.fork(name)
     const isLow = choices.below(2) > 0
-    if (isLow && (mayEvictKeys || !keyLimits.has(name))) limits[name] = choices.pick(values)
+    if (isLow) limits[name] = choices.pick(values)
   }
   return limits as unknown as Limits
 }

@@ -145,7 +145,7 @@ export function startNemesis(deployment: Deployment, clients: Clients): void {
     slowLeader(rng) {
       const leader = deployment.leaders[0]
       const ms = rng.between(3, 6) * electionTimeoutMs
-      if (!leader || world.time.now + ms >= world.config.faultPhaseMs) return
+      if (!leader || world.time.now + ms >= world.faultsEndAt) return
       const factor = rng.pick([0.02, 0.02, 0.1, 0.2, leaseSafeSpeed])
       const others = deployment.all.filter(({ number }) => number !== leader.number)
       // A follower that stays with the leader forwards reads to it. With a correct clock, it would soon start an election.

@@ -69,18 +69,39 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
   const copies = new Copies(deployment)
   const orchestrator = new Orchestrator(deployment, operator)
   operator.start()
+  if (!world.config.disturbsFormation) await formWithoutFaults(deployment)
+  world.faultsEndAt = world.time.now + world.config.faultPhaseMs
   orchestrator.start()
   copies.start()
   clients.start()
   startCorruption(deployment)
   startNemesis(deployment, clients)
   rollout.start(all, clients)
-  await world.sleep(world.config.faultPhaseMs)
+  await awaitEndOfFaults(world)
   await copies.stop()
   rollout.finish(all)
   await new Healing(deployment, operator, orchestrator, clients).run()
   operator.checkRefusals()
   operator.voters.checkCounts()
+}
+
+async function formWithoutFaults(deployment: Deployment): Promise<void> {
+  const { world, all } = deployment
+  world.faults.isSuspended = true
+  const isFormed = await world.waitFor(() => all.every(({ running }) => running?.node.health() === 'ready'))
+  if (!isFormed) deployment.failLiveness('the initial members do not become ready')
+  world.note('the initial members are ready, and random faults begin')
+  world.faults.isSuspended = false
+}
+
+/** Records whether calls succeed meanwhile. The earliest ones may precede every fault, so the second half is also recorded. */
+async function awaitEndOfFaults(world: World): Promise<void> {
+  const { calls, config } = world
+  await world.sleep(config.faultPhaseMs / 2)
+  const inFirstHalf = calls.succeeded
+  await world.sleep(config.faultPhaseMs / 2)
+  if (calls.succeeded > 0) world.cover('calls succeeded during the faults')
+  if (calls.succeeded > inFirstHalf) world.cover('calls succeeded in the second half of the faults')
 }
 
 function runWithLoad(deployment: Deployment, kind: LoadKind): Promise<void> {

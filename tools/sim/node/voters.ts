@@ -148,7 +148,8 @@ export class VoterChecks {
     const { confState } = history
     const { voters, learners } = confState
     if (isJoint(confState)) return 'the joint configuration does not end'
-    if (autopilot.removalTimeoutMs !== Infinity && learners.some(isLost))
+    // The default of a day is longer than any run.
+    if (Number.isFinite(autopilot.removalTimeoutMs) && learners.some(isLost))
       return 'a dead learner is not evicted'
     const spares = learners.filter(
       (id) => !isLost(id) && this.#deployment.find(id, history)?.role === 'voter',

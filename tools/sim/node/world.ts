@@ -94,6 +94,8 @@ export class World {
   readonly observers: Set<() => void> = new Set()
   /** Called with the number of a computer while one of its state machines restores a snapshot. */
   onRestore: ((computer: number) => void) | null = null
+  /** The time at which the fault phase ends, once it has begun. */
+  faultsEndAt = Infinity
   /** The ids are unique across clusters, because a recovered cluster inherits the commands of another. */
   nextCommandId = 1
   /** Every evaluation of a command of machines, whether or not its effect has reached a log. */

@@ -71,6 +71,8 @@ export class FaultInjector<Kind extends string> {
   readonly #injected: string[] | null
   readonly #injectors = new Map<Kind, Injector>()
   #active = true
+  /** Whether faults with a probability or an interval are withheld. Permanent conditions still apply. */
+  isSuspended = false
 
   /**
    * @param excluded - names of faults to suppress
@@ -101,8 +103,9 @@ export class FaultInjector<Kind extends string> {
     return rate > 0 && rng.chance(rate) && this.tryInject(kind, a, b, rng.drawn)
   }
 
-  /** Counts the fault identified by `a`, `b` and `c` and returns true, unless it is excluded. */
+  /** Counts the fault identified by `a`, `b` and `c` and returns true, unless it is withheld or excluded. */
   tryInject(kind: Kind, a: number, b: number, c: number): boolean {
+    if (this.isSuspended) return false
     if (this.#excluded.size > 0 || this.#injected !== null) {
       const name = faultName(kind, a, b, c)
       if (this.#excluded.has(name)) return false

@@ -119,6 +119,7 @@ async function runClient<M extends WithMarks>(
     if (error instanceof RefusedError) return
     throw error
   }
+  world.cover('client connected')
 
   const controller = new AbortController()
   const { signal } = controller
