@@ -32,7 +32,6 @@ const extended = [
   'test/node/{admission,autopilot,clones,health,identity,join,lost-messages}.test.ts',
   'test/node/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
   'test/server/{membership,offline,repair,security}.test.ts',
-  'tools/sim/node/test/simulate.test.ts',
   'test/storage/crash/crash-states.test.ts',
   'test/storage/wal/{inspect,reads,real-files}.test.ts',
   'test/transport/tcp/{contract,hostile-peer}.test.ts',

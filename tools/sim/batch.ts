@@ -68,7 +68,8 @@ export async function runSeed(
   totals.commits += result.commits
   totals.elections += result.coverage.get('leader elected') ?? 0
   totals.operations += result.operations
-  for (const [name, holds] of Object.entries(result.shares ?? {})) addShare(totals, name, { runs: Number(holds), of: 1 })
+  for (const [name, holds] of Object.entries(result.shares ?? {}))
+    addShare(totals, name, { runs: Number(holds), of: 1 })
   for (const [kind, count] of result.faults) totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of result.coverage) totals.coverage[point] = (totals.coverage[point] ?? 0) + count
   if (result.failure !== null) {

@@ -71,7 +71,7 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   expect(stdout).toMatch(
     /^✗ seed (\d+): UnexpectedError after [^]*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/,
   )
-  expect(stdout).toContain('"clients":1')
+  expect(stdout).toContain('shrunk to 1 voters, 1 clients')
   expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')
 })
 

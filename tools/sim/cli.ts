@@ -44,6 +44,7 @@ const flags = createProgram('npm run sim --')
   .addHelpText(
     'after',
     `
+In runs with the default timeouts, the faults last twice as long as --seconds.
 A batch of 1,000 or more seeds must reach every fault kind and required coverage point, unless --machine is given.
 Exit code: 0 on success, 1 on a violation or missing coverage, 2 on invalid arguments.`,
   )

@@ -6,11 +6,15 @@ import { pageAddress } from '../../examples/apps/visualizer/url.ts'
 import { randomConfig } from './core/config.ts'
 import { shrink } from './core/shrink.ts'
 import { simulateRawNode } from './core/simulate.ts'
-import { type RunOptions, simulate, SimulationError } from './node/simulate.ts'
+import { configOf, faultKinds } from './node/config.ts'
+import { builtInApplication } from './node/counters.ts'
+import * as fullStack from './node/run.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */
 const maxTraceLines = 2000
+/** The number of trailing faults and operator actions in a report. */
+const maxTimelineLines = 25
 
 interface ReportOptions extends Omit<SeedOptions, 'twice'> {
   readonly shrink: boolean
@@ -46,21 +50,22 @@ async function fullStackLines(
   options: ReportOptions,
   folder: string,
 ): Promise<readonly string[]> {
-  const replay: RunOptions = {
-    seed,
-    durationMs: options.seconds * 1000,
-    machine: options.machine,
-  }
-  const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
-  if (!(error instanceof SimulationError)) return [notReproduced]
+  const chosen = configOf(seed, options.seconds, options.machine)
+  const app = builtInApplication(chosen)
+  const original = await fullStack.run(chosen, app)
+  if (original.failure === null) return [notReproduced]
+  const { config, excludedFaults } = options.shrink ? await fullStack.shrink(original, app) : original
   const log: string[] = []
-  await simulate({ ...error.replay, log: (line) => log.push(line) }).catch(() => {})
+  const { failure, timeline } = await fullStack.run(config, app, excludedFaults, (line) => log.push(line))
   const file = join(folder, `${options.simulator}-${seed}.log`)
   writeFileSync(file, `${log.join('\n')}\n`)
-  return [
-    ...(options.shrink ? ['  shrunk:', error.message.replaceAll(/^(?=.)/gm, '    ')] : []),
-    `  log: ${file}`,
+  const kinds = faultKinds.filter((kind) => config.faults[kind] > 0)
+  const shrunk = [
+    `  shrunk to ${config.voters} voters, ${config.clients} clients and ${config.faultPhaseMs} ms of the faults [${kinds.join(', ')}]`,
+    ...timeline.slice(-maxTimelineLines).map((line) => `  ${line}`),
+    `  ${failure?.message ?? ''}`,
   ]
+  return [...(options.shrink ? shrunk : []), `  log: ${file}`]
 }
 
 function rawNodeLines(

@@ -42,10 +42,9 @@ export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
       const config = fullStackConfig.configOf(seed, seconds, machine)
       const app = builtInApplication(config)
       const result = await fullStack.run(config, app)
-      const { succeeded, rejected, refused, unknown } = result.calls
       return {
         ...result,
-        operations: succeeded + rejected + refused + unknown,
+        operations: result.calls.total,
         shares: sharesOf(result),
         replays: async () => (await fullStack.run(config, app)).hash === result.hash,
         shrink: async () => (await fullStack.shrink(result, app)).steps,

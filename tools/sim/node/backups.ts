@@ -7,6 +7,7 @@ import { effectsOf } from '../../../src/node/state/effects.ts'
 import type { MinimalClusterTransport } from '../../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
+import { codec } from './application.ts'
 import type { Deployment } from './deployment.ts'
 import { Disk } from './disk.ts'
 import type { History } from './history.ts'
@@ -87,7 +88,7 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
       storage,
       stateMachine,
       transport: noPeers,
-      codecs: { command: taggedCodec, result: deployment.app.codecs.result },
+      codecs: { command: taggedCodec, result: codec },
       // An activation would add to the commands of the cluster.
       holdVersion: 1,
       logger: false,

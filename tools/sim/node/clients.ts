@@ -12,6 +12,7 @@ import type { CallOptions } from '../../../src/node/api/options.ts'
 import type { ProposeOptions, ReadOptions } from '../../../src/node/raft-node.ts'
 import { inSession } from '../../../src/node/operations/sessions.ts'
 import type { Rng } from '../common/env/rng.ts'
+import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'
@@ -86,6 +87,7 @@ export class Clients {
   /** Proposes a command to one node, without retries. Returns whether it was applied. */
   async proposeOnce(target: RunningProcess, value: unknown): Promise<boolean> {
     const proposal = this.#newProposal({ client: { rng: this.#world.rng }, history: null }, value)
+    this.#world.calls.total++
     try {
       await this.#attempt(proposal, target, () => target.node.propose(proposal.command))
     } catch (error) {
@@ -106,30 +108,23 @@ export class Clients {
 
   async #runWorkload(client: Client): Promise<void> {
     const turn: Turn = { client, history: null }
-    const handled = <T>(call: Promise<T>): Promise<T> => {
-      this.#turns++
-      const count = (error?: unknown): void => {
-        this.#turns--
-        if (error instanceof CommandRejectedError || error instanceof HandlerError)
-          this.#world.calls.rejected++
-        else if (error instanceof RefusedError) this.#world.calls.refused++
-        else if (error instanceof OutcomeUnknownError) this.#world.calls.unknown++
-        else if (error === undefined) this.#world.calls.succeeded++
-      }
-      call.then(() => count(), count)
-      return call
+    const { calls } = this.#world
+    const counted = async (call: Promise<unknown>): Promise<unknown> => {
+      calls.total++
+      const result = await call
+      calls.succeeded++
+      return result
     }
     this.#turns++
     try {
       await this.#deployment.app.workload({
-        propose: (command) => handled(this.#propose(turn, command)),
-        read: (query) => handled(this.#read(turn, query)),
-        sleep: (ms) => this.#world.sleep(ms),
+        propose: (command) => counted(this.#propose(turn, command)),
+        read: (query) => counted(this.#read(turn, query)),
         random: client.rng,
       })
     } catch (error) {
       if (!isCallFailure(error) && !(error instanceof CommandRejectedError))
-        this.#world.violated('ApplicationCheck', `the workload threw: ${describeCause(error)}`, error)
+        this.#world.violated('UnexpectedError', `the workload threw: ${describeCause(error)}`, error)
     }
     this.#turns--
   }
@@ -137,7 +132,7 @@ export class Clients {
   #newProposal(turn: Turn, value: unknown): Proposal {
     const command = {
       id: this.#world.nextCommandId++,
-      bytes: this.#deployment.app.codecs.command.encode(value).slice(),
+      bytes: codec.encode(value).slice(),
     }
     return { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
   }

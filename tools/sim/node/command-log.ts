@@ -10,12 +10,8 @@ import type { MachineCall } from '../../../src/machines/call.ts'
 import { decodeEffect } from '../../../src/machines/effect.ts'
 import type { Machines } from '../../../src/machines/definition.ts'
 import { CommandRejectedError, HandlerError } from '../../../src/node/api/errors.ts'
-import {
-  type AnyDurableStateMachine,
-  type ApplyContext,
-  isDurable,
-} from '../../../src/node/api/state-machine.ts'
-import { type Application, execute, type Machine } from './application.ts'
+import { type ApplyContext, isDurable } from '../../../src/node/api/state-machine.ts'
+import { type Application, codec, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
@@ -65,12 +61,8 @@ interface ServedQuery {
   readonly result: Observation
 }
 
-type Model = Pick<Machine, 'apply' | 'query' | 'migrate'>
-
 /** Describing a state costs time, so a state of this many characters is compared only after every second command. */
 const charactersPerCommand = 4000
-/** The number of replays that must agree before `apply` counts as deterministic. */
-const replays = 20
 
 /** A position is the number of commands that a state machine has applied. */
 export class CommandLog {
@@ -88,7 +80,6 @@ export class CommandLog {
   readonly #previousStates = new Map<number, Observation>()
   readonly #queries = new Map<number, ServedQuery[]>()
   #nextComparedPosition = 0
-  #checkedPosition = 0
   /** The highest position that a completed call has observed. */
   observed = 0
 
@@ -177,14 +168,13 @@ export class CommandLog {
       this.#append({ ...command, result: observation, hasFailed: result instanceof HandlerError })
     else if (known.result.text !== observation.text) {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
-      this.#diverged(problem, known.result, observation, () => this.#replay(position, (_, last) => last))
+      this.#diverged(problem, known.result, observation)
     }
     if (
       this.#statesOf(source).has(position) ||
       (known === undefined && position >= this.#nextComparedPosition)
     )
       this.compareState(source, position, machine)
-    if (position > this.#checkedPosition && source.release === this.#app) this.#runCheck(position, machine)
   }
 
   #append(command: AppliedCommand): void {
@@ -200,22 +190,20 @@ export class CommandLog {
 
   /** Records the state at `position`, or compares it with the recorded one. */
   compareState(source: Source, position: number, machine: Machine): void {
-    const observation = { ...source, text: this.#describeState(machine, source.release) }
+    const observation = { ...source, text: this.#describeState(machine) }
     const known = this.#statesOf(source).get(position)
     if (known === undefined) {
       this.#statesOf(source).set(position, observation)
       this.#nextComparedPosition = position + observation.text.length / charactersPerCommand
     } else if (known.text !== observation.text) {
       const problem = `two replicas have different states ${this.#describePosition(position)}`
-      this.#diverged(problem, known, observation, () =>
-        this.#replay(position, (replayed) => this.#describeState(replayed)),
-      )
+      this.#diverged(problem, known, observation)
     }
   }
 
   /** Compares a restored state with the state at the time of the snapshot. */
   restored(source: Source, position: number, machine: Machine): void {
-    const { node, release } = source
+    const { node } = source
     const known = this.#statesOf(source).get(position)
     if (!this.#states.has(position) && !this.#previousStates.has(position))
       this.#world.violated('ClusterIsolation', `node ${node} restored a snapshot that its cluster never took`)
@@ -223,27 +211,25 @@ export class CommandLog {
       this.#world.cover('snapshot of another release restored')
       return this.compareState(source, position, machine)
     }
-    const text = this.#describeState(machine, release)
+    const text = this.#describeState(machine)
     if (text === known.text) return
     this.#world.violated(
       'CompleteSnapshot',
       `restoring the snapshot taken ${this.#describePosition(position)} did not reproduce the state` +
-        showDifference(['at snapshot()', known.text], [`after restore() on node ${node}`, text]) +
-        `\n${incompleteSnapshot}`,
+        showDifference(['at snapshot()', known.text], [`after restore() on node ${node}`, text]),
     )
   }
 
   /** Compares the state that a restarted node found in its database with the state at the time of the commit. */
   resumed(source: Source, position: number, machine: Machine): void {
-    const { node, release } = source
+    const { node } = source
     const known = this.#statesOf(source).get(position)
-    const text = this.#describeState(machine, release)
+    const text = this.#describeState(machine)
     if (known === undefined || text === known.text) return
     this.#world.violated(
       'DurableState',
       `node ${node} resumed from a database that lacks the state ${this.#describePosition(position)}` +
-        showDifference(['at commit()', known.text], ['after the restart', text]) +
-        '\ncommit() must store the records and all changes of the batch in one transaction.',
+        showDifference(['at commit()', known.text], ['after the restart', text]),
     )
   }
 
@@ -278,7 +264,7 @@ export class CommandLog {
     if (text !== command.result.text)
       this.#world.violated(
         'Linearizability',
-        `the caller received a wrong result for ${this.#describeCommand(position)}; check that the result codec preserves it` +
+        `the caller received a wrong result for ${this.#describeCommand(position)}` +
           showDifference(['apply() returned', command.result.text], [`node ${node} returned`, text]),
       )
     this.observed = Math.max(this.observed, position)
@@ -307,13 +293,11 @@ export class CommandLog {
     this.#queries.set(position, queries)
   }
 
-  /** Runs all commands and queries on the model, or else on a new state machine, and compares the results. */
+  /** Runs all commands and queries on a new state machine, and compares the results. */
   async checkModel(): Promise<void> {
-    const { model, isRepeatable } = this.#app
-    if (isRepeatable !== true && this.#commands.some(({ evaluated }) => evaluated !== undefined)) return
-    await (model === null
-      ? this.#withNewMachine((machine) => this.#compareWith(machine))
-      : this.#compareWith(model()))
+    const model = this.#app.stateMachine(new Database().open())
+    if (isDurable(model)) await model.load()
+    await this.#compareWith(model)
     this.#checkSerialModel()
   }
 
@@ -334,7 +318,7 @@ export class CommandLog {
       const entry = { revision, term, timestamp, elapsed, version }
       let expected: ReturnType<SerialModel['apply']> = { result: undefined, events: new Map() }
       if (evaluated !== undefined) {
-        const call = result.release.codecs.command.decode(bytes) as MachineCall
+        const call = codec.decode(bytes) as MachineCall
         const [outcome, ...changes] = decodeEffect(evaluated.effect)
         const choices = { outcome, machines: changes.map(([name]) => name) }
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
@@ -352,22 +336,10 @@ export class CommandLog {
     }
   }
 
-  async #compareWith(model: Model): Promise<void> {
-    const compare = (
-      what: () => string,
-      actual: Observation,
-      expected: unknown,
-      replay: () => Promise<string>,
-    ): void => {
+  async #compareWith(model: Machine): Promise<void> {
+    const compare = (what: () => string, actual: Observation, expected: unknown): void => {
       const text = describe(expected)
       if (text === actual.text) return
-      if (this.#app.model === null)
-        this.#diverged(
-          `running the same commands on a new state machine gave a different result for ${what()}`,
-          { node: 0, isRestored: false, release: this.#app, text },
-          actual,
-          replay,
-        )
       this.#world.violated(
         'Linearizability',
         `the model disagrees about the result of ${what()}` +
@@ -376,86 +348,38 @@ export class CommandLog {
     }
     for (let position = 0; position <= this.#commands.length; position++) {
       const command = this.#commands[position - 1]
-      if (command !== undefined) {
-        const replay = (): Promise<string> => this.#replay(position, (_, last) => last)
-        compare(
-          () => this.#describeCommand(position),
-          command.result,
-          await this.#apply(model, command),
-          replay,
-        )
-      }
-      if (model.query === undefined) continue
+      if (command !== undefined)
+        compare(() => this.#describeCommand(position), command.result, await this.#apply(model, command))
       const context = { version: this.#versionAt(position) }
       for (const { query, result } of this.#queries.get(position) ?? []) {
         // A release of machines may change what a query returns.
         if (result.machines !== undefined && result.release !== this.#app) continue
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
-        const replay = (): Promise<string> =>
-          this.#replay(position, async (machine) => describe(await machine.query?.(query, context)))
-        compare(what, result, await model.query(query, context), replay)
+        compare(what, result, await model.query?.(query, context))
       }
     }
   }
 
-  #runCheck(position: number, machine: Machine): void {
-    this.#checkedPosition = position
-    if (this.#app.check?.(machine) === false)
-      this.#world.violated(
-        'ApplicationCheck',
-        `check() failed ${this.#describePosition(position)}\n  state: ${excerpt(this.#describeState(machine))}`,
-      )
-  }
-
-  /** Reports a difference. A snapshot is its cause only if replays without one always agree with one of the replicas. */
-  #diverged(problem: string, a: Observation, b: Observation, replay: () => Promise<string>): never {
+  #diverged(problem: string, a: Observation, b: Observation): never {
     const label = ({ node, isRestored }: Source): string =>
-      node === 0 ? 'new state machine' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
-    const message = problem + showDifference([label(a), a.text], [label(b), b.text])
-    if (a.machines !== undefined || b.machines !== undefined)
-      this.#world.violated('DeterministicApply', message)
-    this.#world.violated('DeterministicApply', message, undefined, async () => {
-      if (!a.isRestored && !b.isRestored) return null
-      const texts = new Set<string>()
-      for (let i = 0; i < replays; i++) texts.add(await replay())
-      const isExplained = (wrong: Observation, right: Observation): boolean =>
-        wrong.isRestored && !texts.has(wrong.text) && (right.isRestored || texts.has(right.text))
-      return texts.size === 1 && (isExplained(a, b) || isExplained(b, a))
-        ? { invariant: 'CompleteSnapshot', message: `${message}\n${incompleteSnapshot}` }
-        : null
-    })
-  }
-
-  /** Applies the commands up to `position` to a new state machine, and passes it to `observe` with the last result. */
-  #replay(
-    position: number,
-    observe: (machine: Machine, last: string) => string | Promise<string>,
-  ): Promise<string> {
-    return this.#withNewMachine(async (machine) => {
-      let result: unknown
-      for (const command of this.#commands.slice(0, position)) result = await this.#apply(machine, command)
-      return observe(machine, describe(result))
-    })
-  }
-
-  async #withNewMachine<T>(use: (machine: Machine) => Promise<T>): Promise<T> {
-    const machine = this.#app.stateMachine(new Database().open())
-    if (isDurable(machine)) await machine.load()
-    return use(machine)
+      `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
+    this.#world.violated(
+      'DeterministicApply',
+      problem + showDifference([label(a), a.text], [label(b), b.text]),
+    )
   }
 
   /** Returns the result of a command, or its rejection. */
   async #apply(
-    machine: Model,
+    machine: Machine,
     { id, bytes, evaluated, index, revision, term, timestamp, elapsed, version }: AppliedCommand,
   ): Promise<unknown> {
-    const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
+    const durable = isDurable(machine) ? machine : null
     await durable?.begin()
     let result: unknown
     try {
       result = await execute(
         machine,
-        this.#app,
         { id, bytes, evaluated },
         { revision, term, timestamp, elapsed, version },
       )
@@ -475,14 +399,14 @@ export class CommandLog {
     return this.#commands[position - 1]?.version ?? 1
   }
 
-  #describeState(machine: Machine, { state }: Application = this.#app): string {
-    return describe(state === null ? machine : state(machine))
+  #describeState(machine: Machine): string {
+    return describe(this.#app.state?.(machine) ?? machine)
   }
 
   #describeCommand(position: number): string {
     const { id, bytes, index } = this.#commands[position - 1] as AppliedCommand
     if (id < 0) return `the migration to version ${-id} at index ${index}`
-    return `the command at index ${index}, ${excerpt(describe(this.#app.codecs.command.decode(bytes)))}`
+    return `the command at index ${index}, ${excerpt(describe(codec.decode(bytes)))}`
   }
 
   #describePosition(position: number): string {
@@ -494,5 +418,3 @@ export class CommandLog {
     this.#world.violated('RefusedNeverApplied', problem)
   }
 }
-
-const incompleteSnapshot = 'The snapshot is incomplete.'

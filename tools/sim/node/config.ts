@@ -118,8 +118,6 @@ const disruptiveKinds: readonly FaultKind[] = [
   'failedOpen',
   'failedSync',
   'newAddress',
-  'lateInitialMember',
-  'wrongBootstrap',
 ]
 
 /** The kinds that affect only the formation of the cluster. */
@@ -194,7 +192,7 @@ export interface Config extends NetworkConfig {
   readonly isNamed: boolean
   /** Whether all options and limits of the nodes and their storage have their defaults. */
   readonly hasDefaults: boolean
-  /** Whether the faults begin with the first process. Otherwise they begin once the initial members are ready. */
+  /** Whether the faults begin with the first process. Otherwise they begin once the cluster has formed. */
   readonly disturbsFormation: boolean
   readonly faultPhaseMs: number
   readonly faults: Rates<FaultKind>
@@ -222,9 +220,9 @@ export interface Config extends NetworkConfig {
  */
 export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null): Config {
   const rng = new Rng(seed).fork('full stack')
-  const faults = { ...swarmRates(faultSpecs, rng.fork('faults')) }
-  const isLoadRun =
-    (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
+  const swarm = swarmRates(faultSpecs, rng.fork('faults'))
+  const faults = { ...swarm }
+  const isLoadRun = (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
   // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
@@ -234,17 +232,19 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const service = rng.fork('orchestrator')
   const isOrchestrated = service.below(3) === 0 && !isBusy && !isLoadRun && combination === undefined
   const isCalm = isBusy || isOrchestrated || combination !== undefined
-  for (const kind of isCalm ? faultKinds : sizes.below(3) === 0 ? disruptiveKinds : [])
+  const disturbsFormation =
+    rng.fork('formation').below(7) === 0 || formationKinds.some((kind) => kinds?.includes(kind))
+  // The formation needs all initial members at once, so under many disruptions it would rarely get beyond its first step.
+  const hasFewDisruptions = sizes.below(2) === 0 || disturbsFormation
+  for (const kind of isCalm ? faultKinds : hasFewDisruptions ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
+  for (const kind of formationKinds) faults[kind] = disturbsFormation ? swarm[kind] : 0
   if (isBusy) faults.readProbe = 0
   if (isOrchestrated && service.below(2) === 0)
     for (const kind of faultKinds) if (!harmlessKinds.has(kind)) faults[kind] = 0
   for (const kind of orchestratorKinds)
     faults[kind] = isOrchestrated && service.below(3) > 0 ? service.pick(faultSpecs[kind].rates) : 0
   for (const kind of combination ?? []) faults[kind] = faultSpecs[kind].rates.at(-1) ?? 0
-  const disturbsFormation =
-    rng.fork('formation').below(5) === 0 || formationKinds.some((kind) => kinds?.includes(kind))
-  if (!disturbsFormation) for (const kind of formationKinds) faults[kind] = 0
   for (const kind of kinds === null ? [] : faultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
@@ -339,11 +339,11 @@ export function configOf(seed: number, seconds: number, machine?: MachineKind): 
 }
 
 /**
- * Selects 35 % of the seeds. The multiples of an irrational number are a low-discrepancy sequence, so even a short range of
+ * Selects two seeds in five. The multiples of an irrational number are a low-discrepancy sequence, so even a short range of
  * seeds has nearly that share, which random choices would not ensure.
  */
 function isInShare(seed: number, irrational: number): boolean {
-  return Math.abs(seed * irrational) % 1 < 0.35
+  return Math.abs(seed * irrational) % 1 < 0.4
 }
 
 /** The default timeouts are longer than those of other runs. The fault phase and its intervals grow by this factor. */

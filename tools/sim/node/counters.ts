@@ -2,7 +2,6 @@
 
 import { decodeText, encodeText } from '../../../src/codec/bytes.ts'
 import { concatChunks } from '../../../src/node/util/chunks.ts'
-import { jsonCodec } from '../../../src/node/api/codecs.ts'
 import { CommandRejectedError } from '../../../src/node/api/errors.ts'
 import type { ApplyContext, Codec } from '../../../src/node/api/state-machine.ts'
 import type { Application, SimulatedClient } from './application.ts'
@@ -40,12 +39,8 @@ export function builtInApplication({ seed, machine: kind, load }: Config): Appli
     }
   return {
     stateMachine: release(2),
-    state: null,
-    codecs: { command: jsonCodec(), result: jsonCodec() },
-    previous: { stateMachine: release(1), state: null, isOptional: true },
-    workload: (client) => workload(client as Parameters<typeof workload>[0], hasVersions),
-    check: null,
-    model: null,
+    previous: release(1),
+    workload: (client) => workload(client, hasVersions),
   }
 }
 
@@ -169,10 +164,7 @@ function asynchronous<T extends object>(machine: T): T {
   return result as T
 }
 
-async function workload(
-  client: SimulatedClient<Addition, number, number, number>,
-  hasVersions: boolean,
-): Promise<void> {
+async function workload(client: SimulatedClient, hasVersions: boolean): Promise<void> {
   const { random } = client
   const key = random.between(0, keys - 1)
   if (random.between(0, 2) === 0) await client.read(key)

@@ -24,13 +24,11 @@ export class Database {
   recoveredAt: LogIndex = 0
 
   open(): SimulatedDisk {
-    const disk: SimulatedDisk = {
+    return {
       read: () => this.#values.at(-1),
       write: (value) => void this.#values.push(value),
       sync: () => void (this.#values = this.#values.slice(-1)),
     }
-    // Inherited properties are not compared as part of the state of a state machine that keeps the disk in a field.
-    return Object.create(disk) as SimulatedDisk
   }
 
   powerLoss(rng: Rng): void {

@@ -24,7 +24,7 @@ import {
 } from '../../../src/node/api/state-machine.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
-import { type Application, execute, type Machine } from './application.ts'
+import { type Application, codec, execute, type Machine } from './application.ts'
 import type { CommandLog, ExecutedCommand, Source, TaggedCommand } from './command-log.ts'
 import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
@@ -117,7 +117,7 @@ export class ObservedMachine {
       version: machine.version,
       commandVersion({ bytes }) {
         app.assertKnown?.(bytes)
-        return machine.commandVersion?.(app.codecs.command.decode(bytes)) ?? 1
+        return machine.commandVersion?.(codec.decode(bytes)) ?? 1
       },
       migrate: (context) =>
         this.#apply({ id: -context.version, bytes: new Uint8Array() }, context) as void | PromiseLike<void>,
@@ -181,7 +181,7 @@ export class ObservedMachine {
           evaluate: (command, context, caller) => {
             const { id, bytes } = command as TaggedCommand
             const inputs = { seed: this.#rng.next(), now: Math.floor(this.#owner.clock.wallTime()) }
-            const call = this.#app.codecs.command.decode(bytes)
+            const call = codec.decode(bytes)
             const effect = withInputs(inputs, () => draft.evaluate(call, context, caller)).slice()
             const { index: appliedIndex } = this.systemState
             const number =
@@ -226,7 +226,7 @@ export class ObservedMachine {
     const { applyMs, machine } = this.#world.config
     const waits = applyMs > 0 && machine === 'async'
     this.#checkVersion('apply', { version: context.version - Number(isMigration) })
-    const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
+    const decode = (): unknown => codec.decode(command.bytes)
     const applied = (result: unknown): unknown => {
       const events =
         this.#machine instanceof SimulatedMachines ? this.#machine.eventsOf(context.revision) : undefined
@@ -250,7 +250,7 @@ export class ObservedMachine {
       const problem = `apply() threw for the command at index ${entryContext.index}, ${excerpt(describe(decode()))}`
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}`, error)
     }
-    const apply = (): unknown => execute(this.#machine, this.#app, command, context)
+    const apply = (): unknown => execute(this.#machine, command, context)
     return this.#write(
       'apply',
       this.#isStalled || waits ? () => this.#stall().then(apply) : apply,

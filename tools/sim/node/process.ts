@@ -22,7 +22,7 @@ import type { TransportMessage } from '../../../src/transport/transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
-import type { Application } from './application.ts'
+import { type Application, codec } from './application.ts'
 import type { TaggedCommand } from './command-log.ts'
 import type { Computer } from './computer.ts'
 import type { Deployment } from './deployment.ts'
@@ -119,7 +119,7 @@ export class Process implements MessageObserver {
         clock,
         stateMachine: this.machine.stateMachine,
         transport: this.transport,
-        codecs: { command: taggedCodec, result: this.release.codecs.result },
+        codecs: { command: taggedCodec, result: codec },
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
@@ -281,7 +281,7 @@ export class Process implements MessageObserver {
     const message = describeCause(error)
     const code = isRaftError(error) ? error.code : null
     if (code === 'ERR_STATE_MISMATCH') {
-      const problem = `the database of node ${this.number} does not match its log; check that sync() makes all commits durable`
+      const problem = `the database of node ${this.number} does not match its log`
       this.#world.violated('DurableState', `${problem}: ${message}`, error)
     }
     if (!this.#isExpected(error)) {

@@ -6,7 +6,7 @@ import { RefusedError, VersionError } from '../../../src/node/api/errors.ts'
 import type { StateObserver } from '../../../src/node/api/internals.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'
-import type { Application, Machine } from './application.ts'
+import { type Application, codec, type Machine } from './application.ts'
 import type { Clients } from './clients.ts'
 import type { Computer } from './computer.ts'
 import { Database } from './database.ts'
@@ -43,13 +43,12 @@ export class Rollout {
   constructor(world: World, next: Application) {
     this.#world = world
     this.#next = next
-    if (next.previous === null || (next.previous.isOptional && world.config.faults.upgrade === 0)) return
+    if (world.config.faults.upgrade === 0) return
     const previous: Application = {
       ...next,
-      ...next.previous,
-      check: null,
+      stateMachine: next.previous,
       assertKnown: (bytes) => {
-        const required = this.#sample(next).commandVersion?.(next.codecs.command.decode(bytes)) ?? 1
+        const required = this.#sample(next).commandVersion?.(codec.decode(bytes)) ?? 1
         if (required > this.versionOf(previous))
           throw new RefusedError('version-not-active', 'The previous release does not have the command')
       },
@@ -71,16 +70,12 @@ export class Rollout {
     const world = this.#world
     if (this.#previous === null) return
     const rng = world.rng.fork('rollout')
-    const meanMs = world.config.faultPhaseMs / (world.config.faults.upgrade || 3) / world.config.voters
+    const meanMs = world.config.faultPhaseMs / world.config.faults.upgrade / world.config.voters
     const step = (): void => {
       if (!world.faults.isActive) return
       const old = all.filter(({ number }) => this.releaseOf(number) !== this.#next)
-      // The initial members compare their initial states, which two releases may serialize differently.
-      const candidates = old.filter(
-        ({ process }) => this.#next.previous?.isOptional === true || process?.node?.health() === 'ready',
-      )
-      if (candidates.length > 0) {
-        const computer = rng.pick(candidates)
+      if (old.length > 0) {
+        const computer = rng.pick(old)
         this.#upgrade(computer.number)
         if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
         else computer.kill('crash')

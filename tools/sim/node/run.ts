@@ -88,9 +88,12 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
 async function formWithoutFaults(deployment: Deployment): Promise<void> {
   const { world, all } = deployment
   world.faults.isSuspended = true
-  const isFormed = await world.waitFor(() => all.every(({ running }) => running?.node.health() === 'ready'))
-  if (!isFormed) deployment.failLiveness('the initial members do not become ready')
-  world.note('the initial members are ready, and random faults begin')
+  // With `slowApply`, some members may lag for as long as the others write.
+  const isFormed = (): boolean =>
+    all.every(({ running }) => running !== null && running.node.leader !== null) &&
+    deployment.running.some(({ node }) => node.health() === 'ready')
+  if (!(await world.waitFor(isFormed))) deployment.failLiveness('the initial members form no cluster')
+  world.note('the cluster has formed, and random faults begin')
   world.faults.isSuspended = false
 }
 

@@ -8,7 +8,9 @@ export function sharesOf({ config, coverage }: RunResult): Record<string, boolea
     ...(config.load === null && {
       'with faults during the formation': config.disturbsFormation,
       'with successful calls during the faults': coverage.has('calls succeeded during the faults'),
-      'with successful calls in their second half': coverage.has('calls succeeded in the second half of the faults'),
+      'with successful calls in their second half': coverage.has(
+        'calls succeeded in the second half of the faults',
+      ),
     }),
   }
 }

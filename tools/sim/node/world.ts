@@ -16,7 +16,6 @@ export type Invariant =
   | 'DeterministicApply'
   | 'CompleteSnapshot'
   | 'SystemState'
-  | 'ApplicationCheck'
   | 'Linearizability'
   | 'SerialExecution'
   | 'AtMostOnce'
@@ -50,14 +49,10 @@ export type Invariant =
   | 'Failover'
   | 'UnexpectedError'
 
-/** The number of calls of the workload by outcome. */
+/** The number of calls of the workload. */
 export interface CallCounts {
+  total: number
   succeeded: number
-  /** Commands for which `apply` threw a `CommandRejectedError`. */
-  rejected: number
-  refused: number
-  /** Proposals whose outcome is unknown. */
-  unknown: number
 }
 
 export interface Failure {
@@ -66,9 +61,6 @@ export interface Failure {
   readonly atMs: number
   readonly cause: unknown
 }
-
-/** Determines the cause of a failure after the run, and returns a more specific verdict if there is one. */
-type Diagnosis = () => Promise<Pick<Failure, 'invariant' | 'message'> | null>
 
 /** The simulated time within which a healed cluster must complete each step. */
 export const limitMs = 30_000
@@ -83,7 +75,7 @@ export class World {
   readonly faults: FaultInjector<FaultKind>
   readonly clocks: Clocks = new Clocks(this)
   readonly identifiers: Identifiers = new Identifiers(this)
-  readonly calls: CallCounts = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
+  readonly calls: CallCounts = { total: 0, succeeded: 0 }
   /** How often each noteworthy situation occurred. */
   readonly coverage: Map<string, number> = new Map()
   /** Faults and operator actions, for the report of a failure. */
@@ -102,7 +94,6 @@ export class World {
   readonly evaluations: Evaluated[] = []
   readonly #log: ((line: string) => void) | null
   #failure: Failure | null = null
-  #diagnose: Diagnosis | undefined
   #hash = 0
 
   constructor(config: Config, excludedFaults: ReadonlySet<string>, log: ((line: string) => void) | null) {
@@ -142,8 +133,7 @@ export class World {
   }
 
   /** Fails the run. The failure is recorded first, because the code under test may catch the exception. */
-  violated(invariant: Invariant, message: string, cause?: unknown, diagnose?: Diagnosis): never {
-    if (this.#failure === null) this.#diagnose = diagnose
+  violated(invariant: Invariant, message: string, cause?: unknown): never {
     this.#failure ??= { invariant, message, atMs: Math.floor(this.time.now), cause }
     throw new RunFailed()
   }
@@ -202,8 +192,6 @@ export class World {
     } catch (error) {
       this.caught(error)
     }
-    if (this.#failure !== null)
-      this.#failure = { ...this.#failure, ...(await this.#diagnose?.().catch(() => null)) }
   }
 
   #stamp(message: string): string {

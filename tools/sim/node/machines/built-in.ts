@@ -9,13 +9,18 @@ import { sequenceOf } from '../../../../src/machines/history.ts'
 import { mix } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
-import { applicationOf, releaseOf } from './application.ts'
 import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerVersions } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
 import { marks, serveClients } from './remote-clients.ts'
-import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
+import {
+  type MemberProcess,
+  type OnNodeStarted,
+  SimulatedMachines,
+  type SimulatedMember,
+  workloadClients,
+} from './simulated-machines.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const machineCoverage: readonly string[] = [
@@ -61,9 +66,16 @@ type Member = SimulatedMember<ReturnType<typeof createMachines>>
 
 export function machinesApplication(seed: number): Application {
   const { values, ...previous } = createMachines([500, 2000, 7500][seed % 3] as number)
-  const application = applicationOf({
-    machines: { ...previous, ledger: ledger('next', ledgerVersions(seed)), values },
-    async workload({ machines, random }) {
+  const next = { ...previous, ledger: ledger('next', ledgerVersions(seed)), values }
+  const onNodeStarted: OnNodeStarted = (member, process) =>
+    Promise.all([run(member as Member, process), serveClients({ ...previous, values }, run, member, process)])
+  return {
+    stateMachine: () => new SimulatedMachines(next, onNodeStarted),
+    previous: () => new SimulatedMachines(previous),
+    state: (machine) => (machine as SimulatedMachines).replicatedData(),
+    async workload(client) {
+      const { random } = client
+      const machines = workloadClients(next, client)
       const key = `key-${random.between(0, 2)}`
       const choice = random.between(0, 7)
       if (choice === 0) await machines.values.get(key)
@@ -72,14 +84,7 @@ export function machinesApplication(seed: number): Application {
       else if (choice > 4) await callLedger(machines.ledger, random)
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
-    onNodeStarted: (member, process) =>
-      Promise.all([run(member, process), serveClients({ ...previous, values }, run, member, process)]),
-  })
-  return {
-    ...application,
-    isRepeatable: true,
     checkRecovery: checkJobResumes,
-    previous: { ...releaseOf(previous), isOptional: true },
   }
 }
 

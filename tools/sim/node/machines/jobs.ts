@@ -89,7 +89,7 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
   const { slot, attempt, token } = run
   const others = attemptsOf.get(cluster()) ?? []
   const { done, triggers, hasGoneBack } = factsIn(cluster())
-  if (done.has(slot)) world.cover('slot repeated')
+  world.cover(done.has(slot) ? 'slot repeated' : 'slot run')
   if (attempt > limits.maxAttempts) world.violated('JobAttempts', `the slot ${slot} got attempt ${attempt}`)
   for (const other of others) {
     // A slot may start again from its first attempt only after a large backward step. A trigger may coincide with a slot.

@@ -9,7 +9,7 @@ import type { Migration } from '../../../../src/machines/migrations.ts'
 import { type Table, table, type TableRange } from '../../../../src/machines/table.ts'
 import { CommandRejectedError } from '../../../../src/node/api/errors.ts'
 import { mix } from '../../common/env/rng.ts'
-import type { WorkloadRandom } from '../application.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import { expectedFailure } from './simulated-machines.ts'
 
 interface State {
@@ -137,7 +137,7 @@ export function ledger(release: 'previous' | 'next', versions: Versions = {}): M
   })
 }
 
-export function callLedger(client: Client, random: WorkloadRandom): Promise<unknown> {
+export function callLedger(client: Client, random: Rng): Promise<unknown> {
   const account = (): string => random.pick(['a', 'b', 'c']) + random.pick(['', '0', '1'])
   if (random.between(0, 7) === 0) return client.transfers()
   if (random.between(0, 3) > 0) return client.transfer(account(), account(), random.between(1, 40))

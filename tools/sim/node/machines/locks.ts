@@ -97,6 +97,7 @@ function checkGrant({ token, mode, signal }: Lock, highestToken: number, process
   }
   signal.addEventListener('abort', () => (holder.isAborted = true))
   holders.push(holder)
+  world.cover('lock granted')
 }
 
 async function hold(

@@ -1,7 +1,7 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
 import type { ServingMember } from '../../../../src/server/client-service.ts'
-import { argumentError, describeCause } from '../../../../src/core/errors.ts'
+import { describeCause } from '../../../../src/core/errors.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../../../../src/machines/call.ts'
 import { type ClientContext, createClient } from '../../../../src/machines/client.ts'
 import type { MachineClients, Machines } from '../../../../src/machines/definition.ts'
@@ -12,7 +12,6 @@ import { MachineSet } from '../../../../src/machines/machine-set.ts'
 import { dataVersion } from '../../../../src/machines/migrations.ts'
 import { validateArguments } from '../../../../src/machines/schema.ts'
 import { BufferedTable } from '../../../../src/machines/table.ts'
-import { jsonCodec } from '../../../../src/node/api/codecs.ts'
 import {
   CommandRejectedError,
   HandlerError,
@@ -24,22 +23,10 @@ import type { NodeEnvironment } from '../../../../src/node/raft-node.ts'
 import { promiseTry } from '../../../../src/node/util/async.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
-import type { SimulatedClient, WorkloadRandom } from '../application.ts'
+import { codec, type SimulatedClient } from '../application.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { World } from '../world.ts'
 import type { EmittedEvents, MachineData, Timer } from './serial-model.ts'
-
-/** The argument of the workload of machines. */
-export interface MachineWorkload<M extends Machines> {
-  /**
-   * The commands and queries, each on a node that the simulator chooses. They ignore the options of `with`. Watchers and
-   * methods that use a `ClientContext`, such as those of locks, belong to one node, so they are available only in `onNodeStarted`.
-   */
-  readonly machines: MachineClients<M>
-  /** Waits for `ms` milliseconds of simulated time. */
-  readonly sleep: (ms: number) => Promise<void>
-  readonly random: WorkloadRandom
-}
 
 /** A node that has started. After a crash, none of its promises settle. */
 export interface SimulatedMember<M extends Machines> {
@@ -49,7 +36,7 @@ export interface SimulatedMember<M extends Machines> {
   readonly signal: AbortSignal
   /** Waits for `ms` milliseconds by the clock of the node. */
   readonly sleep: (ms: number) => Promise<void>
-  readonly random: WorkloadRandom
+  readonly random: Rng
 }
 
 /** The process in which the machines run. */
@@ -74,6 +61,7 @@ export interface ServingProcess extends MemberProcess {
   readonly serving: ServingMember
 }
 
+/** Runs the code of a member at each start. An exception fails the run, unless it is that of a failed call. */
 export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
 
 /** A node whose commands and queries have the simulator's tags. */
@@ -93,7 +81,6 @@ const failuresOfCalls = [
   LockLostError,
   PositionError,
 ]
-const codec = jsonCodec<MachineCall>()
 
 export class SimulatedMachines extends MachineSet {
   readonly definitions: Machines
@@ -106,16 +93,6 @@ export class SimulatedMachines extends MachineSet {
     super(machines)
     this.definitions = machines
     this.#onNodeStarted = onNodeStarted
-  }
-
-  /** Returns the state of each machine, as a query would see it. */
-  states(): object {
-    return Object.fromEntries(
-      Array.from(this.instances, ([name, instance]) => [
-        name,
-        instance.begin(instance.view(this.activeVersion)).state,
-      ]),
-    )
   }
 
   /** Returns what must be equal on all replicas. They may retain different numbers of events. */
@@ -247,20 +224,16 @@ export class SimulatedMachines extends MachineSet {
   }
 }
 
-/** Returns the argument of a workload, whose calls go through the simulator's client. */
-export function toWorkload<M extends Machines>(
+/** Returns the commands and queries of `machines`. Each call goes to a node that the simulator chooses. */
+export function workloadClients<M extends Machines>(
   machines: M,
-  { propose, read, sleep, random }: SimulatedClient<unknown, unknown, unknown, unknown>,
-): MachineWorkload<M> {
+  { propose, read }: SimulatedClient,
+): MachineClients<M> {
   const node = { propose: async (call: unknown) => ({ result: await propose(call) }), read }
   const clients = {}
   for (const [name, { resolved }] of Object.entries(machines)) {
     const refuse = (): never => {
-      throw argumentError(
-        `A workload can call only commands and queries of ${name}`,
-        'Use `onNodeStarted`',
-        name,
-      )
+      throw new Error(`A workload can call only commands and queries of ${name}`)
     }
     const owner = { name, reportException: (_: string, error: unknown) => error as Error }
     const validate = (method: string, args: unknown[]): unknown[] | Promise<unknown[]> =>
@@ -270,5 +243,5 @@ export function toWorkload<M extends Machines>(
     const get = (): unknown => resolved.client?.(client as never, context) ?? client
     Object.defineProperty(clients, name, { get })
   }
-  return { machines: clients as MachineClients<M>, sleep, random }
+  return clients as MachineClients<M>
 }

@@ -24,7 +24,7 @@ async function runScript(
   machine: MachineKind = 'sync',
 ): Promise<void> {
   const node = { electionTimeoutMs: 300, autopilot: false } as const
-  const config = { ...randomConfig(1, [], false), isNamed: true, machine, node } as const
+  const config = { ...randomConfig(1, []), isNamed: true, machine, node } as const
   const world = new World(config, new Set(), null)
   const deployment = new Deployment(world, builtInApplication(config))
   const until = async (condition: () => boolean): Promise<void> =>

@@ -1,3 +1,40 @@
-import { testSeeds } from './seeds.ts'
+import { describe, expect, test } from 'vitest'
+import { configOf, randomConfig } from '../config.ts'
+import { checkRun } from './seeds.ts'
 
-testSeeds(1, 3, 2_000)
+describe('a simulated cluster satisfies every invariant', () => {
+  test.each([
+    ['async', 1],
+    ['disk', 2],
+  ] as const)('with the %s state machine', async (machine, seed) => {
+    const { calls } = await checkRun(configOf(seed, 2, machine))
+    expect(calls.succeeded).toBeGreaterThan(0)
+  })
+
+  test('with locks, jobs, watches, clients and the default options', async () => {
+    const orchestrator = { isPersistent: true, zones: [], rounds: 0 }
+    const config = { ...randomConfig(3, ['drop']), voters: 3, faultPhaseMs: 3_000, orchestrator }
+    expect(config).toMatchObject({ machine: 'machines', hasDefaults: true })
+    const { coverage } = await checkRun(config)
+    const reached = [
+      'client connected',
+      'lock granted',
+      'slot run',
+      'watcher resumed from another member',
+      'calls succeeded during the faults',
+    ]
+    expect([...coverage.keys()]).toEqual(expect.arrayContaining(reached))
+  })
+})
+
+test.each([1, 5_001, 2 ** 31])(
+  'of 100 seeds from %d, a quarter have machines and a quarter the defaults',
+  (first) => {
+    const configs = Array.from({ length: 100 }, (_, i) => randomConfig(first + i)).filter(
+      ({ load }) => load === null,
+    )
+    expect(configs.filter(({ machine }) => machine === 'machines').length).toBeGreaterThanOrEqual(25)
+    expect(configs.filter(({ hasDefaults }) => hasDefaults).length).toBeGreaterThanOrEqual(25)
+    expect(configs.some(({ disturbsFormation }) => disturbsFormation)).toBe(true)
+  },
+)

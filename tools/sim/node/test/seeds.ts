@@ -1,17 +1,13 @@
-import { simulate } from '../simulate.ts'
-import { describe, expect, test } from 'vitest'
+import { expect } from 'vitest'
+import type { Config } from '../config.ts'
+import { builtInApplication } from '../counters.ts'
+import { run, type RunResult } from '../run.ts'
 
-const machines = ['sync', 'async', 'disk'] as const
-
-/** Declares a test for each seed from `first` to `last`. */
-export function testSeeds(first: number, last: number, durationMs: number): void {
-  const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i)
-  describe('a simulated cluster of RaftNodes', () => {
-    test.each(seeds)('satisfies every invariant and replays identically with seed %d', async (seed) => {
-      const options = { seed, durationMs, machine: machines[seed % machines.length] }
-      const summary = await simulate(options)
-      expect(summary.simulatedMs).toBeGreaterThan(durationMs)
-      expect(await simulate(options)).toEqual(summary)
-    })
-  })
+/** Expects a run to satisfy every invariant, and to replay identically. */
+export async function checkRun(config: Config): Promise<RunResult> {
+  const result = await run(config, builtInApplication(config))
+  expect(result.failure).toBeNull()
+  expect(result.simulatedMs).toBeGreaterThan(config.faultPhaseMs)
+  expect(await run(config, builtInApplication(config))).toEqual(result)
+  return result
 }
