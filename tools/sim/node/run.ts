@@ -69,7 +69,7 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
   const copies = new Copies(deployment)
   const orchestrator = new Orchestrator(deployment, operator)
   operator.start()
-  if (!world.config.disturbsFormation) await formWithoutFaults(deployment)
+  if (!world.config.disturbsFormation) await awaitFormation(deployment)
   world.faultsEndAt = world.time.now + world.config.faultPhaseMs
   orchestrator.start()
   copies.start()
@@ -85,15 +85,16 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
   operator.voters.checkCounts()
 }
 
-async function formWithoutFaults(deployment: Deployment): Promise<void> {
+/** Permanent conditions such as `slowSnapshot` may delay the formation for any time. Only the healing requires it. */
+async function awaitFormation(deployment: Deployment): Promise<void> {
   const { world, all } = deployment
   world.faults.isSuspended = true
   // With `slowApply`, some members may lag for as long as the others write.
   const isFormed = (): boolean =>
     all.every(({ running }) => running !== null && running.node.leader !== null) &&
     deployment.running.some(({ node }) => node.health() === 'ready')
-  if (!(await world.waitFor(isFormed))) deployment.failLiveness('the initial members form no cluster')
-  world.note('the cluster has formed, and random faults begin')
+  await world.waitFor(isFormed)
+  world.note('random faults begin')
   world.faults.isSuspended = false
 }
 

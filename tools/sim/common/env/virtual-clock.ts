@@ -119,11 +119,12 @@ export class VirtualClock {
     let pending: (() => void) | null = callback
     const dueAt = this.now() + ms
     const wait = (remainingMs: number): void => {
+      const rate = this.#rate
       const slowFor = this.#slowUntil - this.reached
-      const delay = Math.min(Math.ceil((remainingMs * 1000) / this.#rate), slowFor > 0 ? slowFor : Infinity)
+      const delay = Math.min(Math.ceil((remainingMs * 1000) / rate), slowFor > 0 ? slowFor : Infinity)
       this.schedule(Math.max(1, delay), () => {
-        // A slowdown may have begun or ended since.
-        if (pending !== null && this.#slowUntil > 0 && this.now() < dueAt) wait(dueAt - this.now())
+        const mayBeEarly = this.#slowUntil > 0 || this.#rate < rate
+        if (pending !== null && mayBeEarly && this.now() < dueAt) wait(dueAt - this.now())
         else pending?.()
       })
     }
@@ -161,7 +162,7 @@ export class VirtualClock {
     this.#pausedUntil = Math.max(this.#pausedUntil, this.#scheduler.now + Math.round(ms * 1000))
   }
 
-  /** Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set are not affected. */
+  /** Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set may then be late, but never early. */
   setRate(rate: number): void {
     this.#offset += (this.#rate - rate) * this.reached
     this.#rate = rate
