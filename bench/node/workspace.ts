@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { freePorts } from '../../test/support/tcp-network.ts'
+import { freePorts } from '../../test/support/ports.ts'
 import { type Command, Worker } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 

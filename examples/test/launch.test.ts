@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../test/support/child.ts'
+import { TestProcess } from '../../test/support/processes.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { pollOptions } from './service.ts'
 

@@ -5,8 +5,8 @@ import { dirname, join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
-import { TestProcess } from '../../test/support/child.ts'
-import { freePorts } from '../../test/support/tcp-network.ts'
+import { TestProcess } from '../../test/support/processes.ts'
+import { freePorts } from '../../test/support/ports.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 
 export const pollOptions = { timeout: 60_000, interval: 20 }
@@ -47,7 +47,7 @@ export class Member {
 
   /** Resolves once the member is ready. */
   async start(): Promise<void> {
-    this.#runs.push(new TestProcess([this.#script], [], this.#env))
+    this.#runs.push(new TestProcess([this.#script], { env: this.#env }))
     if (this.#hasHttp)
       await expect.poll(async () => (await this.request('/health/ready')).status, pollOptions).toBe(200)
   }
@@ -57,11 +57,9 @@ export class Member {
     return (await this.#runs.at(-1)?.kill(signal)) ?? null
   }
 
-  async pause(ms: number): Promise<void> {
-    const child = this.#runs.at(-1)?.child
-    child?.kill('SIGSTOP')
-    await setTimeout(ms)
-    child?.kill('SIGCONT')
+  /** The latest process. */
+  get process(): TestProcess {
+    return this.#runs.at(-1)!
   }
 
   /** Sends a GET request, or a POST request if there is a body. */

@@ -8,12 +8,12 @@
  */
 
 import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
 import { openNode } from 'quorate/node'
-import { freePorts } from '../support/tcp-network.ts'
+import { freePorts } from '../support/ports.ts'
+import { TcpProxy } from '../support/tcp-proxy.ts'
 import { commonOptions, type Connection, list, machines } from './application.ts'
 import { sessionCommand } from '../node/sessions.ts'
 
@@ -25,18 +25,15 @@ const connections: { dialer: Buffer[]; listener: Buffer[] }[] = []
 
 /** Opens a member behind a proxy that records its incoming connections. */
 async function open(name: string, directory: string, seed?: string) {
-  const [port = 0, proxyPort = 0] = await freePorts(2)
-  createServer((dialer) => {
-    const listener = connect(port, '127.0.0.1')
+  const [port = 0] = await freePorts(1)
+  const proxy = await new TcpProxy(port).listen()
+  proxy.onConnection = (dialer, listener) => {
     const recorded = { dialer: [] as Buffer[], listener: [] as Buffer[] }
     connections.push(recorded)
-    dialer.on('data', (chunk: Buffer) => recorded.dialer.push(chunk)).on('error', () => listener.destroy())
-    listener.on('data', (chunk: Buffer) => recorded.listener.push(chunk)).on('error', () => dialer.destroy())
-    dialer.pipe(listener).pipe(dialer)
-  })
-    .listen(proxyPort, '127.0.0.1')
-    .unref()
-  const advertise = `127.0.0.1:${proxyPort}`
+    dialer.on('data', (chunk: Buffer) => recorded.dialer.push(chunk))
+    listener.on('data', (chunk: Buffer) => recorded.listener.push(chunk))
+  }
+  const advertise = `127.0.0.1:${proxy.port}`
   const node = await openNode({
     ...commonOptions,
     name,

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { buildSync } from 'esbuild'
-import { afterAll, beforeAll } from 'vitest'
+import { afterAll, beforeAll, onTestFinished } from 'vitest'
+import { NodeProcesses, TestProcess } from '../support/processes.ts'
 import { readSource, repository } from './repository.ts'
 import { snippets } from './snippets.ts'
 
@@ -53,4 +54,21 @@ export function runnable(directory: string, file: string): string {
   if (!compiled.has(source)) buildSync({ ...buildOptions, entryPoints: [source], outfile, keepNames: true })
   compiled.add(source)
   return outfile
+}
+
+/** Returns the nodes of a program, whose argument is the number of the node, or its entry in `names`. They end with the test. */
+export function cluster(
+  file: string,
+  cwd: string,
+  names: readonly string[] = [],
+  variablesOf: (n: number) => NodeJS.ProcessEnv = () => ({}),
+): NodeProcesses {
+  const nodes = new NodeProcesses(
+    (n) => new TestProcess([runnable(cwd, file), names[n] ?? String(n)], { cwd, env: variablesOf(n) }),
+  )
+  onTestFinished(async ({ task }) => {
+    await nodes.killAll()
+    if (task.result?.state === 'fail') for (const { stderr } of nodes.all) process.stderr.write(stderr)
+  })
+  return nodes
 }

@@ -11,7 +11,7 @@ import { WalStorage } from 'quorate/wal'
 import { expect, onTestFinished, test } from 'vitest'
 import { bundleProgram } from '../support/bundle.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
-import { freePorts } from '../support/tcp-network.ts'
+import { freePorts } from '../support/ports.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { fill } from './helpers.ts'
 

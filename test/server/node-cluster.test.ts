@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { bundleProgram } from '../support/bundle.ts'
-import { freePorts } from '../support/tcp-network.ts'
+import { freePorts } from '../support/ports.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import type { Outcome } from './cluster-process.ts'
 

@@ -7,7 +7,8 @@ import { onTestFinished } from 'vitest'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import { until } from '../support/recorder.ts'
-import { freePorts, generousTimeouts } from '../support/tcp-network.ts'
+import { freePorts } from '../support/ports.ts'
+import { generousTimeouts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 
 export type Node = RaftNode<number, number, null, number>

@@ -1,6 +1,5 @@
-import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import type { NodeStatus } from '../../examples/apps/kv/api.ts'
-import { httpAddress, spawnNode } from '../../examples/apps/kv/cli/local-node.ts'
+import { httpAddress, startArgs } from '../../examples/apps/kv/cli/local-node.ts'
 import { fetchStatus } from '../../examples/apps/kv/client.ts'
 import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
 
@@ -17,8 +16,8 @@ export class Kv extends ProcessCluster {
     this.#extraArgs = extraArgs
   }
 
-  protected spawn(id: number): ChildProcessWithoutNullStreams {
-    return spawnNode([this.program], this.options, id, ['--verbose', ...this.#extraArgs])
+  protected args(id: number): string[] {
+    return [this.program, ...startArgs(this.options, id), '--verbose', ...this.#extraArgs]
   }
 
   /** Returns the status of each node, or `null` if it does not respond. */

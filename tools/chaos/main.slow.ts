@@ -1,19 +1,15 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { freeBasePort } from '../../test/support/ports.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
-import { TestProcess } from '../../test/support/child.ts'
-import {
-  expectExit,
-  randomBasePort,
-  runFromSource,
-  stubServer,
-} from '../../examples/apps/kv/test/support/cluster.ts'
+import { TestProcess } from '../../test/support/processes.ts'
+import { expectExit, runFromSource, stubServer } from '../../examples/apps/kv/test/support/cluster.ts'
 
-test('passes a short chaos run and writes a history that the checker accepts', async () => {
+test.each(['chaos', 'chaos --leases'])('passes a short run of %s and writes its history', async (command) => {
   const history = join(temporaryDirectory(), 'history.ndjson')
   const { code, output } = await runFromSource(
-    `chaos --minutes=0.15 --nodes=3 --clients=8 --seed=1 --history=${history} --json --port=${randomBasePort()}`,
+    `${command} --minutes=0.15 --nodes=3 --clients=8 --seed=1 --history=${history} --json`,
   )
   expect(code, output).toBe(0)
   const report = JSON.parse(output) as Record<string, unknown>
@@ -35,7 +31,7 @@ test('passes a short chaos run and writes a history that the checker accepts', a
 })
 
 test('detects stale reads', async () => {
-  const result = await runFromSource(`chaos --stale-reads --minutes=0.25 --seed=1 --port=${randomBasePort()}`)
+  const result = await runFromSource('chaos --stale-reads --minutes=0.25 --seed=1')
   expectExit(result, 1, 'FAIL: the history is not linearizable')
 })
 
@@ -45,7 +41,7 @@ test('exits with 2 before the run if the history cannot be written', async () =>
 })
 
 test('exits with 2 if a node cannot start', async () => {
-  const port = randomBasePort()
+  const port = await freeBasePort(3)
   await stubServer({}, port)
   expectExit(
     await runFromSource(`chaos --nodes=3 --port=${port}`),
@@ -56,12 +52,12 @@ test('exits with 2 if a node cannot start', async () => {
 
 test('passes a short soak and removes its data', async () => {
   const directory = temporaryDirectory()
-  const soak = `soak --minutes=0 --events=kill-leader,deploy,backup --keys=2000 --port=${randomBasePort()}`
+  const soak = 'soak --minutes=0 --events=kill-leader,deploy,backup --keys=2000'
   expectExit(await runFromSource(soak, directory), 0, 'PASS: each acknowledged write was applied once')
   expect(readdirSync(directory).filter((name) => name.startsWith('quorate'))).toEqual([])
 })
 
 test('detects repeated transfers in a soak', async () => {
-  const soak = `soak --minutes=0 --events=kill-leader --rounds=20 --keys=10 --repeat-transfers --port=${randomBasePort()}`
+  const soak = 'soak --minutes=0 --events=kill-leader --rounds=20 --keys=10 --repeat-transfers'
   expectExit(await runFromSource(soak), 1, /^FAIL: transfer \d+ was applied twice$/m)
 })

@@ -7,19 +7,22 @@ import {
   basePortOption,
   electionOption,
   heartbeatOption,
+  leasesOption,
   positiveNumberArg,
   secretVariable,
   type TimingOptions,
 } from '../../examples/apps/kv/cli/options.ts'
 import { runProgram } from '../../examples/apps/kv/cli/program.ts'
+import { freeBasePort } from '../../test/support/ports.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
 
 async function chaos(
-  options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true },
+  options: ChaosOptions & TimingOptions & { nodes: number; port?: number; leases?: true; json?: true },
 ): Promise<void> {
-  const { nodes, port, seed, history, json } = options
+  const { nodes, seed, history, leases, json } = options
+  const port = options.port ?? (await freeBasePort(nodes))
   // Report an unwritable path before the run.
   if (history !== undefined) writeFileSync(history, '')
   const log = json ? (): void => {} : console.log
@@ -34,9 +37,11 @@ async function chaos(
       proxy.once('exit', (code) => reject(new Error(`The proxy exited with code ${code}`)))
     })
     const setLinks: SetLinks = (...args) => void proxy.send(args)
-    const cluster = new Kv(options, [membersFlag(members), '--snapshot-entries=2000'])
+    const cluster = new Kv({ ...options, port }, [membersFlag(members), '--snapshot-entries=2000'])
     await cluster.run(async () => {
-      log(`${nodes} nodes in ${cluster.options.directory}, seed ${seed}`)
+      log(
+        `${nodes} nodes ${leases ? 'with' : 'without'} leases in ${cluster.options.directory}, seed ${seed}`,
+      )
       const report = await runChaos(cluster, setLinks, options, log)
       console.log(json ? JSON.stringify(report) : formatReport(report))
       return passed(report)
@@ -58,9 +63,10 @@ await runProgram(
       seedArg,
       Date.now() % 1_000_000,
     )
-    .addOption(basePortOption(8400))
+    .addOption(basePortOption())
     .addOption(heartbeatOption)
     .addOption(electionOption)
+    .addOption(leasesOption)
     .option('--history <file>', 'write the history to this file, for tools/chaos/linearizability')
     .option('--stale-reads', 'read local state, to show that the check detects a violation')
     .option('--json', 'print the report as JSON')

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { ProxyState } from '../../test/support/tcp-proxy.ts'
 import type { Kv } from './kv.ts'
-import { allLinks, type Link, type LinkState, type SetLinks } from './proxy.ts'
+import { allLinks, type Link, type SetLinks } from './proxy.ts'
 
 interface Fault {
   readonly name: string
@@ -62,7 +63,7 @@ export class Nemesis {
       const target = await this.#pickTarget()
       await cluster.wipe(target)
       this.#count('wipe and rejoin')
-      cluster.start(target)
+      cluster.nodes.start(target)
       await cluster.waitUntilReady()
     } catch (error) {
       // After Ctrl-C or an unexpected exit, the run ends with a report.
@@ -79,11 +80,11 @@ export class Nemesis {
     const links = allLinks(cluster.ids)
     switch (this.#pick(['kill', 'pause', 'partition', 'one-way', 'delay'] as const)) {
       case 'kill':
-        cluster.kill(target)
-        return { name: 'kill -9', heal: () => cluster.start(target) }
+        void cluster.nodes.kill(target)
+        return { name: 'kill -9', heal: () => cluster.nodes.start(target) }
       case 'pause':
-        cluster.pause(target)
-        return { name: 'pause', heal: () => cluster.resume(target) }
+        cluster.nodes.get(target)?.pause()
+        return { name: 'pause', heal: () => cluster.nodes.get(target)?.resume() }
       case 'partition': {
         const side = new Set([target])
         if (this.#random() < 0.5) side.add(this.#pick(cluster.ids.filter((id) => id !== target)))
@@ -104,7 +105,7 @@ export class Nemesis {
     }
   }
 
-  #injectLinkFault(name: string, links: readonly Link[], state: LinkState): Fault {
+  #injectLinkFault(name: string, links: readonly Link[], state: ProxyState): Fault {
     this.#setLinks(links, state)
     return { name, heal: () => this.#setLinks(links, { mode: 'open' }) }
   }

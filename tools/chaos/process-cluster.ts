@@ -1,11 +1,8 @@
 /** A disposable cluster of processes in a temporary directory. */
 
-import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process'
-import { once } from 'node:events'
-import { createWriteStream, mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { build } from 'esbuild'
 import type { Address } from '../../examples/apps/kv/address.ts'
@@ -17,6 +14,7 @@ import {
   nodeName,
 } from '../../examples/apps/kv/cli/local-node.ts'
 import { shutdownSignal } from '../../examples/apps/kv/cli/program.ts'
+import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
 
 export type ClusterOptions = Omit<LocalClusterOptions, 'directory'>
 
@@ -31,6 +29,7 @@ export abstract class ProcessCluster {
   /** Numbers and HTTP addresses of the initial members. A node keeps its number when it rejoins under a new Raft ID. */
   readonly ids: readonly number[]
   readonly addresses: readonly Address[]
+  readonly nodes = new NodeProcesses((id) => this.#launch(id))
   /** One message for each node that exited without being killed. */
   readonly unexpectedExits: string[] = []
   readonly #failed = new AbortController()
@@ -40,8 +39,6 @@ export abstract class ProcessCluster {
   protected readonly program: string
   readonly #entryPoint: string
   readonly #external: string[]
-  readonly #running = new Map<number, ChildProcess>()
-  readonly #logsClosed: Promise<void>[] = []
 
   /**
    * @param entryPoint - the program of a node, relative to the repository root, which must be the working directory
@@ -59,10 +56,11 @@ export abstract class ProcessCluster {
   /** Waits until all nodes serve requests and have caught up. */
   abstract waitUntilReady(): Promise<void>
 
-  protected abstract spawn(id: number): ChildProcessWithoutNullStreams
+  /** Returns the arguments with which Node.js runs a node. */
+  protected abstract args(id: number): string[]
 
   protected pid(id: number): number | undefined {
-    return this.#running.get(id)?.pid
+    return this.nodes.get(id)?.child.pid
   }
 
   /**
@@ -83,12 +81,11 @@ export abstract class ProcessCluster {
         logLevel: 'error',
         banner: { js: banner },
       })
-      for (const id of this.ids) this.start(id)
+      this.nodes.start(...this.ids)
       await this.waitUntilReady()
       passed = await test()
     } finally {
-      for (const id of this.#running.keys()) this.kill(id)
-      await Promise.all(this.#logsClosed)
+      await this.nodes.killAll()
       if (passed) rmSync(directory, { recursive: true })
       else {
         console.error(`Logs and data are kept in ${directory}`)
@@ -97,44 +94,30 @@ export abstract class ProcessCluster {
     }
   }
 
-  /** Starts a node unless it is running. Its output goes to `<name>.log`. */
-  start(id: number): void {
-    if (this.#running.has(id)) return
-    const child = this.spawn(id)
-    this.#running.set(id, child)
-    const log = createWriteStream(join(this.options.directory, `${nodeName(id)}.log`), { flags: 'a' })
-    this.#logsClosed.push(new Promise((resolve) => log.once('close', resolve)))
-    child.stdout.pipe(log, { end: false })
-    child.stderr.pipe(log, { end: false })
-    let lastLine = 'no output'
-    createInterface(child.stderr).on('line', (line) => (lastLine = line || lastLine))
-    child.once('close', (code, signal) => {
-      log.end()
-      if (this.#running.get(id) !== child) return
-      this.#running.delete(id)
+  /** Starts a node, whose output goes to `<name>.log`. */
+  #launch(id: number): TestProcess {
+    const node = new TestProcess(this.args(id), { detached: true })
+    const log = join(this.options.directory, `${nodeName(id)}.log`)
+    for (const stream of [node.child.stdout, node.child.stderr])
+      stream.on('data', (text: string) => appendFileSync(log, text))
+    node.child.once('close', (code, signal) => {
+      if (node.wasKilled) return
+      const lastLine = node.stderr.trimEnd().split('\n').at(-1) || 'no output'
       const message = `node ${nodeName(id)} exited unexpectedly with ${signal ?? `code ${code}`}: ${lastLine}`
       this.unexpectedExits.push(message)
       this.#failed.abort(new Error(message))
     })
-  }
-
-  kill(id: number): void {
-    this.#running.get(id)?.kill('SIGKILL')
-    this.#running.delete(id)
+    return node
   }
 
   /** Sends a signal to a node and waits for its exit. Unless the signal is `SIGKILL`, throws if it does not exit with 0. */
   async stop(id: number, signal: NodeJS.Signals): Promise<void> {
-    const child = this.#running.get(id)
-    if (child === undefined) return
-    this.#running.delete(id)
-    child.kill(signal)
-    const timer = setTimeout(() => child.kill('SIGKILL'), waitTimeoutMs)
-    await once(child, 'close')
-    clearTimeout(timer)
-    if (signal !== 'SIGKILL' && child.exitCode !== 0)
+    const node = this.nodes.get(id)
+    if (node === undefined) return
+    const code = await node.kill(signal)
+    if (signal !== 'SIGKILL' && code !== 0)
       throw new Error(
-        `After ${signal}, node ${nodeName(id)} exited with ${child.signalCode ?? `code ${child.exitCode}`}`,
+        `After ${signal}, node ${nodeName(id)} exited with ${node.child.signalCode ?? `code ${code}`}`,
       )
   }
 
@@ -142,14 +125,6 @@ export abstract class ProcessCluster {
   async wipe(id: number): Promise<void> {
     await this.stop(id, 'SIGKILL')
     rmSync(dataDirectory(this.options.directory, id), { recursive: true, force: true })
-  }
-
-  pause(id: number): void {
-    this.#running.get(id)?.kill('SIGSTOP')
-  }
-
-  resume(id: number): void {
-    this.#running.get(id)?.kill('SIGCONT')
   }
 
   /** Polls `condition`. Throws on timeout or when `signal` aborts. */

@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { chromiumPath, launch } from '../../test/support/browser/chromium.ts'
+import { freePorts } from '../../test/support/ports.ts'
 import { findBrokenLinks } from '../docs/links.ts'
 import { checkApiReports } from './api-report.ts'
 import { checkCommand } from './command.ts'
@@ -220,6 +221,8 @@ if (unknown.length > 0) {
 }
 if (args.includes('--all')) selected.push(...Object.keys(steps))
 else if (selected.length === 0) selected.push(...Object.keys(defaultSteps))
+// For test/package/project/server.ts.
+process.env['QUORATE_TEST_PORTS'] = (await freePorts(3)).join()
 const root = mkdtempSync(join(tmpdir(), 'quorate-package-'))
 const codes = [await runStep('install', () => prepare(root))]
 if (codes[0] === 0)

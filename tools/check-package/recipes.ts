@@ -1,29 +1,35 @@
 /** Runs the recipes of the packed docs as three or more processes, each recipe in a project of its own. */
 
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { guidePorts } from '../../test/support/ports.ts'
+import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
 import { run } from './project.ts'
+import { until } from './until.ts'
 
-const members = JSON.stringify({ 0: '127.0.0.1:7100', 1: '127.0.0.1:7101', 2: '127.0.0.1:7102' })
+const ports = await guidePorts()
+const members = JSON.stringify(Object.fromEntries([0, 1, 2].map((n) => [n, `127.0.0.1:${ports.raft(n)}`])))
 const enabled = '[["dark-mode",true]]'
 
 /** The files of one recipe, and the processes that run them. */
 class Recipe {
+  readonly servers: NodeProcesses
   readonly #cwd: string
-  readonly #children = new Map<number, ChildProcess>()
 
-  constructor(project: string, page: string, edit = (code: string) => code) {
+  /** @param args - the arguments with which Node.js runs a server */
+  constructor(project: string, page: string, args: string, edit = (code: string) => code) {
     this.#cwd = join(project, 'recipes', page)
     const text = readFileSync(join(project, `node_modules/quorate/docs/recipes/${page}.md`), 'utf8')
     for (const [code, file = ''] of text.matchAll(/^\/\/ (\S+\.m?[jt]s)\n[^]*?(?=^```)/gm)) {
       mkdirSync(dirname(join(this.#cwd, file)), { recursive: true })
-      writeFileSync(join(this.#cwd, file), edit(code))
+      writeFileSync(join(this.#cwd, file), edit(ports.substitute(code)))
     }
     writeFileSync(join(this.#cwd, 'package.json'), '{}')
+    this.servers = new NodeProcesses((n) => {
+      const env = { NAME: `${n}`, PORT: `${ports.http(n)}`, MEMBERS: members, CLUSTER_SECRET: 's'.repeat(16) }
+      return new TestProcess(args.split(' '), { cwd: this.#cwd, env })
+    })
   }
 
   sh(line: string): Promise<string> {
@@ -31,39 +37,8 @@ class Recipe {
     return run('sh', ['-c', `export ${variables}; ${line}`], this.#cwd)
   }
 
-  start(args: string, ...numbers: number[]): void {
-    for (const n of numbers) {
-      const variables = {
-        NAME: `${n}`,
-        PORT: `${8100 + n}`,
-        MEMBERS: members,
-        CLUSTER_SECRET: 's'.repeat(16),
-      }
-      const env = { ...process.env, ...variables }
-      this.#children.set(
-        n,
-        spawn(process.execPath, args.split(' '), { cwd: this.#cwd, env, stdio: 'ignore' }),
-      )
-    }
-  }
-
-  async stop(...numbers: number[]): Promise<void> {
-    const running = numbers.flatMap((n) => this.#children.get(n) ?? []).filter((child) => child.kill())
-    await Promise.all(running.map((child) => once(child, 'exit')))
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop(...this.#children.keys())
-  }
-}
-
-async function until(expected: RegExp | string, get: () => Promise<string>): Promise<void> {
-  const deadline = performance.now() + 60_000
-  for (;;) {
-    const output = await get().catch(String)
-    if (typeof expected === 'string' ? output === expected : expected.test(output)) return
-    assert.ok(performance.now() < deadline, `expected ${String(expected)}, but received: ${output}`)
-    await sleep(250)
+    return this.servers.killAll('SIGTERM')
   }
 }
 
@@ -71,33 +46,37 @@ function responds(n: number, expected: string, method = 'GET'): Promise<void> {
   return until(expected, async () => {
     // The primary of node:cluster may pass a connection to a worker that has just been killed, and then leaves it open.
     const signal = AbortSignal.timeout(15_000)
-    return (await fetch(`http://127.0.0.1:${8100 + n}/flags`, { method, signal })).text()
+    return (await fetch(`http://127.0.0.1:${ports.http(n)}/flags`, { method, signal })).text()
   })
 }
 
 const install = 'npm install --ignore-scripts --no-audit --no-fund ../../../quorate-*.tgz'
 const status = (recipe: Recipe, expected: RegExp): Promise<void> =>
-  until(expected, () => recipe.sh('../../node_modules/.bin/quorate status'))
+  until(expected, () =>
+    recipe.sh(`../../node_modules/.bin/quorate status --endpoints 127.0.0.1:${ports.raft(0)}`),
+  )
 
 /** A write reaches another server, and survives a restart of all. */
-async function checkServers(recipe: Recipe, args: string): Promise<void> {
-  recipe.start(args, 0, 1, 2)
+async function checkServers({ servers }: Recipe): Promise<void> {
+  servers.start(0, 1, 2)
   // The other two have received no request yet.
   await responds(0, enabled, 'POST')
   await responds(1, enabled)
-  await recipe.stop(0, 1, 2)
-  recipe.start(args, 1, 2)
+  await servers.killAll('SIGTERM')
+  for (const { child } of servers.all)
+    assert.notEqual(child.signalCode, 'SIGKILL', 'a server ignored SIGTERM')
+  servers.start(1, 2)
   await responds(2, enabled)
 }
 
 export async function checkNodeCluster(project: string): Promise<void> {
-  await using recipe = new Recipe(project, 'processes', (code) =>
+  await using recipe = new Recipe(project, 'processes', 'primary.mjs', (code) =>
     code.replace(
       'const node =',
       "import fs from 'node:fs'\nfs.writeFileSync(`${n}.pid`, `${process.pid} `)\n$&",
     ),
   )
-  recipe.start('primary.mjs', 0)
+  recipe.servers.start(0)
   await status(recipe, /^HEALTHY/)
   await responds(0, enabled, 'POST')
   await recipe.sh('kill -KILL $(cat 0.pid 1.pid 2.pid)')
@@ -106,7 +85,7 @@ export async function checkNodeCluster(project: string): Promise<void> {
 }
 
 export async function checkPm2(project: string): Promise<void> {
-  const recipe = new Recipe(project, 'processes')
+  const recipe = new Recipe(project, 'processes', 'worker.mjs')
   await recipe.sh(`rm -rf data && ${install} pm2@7.0.4`)
   try {
     await recipe.sh('pm2 start worker.mjs --instances 3 --kill-timeout 5000')
@@ -120,15 +99,15 @@ export async function checkPm2(project: string): Promise<void> {
 }
 
 export async function checkNextjs(project: string): Promise<void> {
-  await using recipe = new Recipe(project, 'nextjs')
+  await using recipe = new Recipe(project, 'nextjs', 'node_modules/next/dist/bin/next start')
   await recipe.sh(`${install} next@16.5.3 react@19 react-dom@19 && next build`)
-  await checkServers(recipe, 'node_modules/next/dist/bin/next start')
+  await checkServers(recipe)
 }
 
 export async function checkNestjs(project: string): Promise<void> {
-  await using recipe = new Recipe(project, 'nestjs')
+  await using recipe = new Recipe(project, 'nestjs', 'main.js')
   const options = '--strict --module nodenext --experimentalDecorators --emitDecoratorMetadata --skipLibCheck'
   await recipe.sh(`${install} @nestjs/common@12 @nestjs/core@12 @nestjs/platform-express@12`)
   await recipe.sh(`node ../../node_modules/typescript/bin/tsc ${options} main.ts`)
-  await checkServers(recipe, 'main.js')
+  await checkServers(recipe)
 }

@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs'
-import { setTimeout } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { type Member, pollOptions, Service } from '../../test/service.ts'
 
@@ -14,15 +13,21 @@ test('misses none of 20 slots while leaders are killed and paused', async () => 
     Math.max(0, ...numbers(member, /this node is the leader of term (\d+)/))
 
   await expect.poll(() => slots().length, pollOptions).toBeGreaterThan(0)
-  let faults = 0
-  for (; faults < 2 || slots().length < 20; faults++) {
+  for (let faults = 0; faults < 2 || slots().length < 20; faults++) {
     const leader = members.toSorted((a, b) => lastTerm(b) - lastTerm(a))[0] as Member
-    if (faults % 2 === 0) await leader.kill().then(() => setTimeout(3000).then(() => leader.start()))
-    else await leader.pause(4000)
-    // The delay varies, so that some faults hit a run.
-    await setTimeout(2000 + 137 * faults)
+    const term = lastTerm(leader)
+    const isKill = faults % 2 === 0
+    if (isKill) await leader.kill()
+    else leader.process.pause()
+    await expect.poll(() => Math.max(...members.map(lastTerm)), pollOptions).toBeGreaterThan(term)
+    if (isKill) await leader.start()
+    else leader.process.resume()
+    // The former leader has caught up once it reports new slots.
+    const latest = Math.max(...slots())
+    await expect
+      .poll(() => Math.max(...numbers(leader, /^slot (\d+)/)), pollOptions)
+      .toBeGreaterThan(latest + 2000)
   }
   const ran = slots()
   expect(ran).toEqual(ran.map((_, i) => (ran[0] as number) + 1000 * i))
-  expect(Math.max(...members.map(lastTerm))).toBeGreaterThan(faults / 2)
 })

@@ -6,9 +6,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Credential } from '../credential.ts'
 import { HttpTransport, type HttpTransportOptions } from '../http-transport.ts'
 import { fromJson, toJson } from '../json-message.ts'
-import { freePorts } from '../../../test/support/tcp-network.ts'
+import { freePorts } from '../../../test/support/ports.ts'
 import { Recorder, until } from '../../../test/support/recorder.ts'
-import { runExample } from '../../../test/support/child.ts'
+import { runExample } from '../../../test/support/processes.ts'
 
 async function freeAddresses(count: number): Promise<string[]> {
   return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)

@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,7 +11,7 @@ import { runScenario, type Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
 import { textOutput } from '../output/text.ts'
 import { bundle } from '../../../tools/sim/mutants/inject.ts'
-import { runExample } from '../../../test/support/child.ts'
+import { runExample, TestProcess } from '../../../test/support/processes.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
 const main = join(folder, 'scenarios.mjs')
@@ -55,12 +53,9 @@ test.each(scenarios)('$name produces the same output for the same seed', async (
 })
 
 test('exits quietly when stdout is closed', async () => {
-  const child = spawn(process.execPath, [main, 'partition', '--json'], { stdio: ['ignore', 'pipe', 'pipe'] })
-  child.stdout.destroy()
-  let stderr = ''
-  child.stderr.setEncoding('utf8').on('data', (chunk: string) => (stderr += chunk))
-  const [code] = (await once(child, 'close')) as [number | null]
-  expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
+  const demo = new TestProcess([main, 'partition', '--json'])
+  demo.child.stdout.destroy()
+  expect(await demo.result()).toMatchObject({ code: 0, error: '' })
 })
 
 test.concurrent.for(['--json', '--verbose'])(

@@ -1,7 +1,6 @@
 /** Uses the entry points that need files, sockets or other Node.js APIs. */
 
 import { createReadStream, createWriteStream, mkdtempSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CommandRejectedError, connect } from 'quorate/client'
@@ -11,13 +10,9 @@ import { counter, expectEqual } from './portable.js'
 
 const tls = { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' }
 
-function freeAddress(): Promise<string> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const { port } = server.address() as AddressInfo
-      server.close(() => resolve(`127.0.0.1:${port}`))
-    })
-  })
+/** Returns an address on one of the ports that tools/check-package has reserved. */
+function reservedAddress(n: number): string {
+  return `127.0.0.1:${process.env['QUORATE_TEST_PORTS']?.split(',')[n]}`
 }
 
 export async function runServer(): Promise<void> {
@@ -31,10 +26,10 @@ export async function runServer(): Promise<void> {
     logger: false as const,
   })
 
-  const address = await freeAddress()
+  const address = reservedAddress(0)
   const a = await openNode({ ...options('a'), listen: address })
   await a.propose(1)
-  const b = await openNode({ ...options('b'), listen: await freeAddress(), join: [address] })
+  const b = await openNode({ ...options('b'), listen: reservedAddress(1), join: [address] })
   await b.propose(2)
   expectEqual([await a.read(), await b.read()], [3, 3])
   const locked: unknown = await openNode(options('a')).catch((error: unknown) => error)
@@ -67,7 +62,7 @@ export async function runServer(): Promise<void> {
     expectEqual(refusal instanceof OptionsError && refusal.option, 'secret')
   } else {
     const e = await openNode({ ...withSecret('e'), listen: address })
-    const f = await openNode({ ...withSecret('f'), listen: await freeAddress(), join: [address] })
+    const f = await openNode({ ...withSecret('f'), listen: reservedAddress(2), join: [address] })
     expectEqual((await f.propose(6)).result, 6)
     await Promise.all([e, f].map((node) => node.stop({ transfer: false })))
   }

@@ -1,6 +1,6 @@
 /** Runs the WAL in child processes on real files, kills them, and injects system call failures. */
 
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -9,6 +9,7 @@ import { type WalError, WalStorage } from 'quorate/wal'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
 import { bundleProgram } from '../../support/bundle.ts'
+import { TestProcess } from '../../support/processes.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom } from '../../support/wal.ts'
 
@@ -26,18 +27,17 @@ function parseOutput(output: string): WriterOutput {
 }
 
 /** Kills the writer after it has printed `lines` lines. */
-function runAndKill(directory: string, mode: string, disk: string, lines: number): Promise<WriterOutput> {
-  return new Promise((resolve) => {
-    const child = spawn(process.execPath, [program, directory, mode, disk, '100000'])
-    let output = ''
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      output += text
-      if (output.split('\n').length > lines) child.kill('SIGKILL')
-    })
-    child.on('close', () => {
-      resolve(parseOutput(output))
-    })
+async function runAndKill(
+  directory: string,
+  mode: string,
+  disk: string,
+  lines: number,
+): Promise<WriterOutput> {
+  const writer = new TestProcess([program, directory, mode, disk, '100000'])
+  writer.child.stdout.on('data', () => {
+    if (writer.stdout.split('\n').length > lines) void writer.kill()
   })
+  return parseOutput((await writer.result()).out)
 }
 
 function openPlain(directory: string): Promise<WalStorage> {
@@ -48,29 +48,22 @@ const unshareFlags = ['--map-root-user', '--pid', '--uts', '--fork', '--mount-pr
 const canUnshare = spawnSync('unshare', [...unshareFlags, 'hostname', 'test']).status === 0
 
 /** Starts a writer as process 1 of a new container. With `isRebooted`, it sees a new boot id. */
-function startContainer(directory: string, host: string, isRebooted = false): ChildProcess {
+function startContainer(directory: string, host: string, isRebooted = false): TestProcess {
   const bootId = join(temporaryDirectory(), 'boot_id')
   writeFileSync(bootId, randomUUID())
   const reboot = isRebooted ? `mount --bind ${bootId} /proc/sys/kernel/random/boot_id && ` : ''
-  const writer = [process.execPath, program, directory, 'concurrent', 'plain', '10000000']
-  return spawn('unshare', [
-    ...unshareFlags,
-    'sh',
-    '-c',
-    `${reboot}hostname ${host} && exec "$0" "$@"`,
-    ...writer,
-  ])
+  return new TestProcess([program, directory, 'concurrent', 'plain', '10000000'], {
+    commandPrefix: ['unshare', ...unshareFlags, 'sh', '-c', `${reboot}hostname ${host} && exec "$0" "$@"`],
+  })
 }
 
 /** Resolves to `'open'`, or to the error output if the writer exits instead. */
-function outcomeOf(child: ChildProcess): Promise<string> {
-  onTestFinished(() => void child.kill('SIGKILL'))
-  let error = ''
-  child.stderr!.setEncoding('utf8').on('data', (text: string) => (error += text))
-  return new Promise((resolve) => {
-    child.stdout!.once('data', () => resolve('open'))
-    child.once('close', () => resolve(error))
-  })
+function outcomeOf(writer: TestProcess): Promise<string> {
+  onTestFinished(() => void writer.kill())
+  return Promise.race([
+    once(writer.child.stdout, 'data').then(() => 'open'),
+    writer.exited.then(() => writer.stderr),
+  ])
 }
 
 test.for([
@@ -88,12 +81,10 @@ test.for([
     expect(await outcomeOf(startContainer(directory, host, isRebooted))).toMatch(
       /locked by process 1 on first in another container/,
     )
-    first.kill('SIGKILL')
-    await once(first, 'close')
+    await first.kill()
     const successor = startContainer(directory, host, isRebooted)
     expect(await outcomeOf(successor)).toBe('open')
-    successor.kill('SIGKILL')
-    await once(successor, 'close')
+    await successor.kill()
   },
 )
 

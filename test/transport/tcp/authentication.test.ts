@@ -9,7 +9,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { heartbeat, until } from '../../support/recorder.ts'
-import { freePorts } from '../../support/tcp-network.ts'
+import { freePorts } from '../../support/ports.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { hello, local, startNode, startPair, type TestNode } from './nodes.ts'
 

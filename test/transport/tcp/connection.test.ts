@@ -1,8 +1,8 @@
 import { Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { append, heartbeat, until } from '../../support/recorder.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
-import { local, startNode, startPair, type TestNode } from './nodes.ts'
+import type { TcpProxy } from '../../support/tcp-proxy.ts'
+import { local, startNode, startProxy, startPair, type TestNode } from './nodes.ts'
 
 test('coalesces the messages sent in one tick into one socket write', async () => {
   const [node1, node2] = await startPair()
@@ -24,7 +24,7 @@ const options = { pingIntervalMs: 50 }
 /** Connects node 1 to node 2 through a proxy limited to 8 MiB/s. */
 async function overSlowNetwork(): Promise<{ node1: TestNode; node2: TestNode; proxy: TcpProxy }> {
   const node2 = await startNode(2, options)
-  const proxy = await TcpProxy.to(node2.port)
+  const proxy = await startProxy(node2.port)
   proxy.bytesPerSecond = 8 * mebibyte
   const node1 = await startNode(1, { ...options, peers: new Map([[2, local(proxy.port)]]) })
   await until(() => node1.transport.status()[0]?.isConnected === true, 'a connection')
@@ -46,7 +46,7 @@ test('detects a dead peer while sending a large message', async () => {
   const { node1, node2, proxy } = await overSlowNetwork()
   node1.transport.send([append(1, 2, 12 * mebibyte)])
   await until(() => proxy.forwardedBytes > mebibyte, 'the first MiB')
-  proxy.blackhole = true
+  proxy.setState({ mode: 'stalled' })
   await until(() => node1.recorder.unreachables.length > 0, 'a report')
   expect(node1.transport.status()[0]?.lastError).toMatch(/No data received for 200 ms/)
   expect(node2.recorder.received).toEqual([])

@@ -7,7 +7,9 @@ import { expect, onTestFinished } from 'vitest'
 import { FrameBatch, type FrameType } from '../../../src/transport/tcp/framing.ts'
 import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'
 import { Recorder, until } from '../../support/recorder.ts'
-import { freePorts, generousTimeouts } from '../../support/tcp-network.ts'
+import { freePorts } from '../../support/ports.ts'
+import { generousTimeouts } from '../../support/tcp-network.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { testCodec } from '../../support/test-codec.ts'
 
 /** A valid hello from node 2 to node 1. */
@@ -105,4 +107,11 @@ export async function connectAsPeer(node: TestNode, overrides: Partial<Hello> = 
   await until(() => client.received.length > 0, 'a reply')
   expect(decodeReply(client.received)).toMatchObject({ status: 'accepted', from: node.id })
   return client
+}
+
+/** Starts a proxy that is closed when the current test finishes. */
+export function startProxy(targetPort: number): Promise<TcpProxy> {
+  const proxy = new TcpProxy(targetPort)
+  onTestFinished(() => proxy.close())
+  return proxy.listen()
 }

@@ -3,16 +3,16 @@ import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Backoff } from '../../../src/transport/tcp/dial.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
-import { freePorts } from '../../support/tcp-network.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
-import { local, startPair, type TestNode, startNode } from './nodes.ts'
+import { freePorts } from '../../support/ports.ts'
+import type { TcpProxy } from '../../support/tcp-proxy.ts'
+import { local, startPair, type TestNode, startNode, startProxy } from './nodes.ts'
 
 /** Connects node 1 to node 2 through a proxy. */
 async function startWithProxy(
   options: object = {},
 ): Promise<{ node1: TestNode; node2: TestNode; proxy: TcpProxy }> {
   const node2 = await startNode(2)
-  const proxy = await TcpProxy.to(node2.port)
+  const proxy = await startProxy(node2.port)
   const node1 = await startNode(1, { peers: new Map([[2, local(proxy.port)]]), ...options })
   await until(() => node1.transport.status()[0]?.isConnected === true, 'a connection')
   return { node1, node2, proxy }
@@ -42,7 +42,7 @@ describe('connections', () => {
 
   test('detects a connection that silently drops all traffic', async () => {
     const { node1, proxy } = await startWithProxy({ pingIntervalMs: 20, connectTimeoutMs: 100 })
-    proxy.blackhole = true
+    proxy.setState({ mode: 'stalled' })
     await until(() => node1.recorder.unreachables.length > 0, 'a report')
     expect(node1.transport.status()[0]?.lastError).toMatch(/No data received for \d+ ms|Cannot connect/)
   })
@@ -204,7 +204,7 @@ describe('addresses', () => {
 describe('queues', () => {
   test('drops and reports messages beyond maxQueueBytes', async () => {
     const { node1, node2, proxy } = await startWithProxy({ maxQueueBytes: 2 ** 20, maxMessageBytes: 2 ** 20 })
-    proxy.blackhole = true
+    proxy.setState({ mode: 'stalled' })
     let peak = 0
     for (let index = 1; index <= 600; index++) {
       node1.transport.send([append(1, 2, 60_000, index)])

@@ -1,8 +1,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { until } from '../../support/recorder.ts'
-import { freePorts } from '../../support/tcp-network.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
-import { local, startPair, startNode } from './nodes.ts'
+import { freePorts } from '../../support/ports.ts'
+import { local, startPair, startNode, startProxy } from './nodes.ts'
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text))
 const requestFailed = { code: 'ERR_TRANSPORT_REQUEST_FAILED' }
@@ -29,7 +28,7 @@ describe('request', () => {
   test('is in transit until it has crossed a slow link, which may take longer than frameTimeoutMs', async () => {
     const options = { frameTimeoutMs: 200, pingIntervalMs: 100 }
     const node2 = await startNode(2, options)
-    const proxy = Object.assign(await TcpProxy.to(node2.port), { bytesPerSecond: 2_000_000 })
+    const proxy = Object.assign(await startProxy(node2.port), { bytesPerSecond: 2_000_000 })
     const node1 = await startNode(1, { ...options, peers: new Map([[2, local(proxy.port)]]) })
     const received: number[] = []
     node2.recorder.handleRequest = (_, { length }) => new Promise(() => void received.push(length))
@@ -120,7 +119,7 @@ describe('request', () => {
     const node2 = await startNode(2)
     let received = 0
     node2.recorder.handleRequest = () => new Promise(() => void received++)
-    const proxy = await TcpProxy.to(node2.port)
+    const proxy = await startProxy(node2.port)
     const node1 = await startNode(1, { peers: new Map([[2, local(proxy.port)]]) })
     const pending = [1, 2, 3].map((i) => node1.transport.request(2, Uint8Array.of(i)))
     const results = Promise.allSettled(pending)

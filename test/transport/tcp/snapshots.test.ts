@@ -4,8 +4,8 @@ import { MessageCodec } from 'quorate/codec'
 import { expect, test } from 'vitest'
 import { patternBytes } from '../../../src/testing/assert.ts'
 import { append, heartbeat, snap, until } from '../../support/recorder.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
-import { local, startNode, startPair, type TestNode } from './nodes.ts'
+import type { TcpProxy } from '../../support/tcp-proxy.ts'
+import { local, startNode, startProxy, startPair, type TestNode } from './nodes.ts'
 
 const data = patternBytes(3_000_000)
 
@@ -13,7 +13,7 @@ const data = patternBytes(3_000_000)
 async function startWithProxy(): Promise<{ node1: TestNode; node2: TestNode; proxy: TcpProxy }> {
   const options = { pingIntervalMs: 100, requestTimeoutMs: 50 }
   const node2 = await startNode(2, options)
-  const proxy = await TcpProxy.to(node2.port)
+  const proxy = await startProxy(node2.port)
   const node1 = await startNode(1, { ...options, peers: new Map([[2, local(proxy.port)]]) })
   await until(() => node1.transport.status()[0]?.isConnected === true, 'a connection')
   return { node1, node2, proxy }
@@ -74,7 +74,7 @@ test('reports a failure if the peer stops responding during the transfer', async
   proxy.bytesPerSecond = 1_000_000
   node1.transport.send([snap(1, 2, data)])
   await until(() => proxy.forwardedBytes > 10_000, 'the transfer to start')
-  proxy.blackhole = true
+  proxy.setState({ mode: 'stalled' })
   expect(await outcomesOf(node1)).toEqual(['failure'])
 })
 

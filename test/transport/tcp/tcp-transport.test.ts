@@ -5,7 +5,7 @@ import { type PeerAddress, type TcpOptions, TcpTransport, TransportError } from 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ClusterTransportHandler } from 'quorate/cluster'
 import { heartbeat, Recorder, until } from '../../support/recorder.ts'
-import { freePorts } from '../../support/tcp-network.ts'
+import { freePorts } from '../../support/ports.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { local, startNode } from './nodes.ts'
 

@@ -1,6 +1,6 @@
 /** The processes of the service, which run the installed tarball and reach each other through the fault proxy. */
 
-import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -78,7 +78,7 @@ export class Deployment extends ProcessCluster {
     writeFileSync(this.program, edited)
   }
 
-  protected spawn(id: number): ChildProcessWithoutNullStreams {
+  protected args(id: number): string[] {
     const { directory, port, heartbeatMs, electionMs } = this.options
     const address = (member: number): string => this.#addresses[nodeName(member)] as string
     const options: ServiceOptions = {
@@ -98,7 +98,7 @@ export class Deployment extends ProcessCluster {
           },
       repeatTransfers: this.#settings.repeatTransfers === true,
     }
-    return spawn(process.execPath, ['--expose-gc', this.program, JSON.stringify(options)], { detached: true })
+    return ['--expose-gc', this.program, JSON.stringify(options)]
   }
 
   /** Runs the installed `quorate` command, and returns its output. Throws unless it exits with 0. */

@@ -26,23 +26,23 @@ async function pickTarget(deployment: Deployment): Promise<number> {
 async function rollingRestart(deployment: Deployment): Promise<void> {
   for (const id of deployment.processes) {
     await deployment.stop(id, 'SIGTERM')
-    deployment.start(id)
+    deployment.nodes.start(id)
     await deployment.waitUntilReady([id])
   }
 }
 
 async function crash(deployment: Deployment, ids: readonly number[]): Promise<void> {
   await Promise.all(ids.map((id) => deployment.stop(id, 'SIGKILL')))
-  for (const id of ids) deployment.start(id)
+  for (const id of ids) deployment.nodes.start(id)
 }
 
 /** These events restart no process, so a leak accumulates across them. */
 export const eventsWithoutRestart = {
   async pause(deployment) {
     const id = await pickTarget(deployment)
-    deployment.pause(id)
+    deployment.nodes.get(id)?.pause()
     await outage(deployment)
-    deployment.resume(id)
+    deployment.nodes.get(id)?.resume()
   },
   async partition(deployment) {
     const id = await pickTarget(deployment)
@@ -84,7 +84,7 @@ export const events = {
   async scale(deployment) {
     if (deployment.members.length === deployment.ids.length) {
       deployment.members = [...deployment.ids, ...extraMembers]
-      for (const id of extraMembers) deployment.start(id)
+      for (const id of extraMembers) deployment.nodes.start(id)
       await deployment.waitUntilReady()
       await deployment.quorate('voters', '5')
       return
@@ -102,7 +102,7 @@ export const events = {
     const id = pick(deployment.members)
     await deployment.stop(id, 'SIGUSR2')
     await deployment.wipe(id)
-    deployment.start(id)
+    deployment.nodes.start(id)
   },
 } satisfies Record<string, Event>
 

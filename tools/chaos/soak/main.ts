@@ -4,12 +4,14 @@ import { InvalidArgumentError, Option } from 'commander'
 import { createProgram, integerArg } from '../../../examples/arguments.ts'
 import { basePortOption, electionOption, heartbeatOption } from '../../../examples/apps/kv/cli/options.ts'
 import { runProgram } from '../../../examples/apps/kv/cli/program.ts'
+import { freeBasePort } from '../../../test/support/ports.ts'
 import { clients, Deployment, type DeploymentOptions, randomInteger } from './deployment.ts'
 import { type EventName, events, eventsWithoutRestart } from './events.ts'
 import { Footprints } from './footprints.ts'
 import { Load } from './load.ts'
 
-interface Options extends DeploymentOptions {
+interface Options extends Omit<DeploymentOptions, 'port'> {
+  readonly port?: number
   readonly minutes: number
   readonly rounds: number
   readonly events: readonly EventName[]
@@ -75,7 +77,7 @@ async function soak(deployment: Deployment, options: Options): Promise<boolean> 
 
   const checks: [description: string, hasPassed: boolean][] = []
   try {
-    for (const id of clients) deployment.start(id)
+    for (const id of clients) deployment.nodes.start(id)
     await load.start(options.rate)
     await waitForRecovery(deployment, load)
     for (let round = 0; round < options.rounds || minutes() < options.minutes / 2; round++)
@@ -149,13 +151,14 @@ await runProgram(
     .option('--tarball <file>', 'test this tarball instead of running npm pack')
     .addOption(heartbeatOption.default(100))
     .addOption(electionOption.default(1000))
-    .addOption(basePortOption(8600))
+    .addOption(basePortOption())
     .option(
       '--repeat-transfers',
       'make the service send some transfers twice, to show that the check detects it',
     )
-    .action((options: Options) => {
-      const deployment = new Deployment(options)
+    .action(async (options: Options) => {
+      const port = options.port ?? (await freeBasePort(Math.max(...clients)))
+      const deployment = new Deployment({ ...options, port })
       return deployment.run(() => soak(deployment, options))
     }),
 )

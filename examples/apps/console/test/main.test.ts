@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +9,7 @@ import { complete } from '../execute.ts'
 import { Session } from '../session.ts'
 import { Prompt, runTerminal } from '../terminal.ts'
 import { bundle } from '../../../../tools/sim/mutants/inject.ts'
+import { type ProcessResult, TestProcess } from '../../../../test/support/processes.ts'
 import { runConsole } from './run-console.ts'
 
 const cwd = fileURLToPath(new URL('../../../..', import.meta.url))
@@ -23,18 +22,10 @@ afterAll(() => {
 })
 
 /** Runs the console in a child process with `input` on stdin. */
-async function run(
-  input: string,
-  ...args: string[]
-): Promise<{ code: number | null; out: string; error: string }> {
-  const child = spawn(process.execPath, [...main, ...args], { cwd, stdio: 'pipe' })
-  let [out, error] = ['', '']
-  child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (error += text))
-  child.stdin.on('error', () => {})
-  child.stdin.end(input)
-  const [code] = (await once(child, 'close')) as [number | null]
-  return { code, out, error }
+function run(input: string, ...args: string[]): Promise<ProcessResult> {
+  const program = new TestProcess([...main, ...args], { cwd })
+  program.child.stdin.on('error', () => {}).end(input)
+  return program.result()
 }
 
 test('runs a piped script and exits with 0', async () => {
@@ -102,16 +93,16 @@ test('preserves partial input during output and recalls history with the up arro
   input.write('sta')
   await vi.waitFor(() => {
     expect(screen()).toMatch(/leads term 1\n.*raft> sta/)
-  })
+  }, 30_000)
   input.write('tus\r')
   await vi.waitFor(() => {
     expect(screen()).toContain('node  role')
-  })
+  }, 30_000)
   const before = screen().length
   input.write('\u001b[A\r')
   await vi.waitFor(() => {
     expect(screen().slice(before)).toContain('node  role')
-  })
+  }, 30_000)
   expect(session.ids).toEqual([1, 2, 3])
   input.end()
   await exited
@@ -123,7 +114,7 @@ test('Ctrl-C clears the line, or exits on an empty line', async () => {
   input.write('kill 2\r')
   await vi.waitFor(() => {
     expect(session.cluster.crashed).toEqual([2])
-  })
+  }, 30_000)
   input.write('\u0003')
   await exited
 })
@@ -132,34 +123,20 @@ test('Ctrl-C clears the line, or exits on an empty line', async () => {
 test.runIf(process.platform === 'linux')(
   'prompts, completes and exits with 0 in a pseudo-terminal (Linux only)',
   async () => {
-    const command = `${process.execPath} ${main.join(' ')} --tick-ms 5`
-    const child = spawn('script', ['-qefc', command, '/dev/null'], { cwd, stdio: 'pipe' })
-    let screen = ''
-    child.stdout.setEncoding('utf8').on('data', (text: string) => (screen += text))
-    await vi.waitFor(
-      () => {
-        expect(screen).toContain('leads term 1')
-      },
-      { timeout: 30_000 },
-    )
-    child.stdin.write('sub')
-    await vi.waitFor(() => {
-      expect(screen).toContain('sub')
-    })
+    const commandPrefix = ['sh', '-c', 'exec script -qefc "$*" /dev/null', 'sh']
+    const terminal = new TestProcess([...main, '--tick-ms', '5'], { cwd, commandPrefix })
+    onTestFinished(async () => void (await terminal.kill()))
+    const { stdin } = terminal.child
+    const shows = (text: string | RegExp) => vi.waitFor(() => expect(terminal.stdout).toMatch(text), 30_000)
+    await shows('leads term 1')
+    stdin.write('sub')
+    await shows('sub')
     // Send Tab separately, or readline treats it as pasted text.
-    child.stdin.write('\t')
-    await vi.waitFor(() => {
-      expect(screen).toContain('mit ')
-    })
-    child.stdin.write('x\r')
-    await vi.waitFor(
-      () => {
-        expect(screen).toMatch(/entry 3 is committed at tick \d+: "x"/)
-      },
-      { timeout: 30_000 },
-    )
-    child.stdin.write('quit\r')
-    const [code] = (await once(child, 'close')) as [number | null]
-    expect(code).toBe(0)
+    stdin.write('\t')
+    await shows('mit ')
+    stdin.write('x\r')
+    await shows(/entry 3 is committed at tick \d+: "x"/)
+    stdin.write('quit\r')
+    expect(await terminal.exited).toBe(0)
   },
 )

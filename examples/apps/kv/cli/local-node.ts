@@ -1,6 +1,5 @@
-/** Starts the nodes of a loopback cluster as child processes. */
+/** The names, addresses and arguments of the nodes of a loopback cluster. */
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { type Address, formatAddress } from '../address.ts'
 import type { TimingOptions, TransportName } from './options.ts'
@@ -12,6 +11,7 @@ export interface LocalClusterOptions extends TimingOptions {
   readonly port: number
   readonly directory: string
   readonly transport?: TransportName
+  readonly leases?: boolean
   readonly faults?: boolean
 }
 
@@ -35,20 +35,13 @@ export function raftAddress(basePort: number, id: number): Address {
   return httpAddress(basePort + 1000, id)
 }
 
-/**
- * Runs `kv start` in a child process. A node that is not an initial member joins through the initial members.
- * @param program - arguments that make `node` run the KV program
- */
-export function spawnNode(
-  program: readonly string[],
-  options: LocalClusterOptions,
-  id: number,
-  extraArgs: readonly string[] = [],
-): ChildProcessWithoutNullStreams {
-  const { nodes, port, directory, heartbeatMs, electionMs, transport = 'tcp', faults = false } = options
+/** Returns the arguments of `kv` that run a node. One that is not an initial member joins through the initial members. */
+export function startArgs(options: LocalClusterOptions, id: number): string[] {
+  const { nodes, port, directory, heartbeatMs, electionMs, transport = 'tcp', leases, faults } = options
   const peerAddress = transport === 'http' ? httpAddress : raftAddress
   const members = nodeIds(nodes).map((peer) => `${nodeName(peer)}=${formatAddress(peerAddress(port, peer))}`)
-  const args = [
+  return [
+    'start',
     `--name=${nodeName(id)}`,
     `--members=${members.join(',')}`,
     `--transport=${transport}`,
@@ -58,8 +51,7 @@ export function spawnNode(
     `--heartbeat-ms=${heartbeatMs}`,
     `--election-ms=${electionMs}`,
     '--exit-with-parent',
+    ...(leases ? ['--leases'] : []),
     ...(faults ? ['--faults'] : []),
   ]
-  // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
-  return spawn(process.execPath, [...program, 'start', ...args, ...extraArgs], { detached: true })
 }

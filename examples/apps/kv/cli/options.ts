@@ -76,7 +76,7 @@ export const consistencyOption = new Option('--consistency <level>', 'read consi
 
 export const defaultCluster = 'kv'
 
-export function basePortOption(defaultPort: number): Option {
+export function basePortOption(defaultPort?: number): Option {
   return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')
     .argParser(integerArg(1, 60_000))
     .default(defaultPort)
@@ -111,6 +111,12 @@ export const transportOption = new Option(
 )
   .choices(['tcp', 'http'])
   .default('tcp')
+
+/** Leases assume bounded clock drift, which a pause through `--faults` violates. */
+export const leasesOption = new Option(
+  '--leases',
+  'enable lease reads, at the cost of fast failover; the same on all nodes',
+).conflicts('faults')
 
 export function faultsOption(): Option {
   return new Option('--faults', 'let the visualizer fail, pause and delay nodes (loopback only)')

@@ -13,6 +13,7 @@ import {
   defaultBasePort,
   defaultCluster,
   faultsOption,
+  leasesOption,
   membersArg,
   secretVariable,
   tokenFileOption,
@@ -26,7 +27,7 @@ interface StartOptions
   extends
     Pick<
       ServiceOptions,
-      'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults' | 'appVersion'
+      'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'leases' | 'faults' | 'appVersion'
     >,
     Partial<TimingOptions> {
   readonly data: string
@@ -90,6 +91,7 @@ export function addStartCommand(program: Command): Command {
     .option('--cluster <name>', 'cluster name; peers with a different name are rejected', defaultCluster)
     .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
     .option('--election-ms <ms>', 'election timeout, the same on all nodes (default: 1000)', integerArg(1))
+    .addOption(leasesOption)
     .option('--snapshot-entries <count>', 'entries between snapshots', integerArg(1), 10_000)
     .option('--snapshot-rate <MiB/s>', 'maximum rate of a snapshot transfer to a follower', integerArg(1), 32)
     .option('--segment-mb <MiB>', 'size of a WAL segment', integerArg(1, 1024), 64)
@@ -204,6 +206,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     listen,
     tls,
     secret: secrets?.length === 1 ? secrets[0] : secrets,
+    leases: options.leases,
     faults: options.faults,
     appVersion: options.appVersion,
     directory: options.data,

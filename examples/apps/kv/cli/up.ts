@@ -1,3 +1,4 @@
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +13,7 @@ import {
   nodeIds,
   nodeName,
   raftAddress,
-  spawnNode,
+  startArgs,
 } from './local-node.ts'
 import {
   basePortOption,
@@ -21,6 +22,7 @@ import {
   electionOption,
   faultsOption,
   heartbeatOption,
+  leasesOption,
   transportOption,
 } from './options.ts'
 import { requestShutdown, shutdownRequested } from './program.ts'
@@ -39,6 +41,7 @@ export function addUpCommand(program: Command): void {
     .addOption(faultsOption().implies({ heartbeatMs: 100, electionMs: 1000 }))
     .addOption(heartbeatOption)
     .addOption(electionOption)
+    .addOption(leasesOption)
     .action(up)
 }
 
@@ -58,7 +61,9 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
   const thisProgram = [...process.execArgv, process.argv[1] as string]
   const exitCodes = await Promise.all(
     nodeIds(nodes).map(async (id) => {
-      const child = spawnNode(thisProgram, { ...options, directory }, id)
+      const args = [...thisProgram, ...startArgs({ ...options, directory }, id)]
+      // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
+      const child = spawn(process.execPath, args, { detached: true })
       createInterface(child.stdout).on('line', console.log)
       createInterface(child.stderr).on('line', console.error)
       void shutdownRequested.then(() => child.kill('SIGTERM'))

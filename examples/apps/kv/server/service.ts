@@ -40,8 +40,6 @@ export async function startService({
     }),
     machines: createMachines(appVersion),
     maxCommandBytes,
-    // Lease reads assume bounded clock drift, which an injected pause violates. Clients opt in per request.
-    leases: !faults,
     // Encoding a large window for a lagging follower delays clients, but high-latency links need one. Those
     // links also have long election timeouts, so the window scales with the timeout, from 512 KiB to 4 MiB.
     raft: {

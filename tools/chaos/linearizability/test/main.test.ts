@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { formatHistory } from '../index.ts'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
-import { runExample } from '../../../../test/support/child.ts'
+import { runExample } from '../../../../test/support/processes.ts'
 import { bundle } from '../../../sim/mutants/inject.ts'
 import { generate } from './generate.ts'
 

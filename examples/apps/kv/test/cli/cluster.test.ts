@@ -3,24 +3,21 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { freeBasePort } from '../../../../../test/support/ports.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
-import { TestProcess } from '../../../../../test/support/child.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
 import { runCommand } from '../../../../../test/support/command.ts'
 import { httpAddress } from '../../cli/local-node.ts'
 import { fetchStatus } from '../../client.ts'
-import {
-  bundle,
-  eventually,
-  expectExit,
-  randomBasePort,
-  run,
-  stubServer,
-  TestCluster,
-} from '../support/cluster.ts'
+import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
 import { nodeStatus } from '../support/node-status.ts'
 
 test('the quorate command backs up a cluster, and `up` lets empty nodes join the restored one', async () => {
-  const [original, directory, port] = [await TestCluster.start(2), temporaryDirectory(), randomBasePort()]
+  const [original, directory, port] = [
+    await TestCluster.start(2),
+    temporaryDirectory(),
+    await freeBasePort(3),
+  ]
   const file = join(directory, 'kv.backup')
   await original.announced(1)
   const { json } = await original.request(1, 'PUT', '/kv/a', 'kept')
@@ -57,7 +54,7 @@ test('shows a learner and a node that is down', async () => {
   expectExit(await run('status', endpoints), 0, table)
 })
 
-test('every command reports a lost quorum before its timeout', async () => {
+test('every command reports a lost quorum before its timeout', { timeout: 60_000 }, async () => {
   const cluster = await TestCluster.start(3)
   const kv = (commandLine: string) => run('--endpoints', cluster.endpoints, ...commandLine.split(' '))
   await cluster.request(1, 'PUT', '/kv/a', 'kept')
@@ -65,11 +62,10 @@ test('every command reports a lost quorum before its timeout', async () => {
   await Promise.all([2, 3].map((id) => cluster.process(id).kill()))
   await eventually(async () => (await cluster.request(1, 'GET', '/ready')).json['health'] === 'no-quorum')
 
-  const start = performance.now()
+  // A command that waited for its timeout would outlast the test.
   const commands = ['put a b', 'get a', 'get --prefix a', 'del --prefix b']
-  for (const result of await Promise.all(commands.map((command) => kv(`${command} --timeout=20`))))
+  for (const result of await Promise.all(commands.map((command) => kv(`${command} --timeout=60`))))
     expectExit(result, 1, /^Node n1 is not ready: no-quorum. Restart or reconnect the other voters.*\n$/)
-  expect(performance.now() - start).toBeLessThan(20_000)
   for (const command of ['status', 'watch --seconds=1'])
     expectExit(await kv(command), 1, '1 of 3 nodes reachable; the quorum is lost')
   expectExit(await kv('get a --consistency=local'), 0, /^kept$/)

@@ -1,22 +1,13 @@
-import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { freeBasePort } from '../../../../../test/support/ports.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
-import { TestProcess } from '../../../../../test/support/child.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
 import packageJson from '../../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
-import {
-  bundle,
-  eventually,
-  expectExit,
-  randomBasePort,
-  run,
-  stubServer,
-  TestCluster,
-} from '../support/cluster.ts'
+import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
 
 test.each([
   ['unknown', "unknown command 'unknown'"],
@@ -25,6 +16,7 @@ test.each([
   ['get a --endpoints here', 'Expected an address'],
   ['get a --endpoints 127.0.0.1:1', 'To start a cluster'],
   ['put a b --if-absent --if-version 1', 'cannot be used with'],
+  ['up --leases --faults', "'--leases' cannot be used with option '--faults'"],
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
   ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
@@ -83,17 +75,17 @@ describe('start', () => {
 
   test("shuts down when npm's shell is terminated", async () => {
     const cluster = await TestCluster.create(1)
-    const shell = spawn('sh', ['-c', '"$@"; true', 'sh', process.execPath, bundle, ...cluster.startArgs(1)], {
-      env: { ...process.env, npm_lifecycle_event: 'kv' },
+    const shell = new TestProcess([bundle, ...cluster.startArgs(1)], {
+      commandPrefix: ['sh', '-c', '"$@"; true', 'sh'],
+      env: { npm_lifecycle_event: 'kv' },
       detached: true,
     })
     onTestFinished(() => {
-      if (!shell.stdout.readableEnded) process.kill(-shell.pid!, 'SIGKILL')
+      if (!shell.child.stdout.readableEnded) process.kill(-shell.child.pid!, 'SIGKILL')
     })
-    const output = text(shell.stdout)
     await cluster.ready(1)
-    shell.kill('SIGTERM')
-    expect(await output).toContain('node n1 stopped')
+    await shell.kill('SIGTERM')
+    expect(shell.stdout).toContain('node n1 stopped')
   })
 })
 
@@ -104,7 +96,7 @@ describe('up', () => {
     ['SIGINT', 0],
     ['SIGKILL', null],
   ] as const)('runs a cluster and leaves no node running after %s', async (signal, exitCode) => {
-    const port = randomBasePort()
+    const port = await freeBasePort(3)
     const up = new TestProcess([bundle, ...upArgs(port)])
     onTestFinished(async () => void (await up.kill()))
     const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
@@ -122,7 +114,7 @@ describe('up', () => {
   })
 
   test('exits with 2 if a node cannot start', async () => {
-    const port = randomBasePort()
+    const port = await freeBasePort(3)
     await stubServer({}, port)
     expectExit(await run(...upArgs(port)), 2, 'node n1 cannot start: listen EADDRINUSE')
   })

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../../../../test/support/child.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
 import { type Counters, latencyBounds } from '../../api.ts'
 import { formatDashboard, health, sparkline } from '../../cli/dashboard.ts'
 import { Sampler, summarize } from '../../cli/sampler.ts'
@@ -148,7 +148,9 @@ describe('the command', async () => {
     skip(process.platform !== 'linux', 'requires script from util-linux')
     const commands = `stty rows 24 cols 80; ${process.execPath} ${bundle} watch --endpoints ${cluster.endpoints}; echo exit $?; stty -a`
     // `script` runs the commands in a pseudo-terminal.
-    const terminal = new TestProcess([], ['sh', '-c', 'exec script -qc "$0" /dev/null', commands])
+    const terminal = new TestProcess([], {
+      commandPrefix: ['sh', '-c', 'exec script -qc "$0" /dev/null', commands],
+    })
     onTestFinished(async () => void (await terminal.kill()))
     await eventually(
       () => terminal.output.includes('Press q to quit'),

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import type { TestProcess } from '../../../../../test/support/child.ts'
+import type { TestProcess } from '../../../../../test/support/processes.ts'
 import { parseAllDocuments } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
 import { eventually, type TestCluster } from '../support/cluster.ts'

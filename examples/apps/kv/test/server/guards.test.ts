@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type RequestArgs, TestCluster } from '../support/cluster.ts'
 import { RawConnection, rawRequest, websocketHeaders } from '../support/raw-http.ts'
@@ -83,7 +82,8 @@ describe('rejected upgrades', () => {
   test('keeps an accepted WebSocket open beyond the upgrade timeout', async () => {
     const connection = connect(upgrade('/events', 'Origin: http://localhost:7117'))
     expect(await connection.statuses(1)).toEqual([101])
-    await sleep(1200)
+    // Only the timeout closes this later connection.
+    await connect(upgrade('/%ff')).statuses()
     expect(connection.socket.closed).toBe(false)
   })
 })

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../../../../test/support/child.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
 import { WebSocket } from 'ws'
 import { bundle, eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
 
@@ -71,7 +71,7 @@ test('the client takes the token and the endpoints from flags or from the enviro
   expectExit(await run(endpoints, 'put', 'b', '1'), 2, 'The API token is missing. Set QUORATE_KV_TOKEN')
   expectExit(await run(endpoints, 'put', 'b', '1', '--token-file', tokenFile), 0, 'created')
   const env = { QUORATE_KV_TOKEN: token, QUORATE_KV_ENDPOINTS: cluster.endpoints }
-  const status = new TestProcess([bundle, 'status'], [], env)
+  const status = new TestProcess([bundle, 'status'], { env })
   expectExit({ code: await status.exited, output: status.output }, 0, 'node n1 is leader')
 })
 

@@ -10,9 +10,9 @@ import { text as readText } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
-import { TestProcess } from '../../../../../test/support/child.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
 import { type CommandResult, runCommand } from '../../../../../test/support/command.ts'
-import { freePorts } from '../../../../../test/support/tcp-network.ts'
+import { freePorts } from '../../../../../test/support/ports.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
 import type { TransportName } from '../../cli/options.ts'
@@ -50,7 +50,7 @@ export async function runFromSource(
   TMPDIR: string = temporaryDirectory(),
 ): Promise<RunResult> {
   const args = ['--import', 'tsx', 'examples/apps/kv/main.ts', ...commandLine.split(' '), ...relaxedTiming]
-  const command = new TestProcess(args, [], { TMPDIR })
+  const command = new TestProcess(args, { env: { TMPDIR } })
   return { code: await command.exited, output: command.output }
 }
 
@@ -167,7 +167,7 @@ export class TestCluster {
 
   /** Starts a node with exactly these arguments and additional environment variables. */
   startProcess(id: number, args: readonly string[], env: NodeJS.ProcessEnv): TestProcess {
-    const node = new TestProcess([this.program, ...args], this.host(id).commandPrefix, env)
+    const node = new TestProcess([this.program, ...args], { commandPrefix: this.host(id).commandPrefix, env })
     this.#processes.set(id, node)
     return node
   }
@@ -261,11 +261,6 @@ export async function eventually(
     if (performance.now() > deadline) throw new Error(`Timed out waiting for a condition\n${describe()}`)
     await sleep(20)
   }
-}
-
-/** Returns a port below the ephemeral range, so that the ports derived from it are probably free too. */
-export function randomBasePort(): number {
-  return 20_000 + Math.floor(Math.random() * 10_000)
 }
 
 /** Serves fixed JSON responses by path, and HTML for other paths. Returns the server's address. */
