@@ -13,7 +13,7 @@ const extended = [
   // Everything but the library, the demo and the core's simulator.
   'examples/!(scenarios)/**/*.test.ts',
   'tools/!(sim)/**/*.test.ts',
-  'tools/sim/{,mutants/}*.test.ts',
+  'tools/sim/*.test.ts',
   'test/docs/**/*.test.ts',
 
   // These need Chromium or Linux tools, or start many processes.

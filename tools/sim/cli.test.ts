@@ -5,12 +5,19 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/apps/visualizer/session/link.ts'
-import { bundle } from './mutants/inject.ts'
-import { mutants } from './mutants/catalog.ts'
+import { bundle, root } from '../bundle.ts'
 import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, ['--import', 'tsx', 'tools/sim/main.ts', ...args])).stdout
+
+/** Bundles `failing-seed.ts` with a replacement in one of the simulators' own files, which makes runs fail. */
+async function bundleFailing(outfile: string, file: string, find: string, replace: string): Promise<void> {
+  const path = join(root, 'tools/sim', file)
+  const source = readFileSync(path, 'utf8')
+  expect(source).toContain(find)
+  await bundle('tools/sim/failing-seed.ts', outfile, new Map([[path, source.replace(find, replace)]]))
+}
 
 test('exits with 2 and runs nothing for an invalid seed', async () => {
   const stderr = expect.stringContaining("argument '1.5' is invalid") as string
@@ -59,14 +66,12 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'failing.mjs')
   // The first command fails, so the runs of the shrinker are short.
-  const mutant = {
-    id: 'injected',
-    description: 'apply throws',
-    file: 'tools/sim/node/counters.ts',
-    find: 'counters.add(command as Addition, context)',
-    replace: "JSON.parse('{')",
-  }
-  await bundle(mutant, file, 'tools/sim/failing-seed.ts')
+  await bundleFailing(
+    file,
+    'node/counters.ts',
+    'counters.add(command as Addition, context)',
+    "JSON.parse('{')",
+  )
   const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'nodes', '1'])
   expect(stdout).toMatch(
     /^✗ seed (\d+): UnexpectedError after [^]*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/,
@@ -80,10 +85,9 @@ describe('the report of a failing RawNode seed', () => {
   let output = ''
 
   beforeAll(async () => {
-    // M02 sends votes before they are durable.
-    const mutant = mutants.find(({ id }) => id === 'M02') ?? null
     const file = join(folder, 'failing.mjs')
-    await bundle(mutant, file, 'tools/sim/failing-seed.ts')
+    // A sync makes nothing durable.
+    await bundleFailing(file, 'core/env/disk.ts', 'if (!this.#hasHole)', 'if (false)')
     output = (await promisify(execFile)(process.execPath, [file, folder, 'raw-node', '2'])).stdout
   })
   afterAll(() => {
@@ -91,9 +95,7 @@ describe('the report of a failing RawNode seed', () => {
   })
 
   test('names the invariant and the command that reproduces it', () => {
-    expect(output).toMatch(
-      /^✗ seed \d+: PersistBeforeSend after \d+\.\d s: node \d sent a MsgVoteResp of term \d+, but its durable term is \d+$/m,
-    )
+    expect(output).toMatch(/^✗ seed \d+: PersistBeforeSend after \d+\.\d s: node \d sent .+$/m)
     const seed = /seed (\d+)/.exec(output)?.[1]
     expect(output).toContain(`  reproduce: npm run sim -- --seed ${seed} --seconds 2 --raw-node\n`)
   })
@@ -114,7 +116,7 @@ describe('the report of a failing RawNode seed', () => {
     const events = lines.map((line) => JSON.parse(line) as { at: number; type: string })
     expect(events.length).toBeGreaterThan(3)
     expect(events.map(({ at }) => at)).toEqual(events.map(({ at }) => at).sort((a, b) => a - b))
-    expect(events.at(-1)).toMatchObject({ type: 'sent', message: { type: 'MsgVoteResp' } })
+    expect(events.at(-1)).toMatchObject({ message: { type: expect.stringMatching(/^MsgVote/) as string } })
     expect(output).toMatch(/shrunk in \d+ runs to [1-7] voters, \d clients, \d+ faults, \d+ steps/)
   })
 })

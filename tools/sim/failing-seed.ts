@@ -1,4 +1,4 @@
-/** Prints the report of the first failing seed. cli.test.ts bundles this with a seeded bug. */
+/** Prints the report of the first failing seed. cli.test.ts bundles this with a broken simulator. */
 
 import { emptyTotals, runSeed } from './batch.ts'
 import { failureLines } from './failure.ts'

@@ -7,12 +7,12 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { bundle } from './mutants/inject.ts'
+import { bundle } from '../bundle.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
 try {
   await Promise.all(
-    ['cli', 'worker'].map((name) => bundle(null, join(folder, `${name}.mjs`), `tools/sim/${name}.ts`)),
+    ['cli', 'worker'].map((name) => bundle(`tools/sim/${name}.ts`, join(folder, `${name}.mjs`))),
   )
   // Ctrl-C also reaches the child. This process must outlive it to remove the bundle.
   process.on('SIGINT', () => {})

@@ -10,13 +10,13 @@ import { waitUntil } from '../expect.ts'
 import { runScenario, type Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
 import { textOutput } from '../output/text.ts'
-import { bundle } from '../../../tools/sim/mutants/inject.ts'
+import { bundle } from '../../../tools/bundle.ts'
 import { runExample, TestProcess } from '../../../test/support/processes.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
 const main = join(folder, 'scenarios.mjs')
 
-beforeAll(() => bundle(null, main, 'examples/scenarios/main.ts'))
+beforeAll(() => bundle('examples/scenarios/main.ts', main))
 afterAll(() => {
   rmSync(folder, { recursive: true })
 })

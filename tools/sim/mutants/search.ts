@@ -1,65 +1,60 @@
-/** Searches for a simulator run that fails with a mutant and passes without it. */
-
-import type { SimulatorName } from '../simulators.ts'
-import { fullStackMutants, type Mutant } from './catalog.ts'
-import type { Run } from './detections.ts'
-import { assertNoUndefinedName } from './inject.ts'
+import type { Mutant } from './catalog.ts'
+import { readDetections, recordDetection } from './detections.ts'
 import type { SimulatorThread } from './thread.ts'
-import type { Result } from './worker.ts'
 
-/** The state of the search for one mutant. Several threads may advance it at once. */
+/** Searches for a seed that violates a mutant's invariant, and passes without the mutant. Prints what it finds. */
 export class Search {
   readonly #mutant: Mutant
-  readonly #simulator: SimulatorName
-  readonly #recorded: Run | undefined
-  readonly #queue: Run[]
-  /** The first seed from which no run has been derived yet. */
-  nextSeed: number
-  runs = 0
-  /** The number of runs that did not finish. They count neither as a detection nor as a pass. */
-  timeouts = 0
-  /** The runs that also fail without the mutant. */
-  readonly simulatorFailures: Result[] = []
+  readonly #otherViolations = new Set<string>()
+  #cachedSeed: number | undefined
+  #nextSeed: number
+  state: 'searching' | 'detected' | 'stale' = 'searching'
+  /** Whether a run has failed on the unmodified code. */
+  hasFailedControl = false
+  usedMs = 0
 
-  constructor(mutant: Mutant, recorded: Run | undefined, firstSeed: number) {
+  constructor(mutant: Mutant, firstSeed: number) {
     this.#mutant = mutant
-    this.#simulator = fullStackMutants.includes(mutant) ? 'nodes' : 'raw-node'
-    this.#recorded = recorded
-    this.#queue = recorded === undefined ? [] : [recorded]
-    this.nextSeed = firstSeed
+    this.#cachedSeed = readDetections()[mutant.id]
+    this.#nextSeed = firstSeed
   }
 
-  /** Simulates the next run, and returns its result if it detects the mutant. */
-  async step(thread: Pick<SimulatorThread, 'simulate'>): Promise<Result | null> {
-    if (this.#queue.length === 0) this.#queue.push(...this.#runsFor(this.nextSeed++))
-    const request = { simulator: this.#simulator, run: this.#queue.shift() as Run }
-    this.runs++
-    const result = await thread.simulate({ ...request, mutant: this.#mutant.id })
-    if (result === null) this.timeouts++
-    if (!result?.failure) return null
-    const control = await thread.simulate({ ...request, mutant: null })
-    if (control?.failure === null) {
-      assertNoUndefinedName(this.#mutant, result.failure.message)
-      return result
+  /** Tries the next seed. */
+  async step(thread: SimulatorThread): Promise<void> {
+    const start = performance.now()
+    await this.#trySeed(thread, this.#cachedSeed ?? this.#nextSeed++)
+    this.#cachedSeed = undefined
+    this.usedMs += performance.now() - start
+  }
+
+  printSurvival(): void {
+    const { id, invariant, description } = this.#mutant
+    console.log(`✗ ${id} did not violate ${invariant}: ${description}`)
+    if (this.#otherViolations.size > 0)
+      console.log(`  other failures: ${[...this.#otherViolations].join(', ')}`)
+    console.log(`  continue: npm run mutants -- ${id} --seed ${this.#nextSeed}`)
+  }
+
+  async #trySeed(thread: SimulatorThread, seed: number): Promise<void> {
+    const { id, invariant, description } = this.#mutant
+    const failure = await thread.simulate({ id, seed, isActive: true })
+    if (failure === null) return
+    const undefinedName = /\S+ is not (?:defined|a function)/.exec(failure.message)
+    if (failure.invariant !== invariant && undefinedName === null) {
+      this.#otherViolations.add(failure.invariant)
+      return
     }
-    if (control === null) this.timeouts++
-    else this.simulatorFailures.push(control)
-    return null
-  }
-
-  /**
-   * Almost any change of behavior changes what a seed does, so the recorded run may pass. Its settings and fault kinds
-   * still favor the bug, though. The plain seed covers the case that they no longer do.
-   */
-  #runsFor(seed: number): Run[] {
-    const recorded = this.#recorded
-    const plain = { seed, settings: seed }
-    if (recorded === undefined) return [plain]
-    const withNewSettings = recorded.faults === undefined ? [] : [{ ...recorded, ...plain }]
-    return [
-      { ...recorded, seed },
-      ...withNewSettings,
-      recorded.machine === 'machines' ? { ...plain, machine: 'machines' } : plain,
-    ]
+    const control = await thread.simulate({ id, seed, isActive: false })
+    if (control !== null) {
+      this.hasFailedControl = true
+      console.log(`✗ ${id}: seed ${seed} fails without the mutant: ${control.invariant}: ${control.message}`)
+    } else if (undefinedName !== null) {
+      this.state = 'stale'
+      console.error(`error: ${id} is stale: in its replacement, ${undefinedName[0]}`)
+    } else {
+      this.state = 'detected'
+      recordDetection(id, seed)
+      console.log(`✔ ${id.padEnd(4)} ${invariant}, seed ${seed}: ${description}`)
+    }
   }
 }

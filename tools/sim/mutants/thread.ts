@@ -1,38 +1,35 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import type { Request, Result } from './worker.ts'
+import type { Failure, Request } from './worker.ts'
 
 /** Far longer than any run takes, unless a mutant causes an endless loop. */
 const runTimeoutMs = 120_000
 
 /** Runs a bundle of `worker.ts`. The thread starts on demand and is kept, so that its code stays optimized. */
 export class SimulatorThread {
-  readonly #program: string | URL
-  readonly #timeoutMs: number
+  readonly #program: string
   #worker: Worker | null = null
 
-  constructor(program: string | URL, timeoutMs = runTimeoutMs) {
+  constructor(program: string) {
     this.#program = program
-    this.#timeoutMs = timeoutMs
   }
 
-  /** Returns null if the run does not finish in time. An uncaught exception is a failure of the run. */
-  async simulate(request: Request): Promise<Result | null> {
+  /** Returns null if the run passes. */
+  async simulate(request: Request): Promise<Failure | null> {
     // A run creates many short-lived objects.
     this.#worker ??= new Worker(this.#program, {
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: 192 },
     })
-    const signal = AbortSignal.timeout(this.#timeoutMs)
+    const signal = AbortSignal.timeout(runTimeoutMs)
     this.#worker.postMessage(request)
     try {
-      const [result] = (await once(this.#worker, 'message', { signal })) as [Result]
-      return result
+      const [failure] = (await once(this.#worker, 'message', { signal })) as [Failure | null]
+      return failure
     } catch (error) {
-      const hasTimedOut = signal.aborted
+      const invariant = signal.aborted ? 'Timeout' : 'UncaughtException'
       await this.stop()
-      if (hasTimedOut) return null
-      return { run: request.run, failure: { invariant: 'UncaughtException', message: String(error) } }
+      return { invariant, message: String(error) }
     }
   }
 

@@ -1,48 +1,40 @@
 /** Worker thread, bundled with the switches of `schemata.ts`. Simulates each run that it receives. */
 
 import { parentPort } from 'node:worker_threads'
-import * as fullStack from '../node/config.ts'
-import { builtInApplication } from '../node/counters.ts'
-import { run as runFullStack } from '../node/run.ts'
 import { randomConfig } from '../core/config.ts'
 import { simulateRawNode } from '../core/simulate.ts'
-import type { SimulatorName } from '../simulators.ts'
-import type { Run } from './detections.ts'
+import * as fullStack from '../node/config.ts'
+import { builtInApplication } from '../node/counters.ts'
+import { run } from '../node/run.ts'
+import { fullStackMutants } from './catalog.ts'
 
 export interface Request {
-  /** The id of the mutant to activate, or null for the unmodified code. */
-  readonly mutant: string | null
-  readonly simulator: SimulatorName
-  readonly run: Run
+  readonly id: string
+  readonly seed: number
+  /** If false, the same run uses the unmodified code. */
+  readonly isActive: boolean
 }
 
-export interface Result {
-  /** The requested run, with the machine and the fault kinds that it had. */
-  readonly run: Run
-  readonly failure: { readonly invariant: string; readonly message: string } | null
+export interface Failure {
+  readonly invariant: string
+  readonly message: string
 }
 
-const faultPhaseMs = 10_000
-
-async function simulate({ simulator, run }: Request): Promise<Result> {
-  const { seed, settings } = run
-  if (simulator === 'raw-node')
-    return toResult(run, simulateRawNode({ ...randomConfig(settings), seed, faultPhaseMs }))
-  const chosen = fullStack.randomConfig(settings, run.faults)
-  const machine = run.machine ?? chosen.machine
-  const faults = fullStack.faultKinds.filter((kind) => chosen.faults[kind] > 0)
-  const config = { ...chosen, seed, machine, faultPhaseMs }
-  return toResult({ seed, settings, machine, faults }, await runFullStack(config, builtInApplication(config)))
-}
-
-/** Omits the cause of the failure, which may not be cloneable. */
-function toResult(run: Run, { failure }: Pick<Result, 'failure'>): Result {
-  return { run, failure: failure && { invariant: failure.invariant, message: failure.message } }
+async function simulate({ id, seed }: Request): Promise<Failure | null> {
+  const mutant = fullStackMutants.find((candidate) => candidate.id === id)
+  if (mutant === undefined) return simulateRawNode({ ...randomConfig(seed), faultPhaseMs: 10_000 }).failure
+  const config = fullStack.randomConfig(seed, mutant.faults)
+  // Smaller clusters stop at the first failure, and so reach few situations.
+  if (config.voters < 3 || mutant.needs?.(config) === false) return null
+  return (await run(config, builtInApplication(config))).failure
 }
 
 // A run creates many errors, and their stack traces are expensive.
 Error.stackTraceLimit = 0
 parentPort?.on('message', (request: Request) => {
-  Object.assign(globalThis, { activeMutant: request.mutant })
-  void simulate(request).then((result) => parentPort?.postMessage(result))
+  Object.assign(globalThis, { activeMutant: request.isActive ? request.id : null })
+  // The cause of a failure may not be cloneable.
+  void simulate(request).then((failure) =>
+    parentPort?.postMessage(failure && { invariant: failure.invariant, message: failure.message }),
+  )
 })

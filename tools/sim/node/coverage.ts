@@ -34,6 +34,7 @@ export const requiredCoverage: readonly string[] = [
   'forged input from a removed node',
   'forged input from a revoked name',
   'forged input from a stranger',
+  'forged input from another cluster',
   'idempotency key reused',
   'identifiers skipped past an earlier restore or recovery',
   'key evicted by age',

@@ -295,7 +295,7 @@ export class Operator {
     this.#world.after(ms, () => survivors.forEach((number) => network.isolate(number, false)))
   }
 
-  /** Sends forged input to a node that must refuse it: from a node that it has removed or revoked, or under an unused id. */
+  /** Sends forged input to a node that must refuse it: from a node that it has removed or revoked, under an unused id, or from another cluster. */
   #forge(rng: Rng): void {
     const { leaders, running } = this.#deployment
     const candidates = rng.below(2) === 0 ? leaders : running
@@ -308,7 +308,11 @@ export class Operator {
     const { revoked } = target.transport
     const isUpToDate =
       target.node.health() === 'ready' && target.node.metrics().followers.every(({ isActive }) => isActive)
+    // Real clusters with common ids soon stop talking to each other, and their incarnations differ too. Only forged input
+    // tests the fingerprint on its own.
+    const peer = target.node.members().find(({ id }) => id !== to)
     const senders = [
+      ...(peer === undefined ? [] : [['another cluster', peer.id, target.name && peer.name] as const]),
       ...removed.map(([id]) => ['a removed node', id, undefined] as const),
       ...(isUpToDate ? [['a stranger', unusedId, 'stranger'] as const] : []),
     ]
@@ -318,7 +322,7 @@ export class Operator {
       const join = { type: 'join', name, address: formatAddress(0), timeoutMs } as const
       const request = rng.pick<RpcRequest>([join, { type: 'applied', index: 1 }])
       this.#world.cover('forged input from a revoked name')
-      return this.#expectRefusal(target, unusedId, name, request, new Uint8Array())
+      return this.#expectRefusal(target, unusedId, name, fingerprint, request, new Uint8Array())
     }
     if (senders.length === 0) return
     const [sender, from, name] = rng.pick(senders)
@@ -344,27 +348,30 @@ export class Operator {
     ])
     this.#world.note(`${sender} with the id ${from} sends a forged ${forged.type} to node ${to}`)
     this.#world.cover(`forged input from ${sender}`)
+    const isForeign = sender === 'another cluster'
+    const claimed = isForeign ? (fingerprint ^ 1) >>> 0 : fingerprint
     if ('from' in forged) {
-      const message = { ...forged, fingerprint }
-      target.mustIgnore(message, 'RemovedNodeIsolation')
+      const message = { ...forged, fingerprint: claimed }
+      target.mustIgnore(message, isForeign ? 'ClusterIsolation' : 'RemovedNodeIsolation')
       return handler.receive(message)
     }
-    this.#expectRefusal(target, from, name, forged, data)
+    this.#expectRefusal(target, from, name, claimed, forged, data)
   }
 
   #expectRefusal(
     target: RunningProcess,
     from: NodeId,
     name: string | undefined,
+    fingerprint: number,
     forged: RpcRequest,
     data: Uint8Array,
   ): void {
-    const { handler, fingerprint } = target.transport
+    const { handler, fingerprint: own } = target.transport
     const request = encodeRequest({ request: forged, fingerprint, payloads: [data] })
     const checkResponse = (response: Uint8Array): void => {
       if (!('error' in JSON.parse(decodeText(response))))
         this.#world.violated(
-          'RemovedNodeIsolation',
+          fingerprint === own ? 'RemovedNodeIsolation' : 'ClusterIsolation',
           `node ${target.number} served a forged ${forged.type} request of node ${name ?? from}`,
         )
     }

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { complete } from '../execute.ts'
 import { Session } from '../session.ts'
 import { Prompt, runTerminal } from '../terminal.ts'
-import { bundle } from '../../../../tools/sim/mutants/inject.ts'
+import { bundle } from '../../../../tools/bundle.ts'
 import { type ProcessResult, TestProcess } from '../../../../test/support/processes.ts'
 import { runConsole } from './run-console.ts'
 
@@ -16,7 +16,7 @@ const cwd = fileURLToPath(new URL('../../../..', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
 const main = [join(folder, 'console.mjs')]
 
-beforeAll(() => bundle(null, main[0] as string, 'examples/apps/console/main.ts'))
+beforeAll(() => bundle('examples/apps/console/main.ts', main[0] as string))
 afterAll(() => {
   rmSync(folder, { recursive: true })
 })

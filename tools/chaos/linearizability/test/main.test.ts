@@ -5,13 +5,13 @@ import { formatHistory } from '../index.ts'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
 import { runExample } from '../../../../test/support/processes.ts'
-import { bundle } from '../../../sim/mutants/inject.ts'
+import { bundle } from '../../../bundle.ts'
 import { generate } from './generate.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'))
 const main = join(folder, 'linearizability.mjs')
 
-beforeAll(() => bundle(null, main, 'tools/chaos/linearizability/main.ts'))
+beforeAll(() => bundle('tools/chaos/linearizability/main.ts', main))
 afterAll(() => rmSync(folder, { recursive: true }))
 
 test.concurrent('exits with 1 for a violation and prints the report shown in the README', async () => {

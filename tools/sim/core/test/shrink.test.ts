@@ -1,4 +1,4 @@
-// tools/sim/cli.test.ts shrinks the failure of a seeded bug.
+// tools/sim/cli.test.ts shrinks a failing run.
 
 import { expect, test } from 'vitest'
 import { faultFreeConfig } from '../config.ts'
