@@ -1,7 +1,7 @@
 /** The seeded bugs. Each shows that one invariant of a simulator can fail. See docs/internals/testing.md. */
 
 import type { Invariant as RawNodeInvariant } from '../core/world.ts'
-import type { Config, FaultKind } from '../node/config.ts'
+import type { Config, FaultKind, MachineKind } from '../node/config.ts'
 import type { Invariant as FullStackInvariant } from '../node/world.ts'
 
 export interface Mutant<Invariant = string> {
@@ -18,11 +18,11 @@ export interface Mutant<Invariant = string> {
 interface FullStackMutant extends Mutant<FullStackInvariant> {
   /** The fault kinds to enable. By default, the seed chooses them. */
   readonly faults?: readonly FaultKind[]
+  /** By default `sync`, which is the fastest. */
+  readonly machine?: MachineKind
   /** The search skips the seeds whose settings fail this test. */
   readonly needs?: (config: Config) => boolean
 }
-
-const hasMachines = ({ machine }: Config): boolean => machine === 'machines'
 
 const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
   {
@@ -221,7 +221,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: '{ store: store.clone(), staged',
     replace: '{ store, staged',
     faults: ['burst'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N900',
@@ -262,7 +262,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'applier.index < lastIndex ||',
     replace: '',
     faults: ['partition', 'burst'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N12',
@@ -287,7 +287,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'await machines.barrier({ signal, timeoutMs: Infinity })',
     replace: '',
     faults: ['stalledApply', 'partition', 'crash'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N40',
@@ -336,7 +336,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: "(request.mode === 'shared' ? exclusive : queues)",
     replace: 'exclusive',
     faults: ['transfer'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N904',
@@ -345,7 +345,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'order.acquire(name, lease, () => acquire(table, events, context, name, lease))',
     replace: 'acquire(table, events, context, name, lease)',
     faults: ['straggle', 'lateRequest', 'transfer'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'C03',
@@ -354,7 +354,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'registration.after = position',
     replace: '',
     faults: ['partition', 'pause'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N540',
@@ -363,7 +363,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'record(job, skipped)',
     replace: 'void skipped',
     faults: ['partition', 'transfer'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N304',
@@ -372,7 +372,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'if (row.isWritten || text !== row.text)',
     replace: 'if (row.isWritten || (this.#codec !== defaultCodec && text !== row.text))',
     faults: ['partition'],
-    needs: hasMachines,
+    machine: 'machines',
   },
   {
     id: 'N36',
@@ -381,7 +381,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: "this.#mode === 'idle' || this.#mode === 'capturing'",
     replace: "this.#mode !== 'restoring'",
     faults: ['readProbe'],
-    needs: ({ machine }) => machine === 'async',
+    machine: 'async',
   },
   {
     id: 'N33',
@@ -390,7 +390,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     find: 'await this.#applier.sync()',
     replace: '',
     faults: ['powerLoss', 'snapshot'],
-    needs: ({ machine }) => machine === 'disk',
+    machine: 'disk',
   },
   {
     id: 'N46',

@@ -23,9 +23,9 @@ export interface Failure {
 async function simulate({ id, seed }: Request): Promise<Failure | null> {
   const mutant = fullStackMutants.find((candidate) => candidate.id === id)
   if (mutant === undefined) return simulateRawNode({ ...randomConfig(seed), faultPhaseMs: 10_000 }).failure
-  const config = fullStack.randomConfig(seed, mutant.faults)
-  // Smaller clusters stop at the first failure, and so reach few situations.
-  if (config.voters < 3 || mutant.needs?.(config) === false) return null
+  const config = { ...fullStack.randomConfig(seed, mutant.faults), machine: mutant.machine ?? 'sync' }
+  // Small clusters and the default limits reach fewer situations in the same time.
+  if (config.voters < 3 || config.hasDefaults || mutant.needs?.(config) === false) return null
   return (await run(config, builtInApplication(config))).failure
 }
 
