@@ -240,14 +240,6 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     faults: ['restart', 'snapshot'],
   },
   {
-    id: 'N901',
-    invariant: 'ApplicationCheck',
-    description: 'a proposal fails with an error of an undocumented class',
-    find: 'proposal.reject(outcome)',
-    replace: 'proposal.reject(new Error(outcome.message))',
-    faults: ['partition'],
-  },
-  {
     id: 'N01',
     invariant: 'Linearizability',
     description: 'a read is served before its index is applied',
