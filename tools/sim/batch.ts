@@ -26,6 +26,8 @@ export interface Totals {
   readonly shares: Record<string, Share>
   readonly faults: Record<string, number>
   readonly coverage: Record<string, number>
+  /** The number of runs that have used each exemption. */
+  readonly exemptions: Record<string, number>
   readonly failures: FailedSeed[]
 }
 
@@ -40,7 +42,7 @@ export interface SeedOptions {
 }
 
 export function emptyTotals(simulator: SimulatorName): Totals {
-  const { faultKinds, requiredCoverage } = simulators[simulator]
+  const { faultKinds, requiredCoverage, exemptions } = simulators[simulator]
   return {
     seeds: 0,
     simulatedMs: 0,
@@ -51,6 +53,7 @@ export function emptyTotals(simulator: SimulatorName): Totals {
     shares: {},
     faults: Object.fromEntries(faultKinds.map((kind) => [kind, 0])),
     coverage: Object.fromEntries(requiredCoverage.map((point) => [point, 0])),
+    exemptions: Object.fromEntries(exemptions.map((name) => [name, 0])),
     failures: [],
   }
 }
@@ -72,6 +75,7 @@ export async function runSeed(
     addShare(totals, name, { runs: Number(holds), of: 1 })
   for (const [kind, count] of result.faults) totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of result.coverage) totals.coverage[point] = (totals.coverage[point] ?? 0) + count
+  for (const name of result.exemptions) totals.exemptions[name] = (totals.exemptions[name] ?? 0) + 1
   if (result.failure !== null) {
     const { invariant, message, atMs } = result.failure
     totals.failures.push({ seed, invariant, message, atMs })
@@ -109,5 +113,7 @@ export function addTotals(totals: Totals, more: Totals): void {
     totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of Object.entries(more.coverage))
     totals.coverage[point] = (totals.coverage[point] ?? 0) + count
+  for (const [name, count] of Object.entries(more.exemptions))
+    totals.exemptions[name] = (totals.exemptions[name] ?? 0) + count
   totals.failures.push(...more.failures)
 }

@@ -6,7 +6,8 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/apps/visualizer/session/link.ts'
 import { bundle, root } from '../bundle.ts'
-import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { addTotals, emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { reportLines } from './report.ts'
 
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, ['--import', 'tsx', 'tools/sim/main.ts', ...args])).stdout
@@ -49,6 +50,18 @@ test('runs the selected state machine', async () => {
   }
   expect(await resumed('disk')).toBeGreaterThan(0)
   expect(await resumed('async')).toBe(0)
+})
+
+test('the summary counts the runs that have used each exemption', async () => {
+  const totals = emptyTotals('nodes')
+  for (let seed = 1; Math.max(...Object.values(totals.exemptions)) < 2 && seed < 20; seed++) {
+    const one = emptyTotals('nodes')
+    await runSeed(one, seed, { simulator: 'nodes', seconds: 1, twice: false })
+    addTotals(totals, one)
+  }
+  const [, section] = reportLines('nodes', totals, 1).join('\n').split('runs with an exemption from a check')
+  expect(section).toMatch(/ 2$/m)
+  expect(section).toMatch(/ 0$/m)
 })
 
 test('lists the fault kinds and coverage points that a batch missed', () => {

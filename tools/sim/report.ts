@@ -29,6 +29,9 @@ export function reportLines(simulator: string, totals: Totals, seconds: number):
     'coverage',
     ...counts(totals.coverage),
     '',
+    'runs with an exemption from a check',
+    ...counts(totals.exemptions),
+    '',
   ]
 }
 

@@ -5,6 +5,7 @@ import { builtInApplication } from './node/counters.ts'
 import { requiredCoverage as nodeCoverage } from './node/coverage.ts'
 import * as fullStack from './node/run.ts'
 import { sharesOf } from './node/shares.ts'
+import { nodeExemptions, rawNodeExemptions } from './common/exemptions.ts'
 import { randomConfig } from './core/config.ts'
 import { requiredCoverage } from './core/coverage.ts'
 import { faultKinds } from './core/faults/faults.ts'
@@ -22,6 +23,7 @@ interface SeedResult {
   readonly shares?: Readonly<Record<string, boolean>>
   readonly faults: Iterable<readonly [string, number]>
   readonly coverage: ReadonlyMap<string, number>
+  readonly exemptions: ReadonlySet<string>
   /** Repeats the run and returns whether its trace is the same. */
   replays(): boolean | Promise<boolean>
   /** Shrinks a failed run and returns its number of events. */
@@ -31,6 +33,7 @@ interface SeedResult {
 interface Simulator {
   readonly faultKinds: readonly string[]
   readonly requiredCoverage: readonly string[]
+  readonly exemptions: readonly string[]
   run(seed: number, seconds: number, machine?: fullStackConfig.MachineKind): SeedResult | Promise<SeedResult>
 }
 
@@ -38,6 +41,7 @@ export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
   nodes: {
     faultKinds: fullStackConfig.faultKinds,
     requiredCoverage: nodeCoverage,
+    exemptions: nodeExemptions,
     async run(seed, seconds, machine) {
       const config = fullStackConfig.configOf(seed, seconds, machine)
       const app = builtInApplication(config)
@@ -54,6 +58,7 @@ export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
   'raw-node': {
     faultKinds,
     requiredCoverage,
+    exemptions: rawNodeExemptions,
     run(seed, seconds) {
       const config = { ...randomConfig(seed), faultPhaseMs: seconds * 1000 }
       const result = simulateRawNode(config)

@@ -123,7 +123,6 @@ export type RequiredCoveragePoint = (typeof requiredCoverage)[number]
 /** A situation that a run counts, whether or not a batch is required to reach it. */
 export type CoveragePoint =
   | RequiredCoveragePoint
-  | 'linearizability check inconclusive'
   | 'former member added'
   | `partition: ${string}`
   | `proposal dropped: ${DropReason}`

@@ -41,6 +41,7 @@ export interface SimResult {
   readonly faults: Readonly<Record<FaultKind, number>>
   /** How often each coverage point was reached. */
   readonly coverage: ReadonlyMap<string, number>
+  readonly exemptions: ReadonlySet<string>
   readonly history: readonly Operation[]
   /** The names of the injected faults. Empty unless `recordFaults` is set. */
   readonly faultNames: readonly string[]
@@ -75,6 +76,7 @@ export function simulateRawNode(config: SimConfig, options: SimulationOptions = 
       number
     >,
     coverage: sim.coverage,
+    exemptions: sim.exemptions,
     history: sim.history,
     faultNames: sim.faults.injected,
   }
@@ -101,5 +103,5 @@ const budget = 100_000
 export function checkHistory(sim: Simulation): void {
   const { violations, unknownKeys } = checkLinearizability(toHistory(sim.history), { budget })
   if (violations[0] !== undefined) sim.violated('Linearizability', violations[0].text)
-  for (let i = 0; i < unknownKeys.length; i++) sim.cover('linearizability check inconclusive')
+  if (unknownKeys.length > 0) sim.exempt('linearizability check inconclusive')
 }

@@ -6,6 +6,7 @@ import type { LogImage } from '../common/checkers/context.ts'
 import type { CheckerContext } from './checkers/context.ts'
 import { Oracle } from './checkers/oracle.ts'
 import { electionTimeout, type SimConfig } from './config.ts'
+import type { Exemption } from '../common/exemptions.ts'
 import type { CoveragePoint } from './coverage.ts'
 import { Clients, type Operation } from './env/clients.ts'
 import type { Disk } from './env/disk.ts'
@@ -55,6 +56,7 @@ export class Simulation implements World, CheckerContext {
   readonly oracle: Oracle
   readonly recorder: Recorder
   readonly #nemesis: Nemesis
+  readonly exemptions: Set<Exemption> = new Set()
   readonly #nodes: SimNode[] = []
   readonly #coverage = new Map<CoveragePoint, number>()
   readonly #keptDown = new Set<NodeId>()
@@ -196,6 +198,11 @@ export class Simulation implements World, CheckerContext {
       // The disk may have failed again during startup.
       if (!node.isUp && !node.isCorrupt && !this.#keptDown.has(id)) this.scheduleRestart(id)
     })
+  }
+
+  /** Records that the run has skipped a check, or has accepted what would otherwise be a violation. */
+  exempt(name: Exemption): void {
+    this.exemptions.add(name)
   }
 
   cover(point: CoveragePoint): void {

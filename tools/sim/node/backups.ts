@@ -50,6 +50,7 @@ async function readBackup(
   } catch (error) {
     // The node stores a backup in a snapshot file first.
     if (!process.computer.disk.explainsFailedSnapshot(error)) throw error
+    world.exempt('fault: snapshot or backup failed')
     return null
   }
 }
@@ -74,7 +75,16 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
   const stateMachine = {
     ...machine.stateMachine,
     'quorate:attach': undefined,
-    'quorate:effects': effects && { ...effects, checkHoldVersion() {} },
+    'quorate:effects': effects && {
+      ...effects,
+      checkHoldVersion(version: number) {
+        try {
+          effects.checkHoldVersion(version)
+        } catch {
+          world.exempt('releases: holdVersion not checked for a backup')
+        }
+      },
+    },
   }
   try {
     const storage = await disk.open()

@@ -7,6 +7,7 @@ import type { Clock } from '../../../src/node/util/clock.ts'
 import type { FaultInjector } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { type VirtualClock, type VirtualTime, wallEpoch } from '../common/env/virtual-clock.ts'
+import type { Exemption } from '../common/exemptions.ts'
 import type { Config, FaultKind } from './config.ts'
 
 /** The services of the run that owns this object. */
@@ -16,6 +17,7 @@ interface World {
   readonly rng: Rng
   readonly faults: FaultInjector<FaultKind>
   cover(point: string): void
+  exempt(name: Exemption): void
   note(message: string): void
   violated(invariant: 'Timestamps' | 'ElapsedTime', message: string): never
 }
@@ -141,6 +143,7 @@ export class Clocks {
           'Timestamps',
           `the timestamp decreased by ${previous - timestamp} ms at index ${index}`,
         )
+      world.exempt('clocks: timestamp not checked without a correct majority')
       world.cover('timestamp followed the clocks backward')
     }
   }
@@ -164,13 +167,16 @@ export class Clocks {
     if (this.#isMajorityCorrect) {
       if (time > endedAt + this.#errorMs(endedAt)) fail('Timestamps', `has the timestamp ${time} ms`)
       if (this.#offsets.size > 0) world.cover('timestamp checked despite a wrong clock')
-    } else if (Math.abs(time) > yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
+    } else {
+      world.exempt('clocks: timestamp not checked without a correct majority')
+      if (Math.abs(time) > yearMs / 10) world.cover('timestamp followed a majority of wrong clocks')
+    }
     // Until then, there may be no agreement, and the timestamp may continue from an old command.
     if (this.isCorrectAt(startedAt)) {
       if (time < startedAt - slackMs || time > endedAt + slackMs)
         fail('Timestamps', `has the timestamp ${time} ms`)
       world.cover('timestamp is current after the faults')
-    }
+    } else if (drift > 0) world.exempt('clocks: current time and jobs not checked with skew')
 
     const progress = this.#progress.get(log) ?? { maxLead: Infinity, latest: new Map() as Progress['latest'] }
     this.#progress.set(log, progress)
@@ -182,6 +188,7 @@ export class Clocks {
       const lostMs = (1 - drift) * (startedAt - latest.endedAt) - (elapsed - latest.elapsed)
       if (lostMs > slackMs + (1 + drift) * this.#slow.totalMs)
         fail('ElapsedTime', `has lost ${lostMs} ms since an earlier command of its term`)
+      if (lostMs > slackMs) world.exempt('clocks: elapsed time lost during a slowdown')
     }
     progress.latest.set(term, { elapsed, endedAt })
   }

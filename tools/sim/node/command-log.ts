@@ -353,7 +353,10 @@ export class CommandLog {
       const context = { version: this.#versionAt(position) }
       for (const { query, result } of this.#queries.get(position) ?? []) {
         // A release of machines may change what a query returns.
-        if (result.machines !== undefined && result.release !== this.#app) continue
+        if (result.machines !== undefined && result.release !== this.#app) {
+          this.#world.exempt('releases: query of the previous release not compared')
+          continue
+        }
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
         compare(what, result, await model.query?.(query, context))
       }

@@ -167,15 +167,16 @@ export class Copies {
     if (wasShutOut) {
       const second = start()
       await world.waitFor(() => second.member !== null || second.hasFailed)
-      if (!second.hasFailed && second.member?.health() !== 'shut-out')
+      if (second.hasFailed) world.exempt('copies: copy failed instead of being shut out')
+      else if (second.member?.health() !== 'shut-out')
         world.violated(
           'OneProcess',
           `${kind} of node ${computer.number} is no longer shut out after a restart`,
         )
       second.kill()
       world.cover(`shut out: ${kind}`)
-    } else if (isHealed && !first.hasFailed)
-      world.violated('OneProcess', `${kind} of node ${computer.number} is not shut out`)
+    } else if (first.hasFailed) world.exempt('copies: copy failed instead of being shut out')
+    else if (isHealed) world.violated('OneProcess', `${kind} of node ${computer.number} is not shut out`)
     // A replica that the orchestrator has deleted meanwhile must stay off. No new replica could find it through the DNS name.
     if (!isInPlace || !computer.isListed) return
     world.note(`node ${computer.number} gets its own disk back`)

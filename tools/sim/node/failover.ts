@@ -40,9 +40,11 @@ export async function checkFailover(
     const ms = Math.round(world.time.now - crashedAt)
     // An ordinary election starts an election timeout after the last heartbeat, at the earliest.
     const mustBeFast = leases !== true && followers.length - lateReceivers.size > minority
-    if (mustBeFast && (!isWritten || ms > 0.6 * electionTimeoutMs))
+    const isSlow = !isWritten || ms > 0.6 * electionTimeoutMs
+    if (mustBeFast && isSlow)
       world.violated('Failover', `the first write after the crash of the leader took ${ms} ms`)
     if (mustBeFast) world.cover('crashed leader replaced at once')
+    else if (isSlow && leases !== true) world.exempt('load: slow failover after a late message')
     leader.computer.isOff = false
     leader.computer.start()
     if (!(await world.waitFor(() => leader.computer.running?.node.health() === 'ready')))

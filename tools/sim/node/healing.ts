@@ -44,8 +44,10 @@ export class Healing {
     // The clients keep running briefly, so that successful calls observe the state after the faults.
     await world.sleep(300)
     await this.#clients.stop()
-    if (history === null) return world.cover('no cluster is left')
+    if (history === null) return world.exempt('mistake: no cluster left')
     this.#operator.voters.working = history
+    if (this.#deployment.all.some((computer) => this.#isRevoked(computer)))
+      world.exempt('membership: revoked node not checked')
     await this.#checkOtherClusters(history)
     replaceOldData(this.#deployment)
     if (world.config.isNamed) await this.#awaitJoins(history)
@@ -113,6 +115,7 @@ export class Healing {
         computer.initialMembers !== null &&
         (computer.initialMembers !== this.#operator.initialMembers || hasMoved)
       ) {
+        this.#world.exempt('mistake: initial members or contacts corrected')
         this.#world.note(`the operator corrects the initial members of node ${computer.number}`)
         computer.initialMembers = this.#operator.initialMembers
         computer.kill('crash')
@@ -136,6 +139,7 @@ export class Healing {
     if (await this.#world.retry(async () => !expectsQuorum() || commits())) {
       if (await commits()) return working
     } else this.#deployment.failLiveness('no leader commits entries')
+    this.#world.exempt('mistake: no progress without a recovery')
     const lastIndex = ({ disk }: Computer): number => disk.image?.last.index ?? 0
     for (const computer of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
       if (!(await this.#operator.recover(computer))) continue
@@ -205,6 +209,7 @@ export class Healing {
     const pendingWork = (): string | null => this.#operator.voters.pendingWork(history, isLost)
     for (const process of this.#deployment.running) {
       if (!history.evicted.includes(process.id) || this.#canFindMember(process, history)) continue
+      this.#world.exempt('membership: former member knows no current one')
       this.#world.note(`the operator restarts node ${process.number} with the current addresses`)
       Object.assign(process.computer, { contacts: null }).kill('crash')
     }
@@ -250,6 +255,7 @@ export class Healing {
   async #replaceLostMembers(history: History): Promise<void> {
     const lost = history.members.filter((id) => this.#isLost(id, history) && !this.#isFollowing(id, history))
     if (lost.length === 0) return
+    this.#world.exempt('membership: lost member removed by the operator')
     for (const id of lost) await this.#change(history, { remove: id })
     await this.#addNode(history)
     this.#world.cover('lost member replaced')
@@ -281,6 +287,7 @@ export class Healing {
       (computer) => !computer.isOff && !hasJoined(computer) && !this.#isRevoked(computer),
     )
     for (const computer of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
+      this.#world.exempt('mistake: initial members or contacts corrected')
       this.#world.note(`the operator points node ${computer.number} at the working cluster`)
       Object.assign(computer, { initialMembers: null, contacts: this.#membersOf(history) })
       computer.kill('crash')
@@ -382,8 +389,7 @@ export class Healing {
 
   /** A removed node must learn of its removal, provided that it knows a current member. */
   async #checkRemovedNodes(history: History): Promise<void> {
-    const isUnaware = (process: RunningProcess): boolean => {
-      const { id, node, computer, history: own } = process
+    const isUnaware = ({ id, node, computer, history: own }: RunningProcess): boolean => {
       if (
         this.#isRevoked(computer) ||
         own !== history ||
@@ -391,10 +397,14 @@ export class Healing {
         this.#isLost(id, history)
       )
         return false
-      return node.status().state !== 'removed' && this.#canFindMember(process, history)
+      return node.status().state !== 'removed'
     }
-    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware))))
+    const mustLearn = (process: RunningProcess): boolean =>
+      isUnaware(process) && this.#canFindMember(process, history)
+    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(mustLearn))))
       this.#deployment.failLiveness('a removed node does not learn of its removal')
+    if (this.#deployment.running.some(isUnaware))
+      this.#world.exempt('membership: former member knows no current one')
   }
 
   /** Returns whether a node knows a live member at its current address. */

@@ -106,6 +106,7 @@ export class Load {
       link.bulkBytes < 1.5 * backlog + resentBytes(),
       `${link.bulkBytes} bytes were sent for a backlog of ${backlog}`,
     )
+    if (resentBytes() > 0) world.exempt('load: backlog resent after a reported loss')
     this.#require(isInTime, `node ${number} does not receive a backlog that takes ${transferMs} ms`)
   }
 

@@ -287,9 +287,11 @@ export class ObservedMachine {
       },
       (error) => {
         const machine = this.#machine
-        if (machine instanceof SimulatedMachines && machine.mayRefuse(query as MachineCall, error))
-          throw error
-        this.#threw('query', error)
+        const exemption =
+          machine instanceof SimulatedMachines ? machine.exemptionFor(query as MachineCall, error) : null
+        if (exemption === null) this.#threw('query', error)
+        this.#world.exempt(exemption)
+        throw error
       },
     )
   }

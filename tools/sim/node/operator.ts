@@ -266,6 +266,7 @@ export class Operator {
       await process.call('snapshot()', timeoutMs, () => process.node.snapshot({ timeoutMs }))
     } catch (error) {
       if (!process.computer.disk.explainsFailedSnapshot(error)) throw error
+      this.#world.exempt('fault: snapshot or backup failed')
     }
   }
 

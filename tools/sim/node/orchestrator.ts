@@ -17,6 +17,8 @@ import { limitMs, type World } from './world.ts'
 
 /** No further action begins once a run has this many computers. */
 const maxComputers = 20
+/** The grace period in election timeouts, which is the ratio of the defaults of Kubernetes and of a node. */
+const graceTimeouts = 30
 
 export class Orchestrator {
   readonly #deployment: Deployment
@@ -133,6 +135,7 @@ export class Orchestrator {
     const isOfOtherCluster = ({ running, history }: Computer): boolean =>
       running !== null && history !== null && history !== replica.history
     const isSplit = health === 'split' && this.#deployment.all.some(isOfOtherCluster)
+    if (isSplit) this.#world.exempt('mistake: split member counted as ready')
     return !this.#terminating.has(replica) && (health === 'ready' || isSplit)
   }
 
@@ -204,6 +207,7 @@ export class Orchestrator {
       if (!hasResolved && mayBeUnknown) await this.#world.waitFor(isRemoved)
       if (!hasResolved && !(mayBeUnknown && isRemoved()))
         this.#world.violated('Availability', 'a removal has failed without a fault')
+      if (!hasResolved) this.#world.exempt('membership: removal took effect, but rejected')
     }
     const count = Math.min(this.#replicas.length - replicas.length, this.#operator.voters.declaredCount)
     const hasAllVoters = (): boolean => process.node.status().confState.voters.length >= count
@@ -221,7 +225,10 @@ export class Orchestrator {
     const isLowered = await this.#operator.attempt(this.#operator.voters.setCount(process, count))
     this.#isPreparingScaleIn = false
     if (isLowered) this.#minReplicas = count
-    else this.#isGuaranteed = false
+    else {
+      this.#world.exempt('orchestrator: quorum not checked')
+      this.#isGuaranteed = false
+    }
     return isLowered
   }
 
@@ -379,15 +386,19 @@ export class Orchestrator {
   }
 
   async #leave(process: RunningProcess): Promise<void> {
+    if (this.#settings.graceMs > graceTimeouts * this.#world.config.node.electionTimeoutMs)
+      this.#world.exempt('orchestrator: grace period doubled')
     if (await this.#operator.attempt(this.#operator.voters.leave(process, 0.9 * this.#settings.graceMs)))
       return
     this.#world.note(`node ${process.number} exits with an error, because it could not leave`)
     this.#world.cover('leave() refused')
-    if (this.#isGuaranteed && process.history?.isVoter(process.id) === true)
+    if (process.history?.isVoter(process.id) !== true) return
+    if (this.#isGuaranteed)
       this.#world.violated(
         'Availability',
         `node ${process.number} could not hand over its vote within the grace period`,
       )
+    this.#world.exempt('orchestrator: voter could not leave')
   }
 
   #turnOff(replica: Computer, how: 'crash' | 'powerLoss'): void {
@@ -395,6 +406,9 @@ export class Orchestrator {
     replica.isOff = true
     replica.isListed &&= this.#replicas.includes(replica)
     replica.kill(how)
+    if (!this.#isGuaranteed) this.#world.exempt('orchestrator: quorum not checked')
+    else if (this.#mayBeUnavailable)
+      this.#world.exempt('orchestrator: restarting replicas counted as running')
     this.#checkQuorum()
   }
 
@@ -415,8 +429,8 @@ export class Orchestrator {
 }
 
 /**
- * Returns the time from SIGTERM until a process is killed. 30 election timeouts is the ratio of the defaults of Kubernetes
- * and of a node. `leave()` requires the duration of several catch-ups, so a run in which those are slow gets twice as long.
+ * Returns the time from SIGTERM until a process is killed.
+ * `leave()` requires the duration of several catch-ups, so a run in which those are slow gets twice as long.
  */
 function gracePeriodMs({ machine, node }: Config): number {
   const {
@@ -428,5 +442,5 @@ function gracePeriodMs({ machine, node }: Config): number {
   const hasSlowSnapshots = node.snapshots !== false && node.snapshots?.maxRate === 10_000
   // Machines have more data. At the lowest rate, their snapshot alone takes six seconds.
   const isSlow = machine === 'machines' ? windowBytes <= 400 || hasSlowSnapshots : windowBytes <= 200
-  return (isSlow ? 60 : 30) * node.electionTimeoutMs
+  return (isSlow ? 2 : 1) * graceTimeouts * node.electionTimeoutMs
 }

@@ -11,6 +11,7 @@ import {
   ShutdownTimeoutError,
   ShutOutError,
   StateMachineError,
+  VersionError,
 } from '../../../src/node/api/errors.ts'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import type { LogFields } from '../../../src/node/api/logger.ts'
@@ -22,6 +23,7 @@ import type { TransportMessage } from '../../../src/transport/transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
+import type { Exemption } from '../common/exemptions.ts'
 import { type Application, codec } from './application.ts'
 import type { TaggedCommand } from './command-log.ts'
 import type { Computer } from './computer.ts'
@@ -204,8 +206,9 @@ export class Process implements MessageObserver {
       this.#exit()
     } catch (error) {
       if (this.computer.process !== this) return
-      if (error instanceof ShutdownTimeoutError && mayStall) this.#exit()
-      else this.#failed(error)
+      if (!(error instanceof ShutdownTimeoutError && mayStall)) return this.#failed(error)
+      this.#world.exempt('fault: stop() timed out')
+      this.#exit()
     }
   }
 
@@ -284,34 +287,43 @@ export class Process implements MessageObserver {
       const problem = `the database of node ${this.number} does not match its log`
       this.#world.violated('DurableState', `${problem}: ${message}`, error)
     }
-    if (!this.#isExpected(error)) {
+    const exemption = this.#exemptionFor(error)
+    if (exemption === null) {
       const what = this.node === null ? 'cannot start' : 'stopped'
       this.#world.violated('UnexpectedError', `node ${this.number} ${what}: ${message}`, error)
     }
+    this.#world.exempt(exemption)
     this.#world.cover(`fatal: ${(error as Error).name} ${code}`)
     this.#world.log(() => `node ${this.number} exits: ${message}`)
     this.#exit()
+    if (error instanceof VersionError) this.#deployment.rollout.upgrade(this.number)
     if (error instanceof JoinError) this.computer.joinError = error
-    if (isCorruption(error) && this.name === undefined) this.computer.disk.restoreFiles()
+    if (isCorruption(error) && this.name === undefined) {
+      this.#world.exempt('fault: corrupt files restored by the operator')
+      this.computer.disk.restoreFiles()
+    }
     if (isWipeDetected(error)) this.computer.isOff = true
     if (code === 'ERR_WAL_FAILED' && this.node !== null && !this.#isStopping) this.#checkFailStop()
   }
 
-  /** Returns whether an injected fault justifies a fatal error. */
-  #isExpected(error: unknown): boolean {
-    const { histories, hasOperatorMistake, rollout, wire } = this.#deployment
+  /** Returns what justifies a fatal error, or `null`. */
+  #exemptionFor(error: unknown): Exemption | null {
+    const { app, histories, hasOperatorMistake, wire } = this.#deployment
     const { disk, wasWiped } = this.computer
-    if (rollout.explains(error, this)) return true
-    // Faults may delay a join for any time, but only an operator's mistake lets a cluster refuse it.
-    if (error instanceof JoinError)
-      return (
-        hasOperatorMistake ||
-        wire.revoked.has(this.name ?? '') ||
-        !['rejected', 'other-cluster'].includes(error.reason)
-      )
-    if (error instanceof StateMachineError) return error.cause === injectedFailure
-    if (isWipeDetected(error)) return this.name === undefined && (wasWiped || histories.length > 1)
-    return disk.explains(error, this.node === null)
+    if (error instanceof VersionError)
+      return this.release === app ? null : 'releases: previous release stopped'
+    if (error instanceof JoinError) {
+      if (!['rejected', 'other-cluster'].includes(error.reason)) return 'fault: join not completed'
+      if (wire.revoked.has(this.name ?? '')) return 'membership: revoked node not checked'
+      return hasOperatorMistake ? 'mistake: join refused' : null
+    }
+    if (isWipeDetected(error) && this.name === undefined && (wasWiped || histories.length > 1))
+      return 'mistake: node without a name stopped after a wipe'
+    const isInjected =
+      error instanceof StateMachineError
+        ? error.cause === injectedFailure
+        : disk.explains(error, this.node === null)
+    return isInjected ? 'fault: node stopped' : null
   }
 
   /** Exits after the node has stopped. */
@@ -399,6 +411,7 @@ export class Process implements MessageObserver {
           'UnexpectedError',
           `node ${this.number} reported a mismatch without an operator mistake: ${message}`,
         )
+      world.exempt('mistake: cluster mismatch reported')
     })
   }
 

@@ -23,6 +23,9 @@ export function startCorruption(deployment: Deployment): void {
   const restoreIfStuck = (): void => {
     for (const computer of all) {
       if (computer.running !== null || !computer.disk.isCorrupt || mustRepair(deployment, computer)) continue
+      world.exempt(
+        `${deployment.hasOperatorMistake ? 'mistake' : 'fault'}: corrupt files restored by the operator`,
+      )
       world.note(`node ${computer.number} cannot repair itself, and the operator restores its files`)
       computer.kill('crash')
       computer.disk.restoreFiles()

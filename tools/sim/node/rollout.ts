@@ -2,7 +2,7 @@
 
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
-import { RefusedError, VersionError } from '../../../src/node/api/errors.ts'
+import { RefusedError } from '../../../src/node/api/errors.ts'
 import type { StateObserver } from '../../../src/node/api/internals.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'
@@ -76,7 +76,7 @@ export class Rollout {
       const old = all.filter(({ number }) => this.releaseOf(number) !== this.#next)
       if (old.length > 0) {
         const computer = rng.pick(old)
-        this.#upgrade(computer.number)
+        this.upgrade(computer.number)
         if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
         else computer.kill('crash')
         world.after(700, () => world.faults.isActive && clients.burst(8, rng.fork('burst', rng.next())))
@@ -101,17 +101,10 @@ export class Rollout {
   finish(all: readonly Computer[]): void {
     if (this.#previous === null) return
     for (const computer of all) {
-      this.#upgrade(computer.number)
+      this.upgrade(computer.number)
       if (computer.process !== null && computer.process.release !== this.#next) computer.kill('crash')
     }
     this.#previous = null
-  }
-
-  /** Returns whether an error is the refusal of the previous release to run, and upgrades the computer if so. */
-  explains(error: unknown, { number, release }: { number: number; release: Application }): boolean {
-    if (!(error instanceof VersionError) || release === this.#next) return false
-    this.#upgrade(number)
-    return true
   }
 
   identified(computer: number, id: NodeId): void {
@@ -158,7 +151,7 @@ export class Rollout {
       )
   }
 
-  #upgrade(computer: number): void {
+  upgrade(computer: number): void {
     const period = this.#periods.get(computer)
     if (period?.to === Infinity) return
     this.#world.note(`node ${computer} is upgraded`)

@@ -25,6 +25,7 @@ export interface RunResult {
   readonly calls: CallCounts
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly coverage: ReadonlyMap<string, number>
+  readonly exemptions: ReadonlySet<string>
   readonly timeline: readonly string[]
   /** The faults that the shrinker may exclude. Those of single messages and file system calls are too many to list. */
   readonly faultNames: readonly string[]
@@ -55,6 +56,7 @@ export async function run(
     calls: world.calls,
     faults: faults.counts,
     coverage,
+    exemptions: world.exemptions,
     timeline,
     faultNames: faults.injected.filter(
       (name) => faultSpecs[name.split('-', 1)[0] as FaultKind].unit === 'interval',

@@ -29,6 +29,7 @@ export class VoterChecks {
     const { leaders, running, hasOperatorMistake } = this.#deployment
     const atBootstrap = node.voterCount ?? Math.max(3, voters)
     if (faults.membership === 0 && !hasOperatorMistake && !this.#hasSetCount) return atBootstrap
+    this.#world.exempt('membership: number of voters not checked')
     const member = [...leaders, ...running].find(({ history }) => history === (this.working ?? history))
     return member?.node.clusterStatus().voterCount ?? atBootstrap
   }
@@ -178,7 +179,8 @@ export class VoterChecks {
   /** Checks that the number of voters has moved away from the declared one only because a voter left or lost its storage. */
   checkCounts(): void {
     const { node, faults } = this.#world.config
-    if (faults.membership > 0 || this.#hasSetCount) return
+    if (faults.membership > 0 || this.#hasSetCount)
+      return this.#world.exempt('membership: number of voters not checked')
     for (const history of this.#deployment.histories) {
       const count = node.autopilot === false ? Infinity : history.cluster.voterCount
       let before: ConfState | null = null

@@ -5,6 +5,7 @@ import type { RaftInvariant } from '../common/checkers/context.ts'
 import { FaultInjector } from '../common/env/faults.ts'
 import { mix, Rng } from '../common/env/rng.ts'
 import { VirtualTime } from '../common/env/virtual-clock.ts'
+import type { Exemption } from '../common/exemptions.ts'
 import { Clocks } from './clocks.ts'
 import { type Config, type FaultKind, faultSpecs } from './config.ts'
 import { Identifiers } from './identifiers.ts'
@@ -78,6 +79,7 @@ export class World {
   readonly calls: CallCounts = { total: 0, succeeded: 0 }
   /** How often each noteworthy situation occurred. */
   readonly coverage: Map<string, number> = new Map()
+  readonly exemptions: Set<Exemption> = new Set()
   /** Faults and operator actions, for the report of a failure. */
   readonly timeline: string[] = []
   /** The time until which `apply` does not return, by computer. */
@@ -119,6 +121,11 @@ export class World {
 
   cover(point: string): void {
     this.coverage.set(point, (this.coverage.get(point) ?? 0) + 1)
+  }
+
+  /** Records that the run has skipped a check, or has accepted what would otherwise be a violation. */
+  exempt(name: Exemption): void {
+    this.exemptions.add(name)
   }
 
   /** Adds a line to the log. */

@@ -55,20 +55,25 @@ export class LivenessChecker {
     const sim = this.#sim
     this.startTimer()
     sim.clients.setPaused(true)
-    this.waitFor('a leader', factor * limits.leader, () => sim.leader(getNodes()) !== undefined)
-    this.waitFor('convergence', factor * limits.convergence, () => {
-      const nodes = getNodes()
-      this.#leaveJoint()
-      if (this.hasConverged(nodes)) return true
-      this.extendOnProgress(nodes)
-      return false
-    })
+    this.waitFor('a leader', limits.leader, () => sim.leader(getNodes()) !== undefined, factor)
+    this.waitFor(
+      'convergence',
+      limits.convergence,
+      () => {
+        const nodes = getNodes()
+        this.#leaveJoint()
+        if (this.hasConverged(nodes)) return true
+        this.extendOnProgress(nodes)
+        return false
+      },
+      factor,
+    )
     sim.clients.setPaused(false)
     // Without clients there is nothing to commit.
     if (sim.config.clients === 0) return
     this.#timerStart = sim.scheduler.now
     const { committed } = sim.oracle.ledger
-    this.waitFor('a commit', factor * limits.commit, () => sim.oracle.ledger.committed > committed)
+    this.waitFor('a commit', limits.commit, () => sim.oracle.ledger.committed > committed, factor)
   }
 
   /** Restarts the timer if any node has appended, committed or applied since the last call. */
@@ -115,15 +120,20 @@ export class LivenessChecker {
     })
   }
 
-  /** Runs until `condition` holds. Fails once the timer reaches `timeouts` election timeouts. */
-  waitFor(goal: string, timeouts: number, condition: () => boolean): void {
+  /** Runs until `condition` holds. Fails once the timer reaches `factor * timeouts` election timeouts. */
+  waitFor(goal: string, timeouts: number, condition: () => boolean, factor = 1): void {
     const sim = this.#sim
+    const limit = timeouts * sim.maxElectionTimeout
+    const firstDeadline = this.#timerStart + limit
     while (!condition()) {
-      if (sim.scheduler.now >= this.#timerStart + timeouts * sim.maxElectionTimeout) {
+      if (sim.scheduler.now >= this.#timerStart + factor * limit) {
         const isJoint = sim.oracle.membership.latest.votersOutgoing.length > 0
         const invariant = isJoint && goal.startsWith('convergence') ? 'ConfChangeCompletion' : 'Liveness'
-        sim.violated(invariant, `timed out waiting for ${goal} after ${timeouts} election timeouts`)
+        sim.violated(invariant, `timed out waiting for ${goal} after ${factor * timeouts} election timeouts`)
       }
+      if (sim.scheduler.now >= this.#timerStart + limit)
+        sim.exempt('time limit extended after a partial configuration change')
+      else if (sim.scheduler.now >= firstDeadline) sim.exempt('time limit extended while the logs advance')
       sim.run(sim.maxElectionTimeout / 8000)
     }
   }

@@ -13,7 +13,7 @@ import { CommandRejectedError } from '../../../../src/node/api/errors.ts'
 import type { AnyStateMachine } from '../../../../src/node/api/state-machine.ts'
 import { type VirtualClock, wallEpoch } from '../../common/env/virtual-clock.ts'
 import type { CommandLog } from '../command-log.ts'
-import { isLeaseReliable } from './leases.ts'
+import { checkLeaseEnded } from './leases.ts'
 import type {
   MachineProcess,
   MemberProcess,
@@ -93,18 +93,23 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
   if (attempt > limits.maxAttempts) world.violated('JobAttempts', `the slot ${slot} got attempt ${attempt}`)
   for (const other of others) {
     // A slot may start again from its first attempt only after a large backward step. A trigger may coincide with a slot.
-    const isSameSlot = other.slot === slot && !hasGoneBack && !triggers.has(slot)
-    if (isSameSlot && other.token <= token && other.attempt >= attempt)
-      world.violated(
-        'JobAttempts',
-        `attempt ${attempt} at the slot ${slot} followed attempt ${other.attempt}`,
+    if (other.slot === slot && other.token <= token && other.attempt >= attempt) {
+      if (hasGoneBack) world.exempt('jobs: slots not checked after a large backward step')
+      else if (triggers.has(slot)) world.exempt('jobs: slot of an unknown schedule not checked')
+      else
+        world.violated(
+          'JobAttempts',
+          `attempt ${attempt} at the slot ${slot} followed attempt ${other.attempt}`,
+        )
+    }
+    if (!other.isAborted && other.token < token)
+      checkLeaseEnded(
+        world,
+        other,
+        other.clock,
+        limits.ttlMs,
+        `the slot ${slot} started while ${other.slot} was running`,
       )
-    // A paused member must notice the end of its lease as soon as it resumes.
-    if (!other.isAborted && other.token < token && isLeaseReliable(world, other.clock, limits.ttlMs))
-      other.clock.defer(() => {
-        if (!other.isAborted)
-          world.violated('MutualExclusion', `the slot ${slot} started while ${other.slot} was running`)
-      })
   }
   const current = { ...run, clock, isAborted: signal.aborted }
   signal.addEventListener('abort', () => (current.isAborted = true))
@@ -123,15 +128,17 @@ function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: nu
         'NoLostSlot',
         `the slots from ${from} to ${to} are recorded as completed, but have not run`,
       )
-  // A later attempt may run under another schedule than the first.
-  if (current?.slot !== slot || current.attempts > 1 || triggers.has(slot) || slot % everyMs !== 0) return
-  // So may a first attempt, if another member has claimed the slot and returned it without a run.
-  if (slot % slotMs === 0 && slot % otherSlotMs === 0) return
   const previous = slot - everyMs
   const isRecorded = history.some(({ from, to }) => from <= previous && previous <= to)
   const isFirst = starts.some((time) => previous <= time && time < slot)
-  if (!isRecorded && !isFirst)
-    world.violated('NoLostSlot', `the slot ${slot} ran, but the slot ${previous} is not on record`)
+  if (isRecorded || isFirst) return
+  // A later attempt may run under another schedule than the first.
+  if (current?.slot !== slot || current.attempts > 1 || triggers.has(slot) || slot % everyMs !== 0)
+    return world.exempt('jobs: slot of an unknown schedule not checked')
+  // So may a first attempt, if another member has claimed the slot and returned it without a run.
+  if (slot % slotMs === 0 && slot % otherSlotMs === 0)
+    return world.exempt('jobs: slot of an unknown schedule not checked')
+  world.violated('NoLostSlot', `the slot ${slot} ran, but the slot ${previous} is not on record`)
 }
 
 /** Each member keeps cancelling the job and scheduling it again, sometimes with another interval, as during a rollout. */
@@ -196,7 +203,7 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   if (attached === null) throw new Error('Cannot check the job on a node that has not started')
   const { world, cluster, fireTimers } = attached
   const { time, clocks } = world
-  if (world.config.faults.skew > 0) return
+  if (world.config.faults.skew > 0) return world.exempt('clocks: current time and jobs not checked with skew')
   const { jobs, slots } = machines as Member['machines']
   const now = (): number => wallEpoch + time.now
   let previous = { slot: -Infinity, endedAt: -Infinity }
@@ -211,6 +218,8 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   let onSlot: ((slot: number) => void) | undefined
   const schedule = (name: string, missed: 'recent' | 'latest', job: (run: JobRun) => unknown) =>
     jobs.schedule(name, { everyMs: slotMs, missed, ...limits }, async (run) => {
+      if (missed === 'recent' && isCurrent(run.slot) && !isOnTime(run.slot))
+        world.exempt('jobs: late slot of a backlog')
       onSlot?.(run.slot)
       await job(run)
       previous = { slot: run.slot, endedAt: time.now }
@@ -239,7 +248,9 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
     if (job?.isPaused === true) await jobs.resume('job')
     // As documented, a job waits out a backward step of up to a minute.
     const waitMs = (job?.nextSlot ?? 0) - now()
-    return waitMs > maxSkewMs && waitMs <= maxAheadMs + otherSlotMs
+    const isWaiting = waitMs > maxSkewMs && waitMs <= maxAheadMs + otherSlotMs
+    if (isWaiting) world.exempt('jobs: waited out a backward step')
+    return isWaiting
   }
   let cancel = schedule('job', 'recent', record)
   await expectSlot(isCurrent, 'does not resume after the faults', resume)
@@ -247,7 +258,8 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   // A job that skips its backlog has no reason to be late, however slow its runs are.
   cancel = schedule('job', 'latest', async (run) => {
     const [[job]] = await Promise.all([jobs.list(), record(run)])
-    if (job !== undefined && !factsIn(cluster()).hasGoneBack) checkRecords(attached, job, run.slot, slotMs)
+    if (factsIn(cluster()).hasGoneBack) world.exempt('jobs: slots not checked after a large backward step')
+    else if (job !== undefined) checkRecords(attached, job, run.slot, slotMs)
   })
   await expectSlot(isOnTime, 'does not reach the true time after the faults', resume)
   cancel()

@@ -7,9 +7,21 @@ import type { World } from '../world.ts'
 const maxSkew = 5
 
 /**
- * Returns whether the holder with `clock` must have noticed the end of a lease that has just passed on. A slowdown extends only
- * a lease that was last renewed before the slowdown ended, and such a lease is over `ttlMs` later.
+ * Checks that a holder whose lease has just passed on notices that, at the latest when its process resumes. A slowdown extends
+ * only a lease that was last renewed before the slowdown ended, and such a lease is over `ttlMs` later.
+ * @param clock - that of the earlier of the two holders
  */
-export function isLeaseReliable(world: World, clock: VirtualClock, ttlMs: number): boolean {
-  return world.config.faults.skew <= maxSkew && !clock.wasSlowWithin(ttlMs)
+export function checkLeaseEnded(
+  world: World,
+  holder: { readonly clock: VirtualClock; readonly isAborted: boolean },
+  clock: VirtualClock,
+  ttlMs: number,
+  problem: string,
+): void {
+  const isReliable = world.config.faults.skew <= maxSkew && !clock.wasSlowWithin(ttlMs)
+  holder.clock.defer(() => {
+    if (holder.isAborted) return
+    if (isReliable) world.violated('MutualExclusion', problem)
+    world.exempt('clocks: lock or job outlasted its lease')
+  })
 }

@@ -7,7 +7,7 @@ import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
 import type { Machine } from '../../../../src/machines/definition.ts'
 import { LockLostError } from '../../../../src/machines/errors.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
-import { isLeaseReliable } from './leases.ts'
+import { checkLeaseEnded } from './leases.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 export const lockCoverage: readonly string[] = [
@@ -78,21 +78,15 @@ function checkGrant({ token, mode, signal }: Lock, highestToken: number, process
       `the token ${token} was granted after ${holders.map((one) => one.token).join()}`,
     )
   const holder = { token, mode, clock, isAborted: signal.aborted }
-  // A paused holder must notice the end of its lease as soon as it resumes.
   for (const other of holder.isAborted ? [] : holders) {
     // The earlier of two grants may become known last.
     const earlier = token < other.token ? holder : other
-    if (other.isAborted || !isLeaseReliable(world, earlier.clock, ttlMs)) continue
+    if (other.isAborted) continue
     if (mode === 'shared' && other.mode === 'shared') world.cover('lock shared')
     else if (!forced.has(earlier.token)) {
       world.cover('lock granted after a holder was lost')
-      other.clock.defer(() => {
-        if (!other.isAborted)
-          world.violated(
-            'MutualExclusion',
-            `the ${mode} token ${token} was granted while ${other.token} was held`,
-          )
-      })
+      const problem = `the ${mode} token ${token} was granted while ${other.token} was held`
+      checkLeaseEnded(world, other, earlier.clock, ttlMs, problem)
     }
   }
   signal.addEventListener('abort', () => (holder.isAborted = true))

@@ -23,6 +23,7 @@ import type { NodeEnvironment } from '../../../../src/node/raft-node.ts'
 import { promiseTry } from '../../../../src/node/util/async.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
+import type { Exemption } from '../../common/exemptions.ts'
 import { codec, type SimulatedClient } from '../application.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { World } from '../world.ts'
@@ -132,15 +133,18 @@ export class SimulatedMachines extends MachineSet {
       throw new RefusedError('unknown-command', `The release of this node does not have ${name}.${method}`)
   }
 
-  /** Returns whether the error of a query is a refusal that the data justifies: it lacks initial values, or the machine is paused. */
-  mayRefuse([name = '']: MachineCall, error: unknown): boolean {
+  /** Returns the exemption for the error of a query, if it is a refusal that the machine's data justifies. */
+  exemptionFor([name = '']: MachineCall, error: unknown): Exemption | null {
     const instance = this.instances.get(name)
-    if (instance === undefined || !(error instanceof RefusedError)) return false
+    if (instance === undefined || !(error instanceof RefusedError)) return null
     const { reason } = error
-    if (reason === 'migrating' && !instance.isComplete(instance.store)) return true
+    if (reason === 'migrating' && !instance.isComplete(instance.store))
+      return 'releases: query refused without initial values'
     const version = dataVersion(instance.view(this.activeVersion))
     const isPaused = version < instance.machine.minVersion || version > instance.machine.version
     return isPaused && ['migrating', 'version-not-active', 'incompatible-data'].includes(reason)
+      ? 'releases: query refused by a paused machine'
+      : null
   }
 
   override commandVersion(call: MachineCall): number {

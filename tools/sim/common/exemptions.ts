@@ -1,0 +1,92 @@
+/**
+ * The cases in which a simulator skips a check, or accepts what would otherwise be a violation. Each one can hide a bug, so
+ * its comment gives the assumption that justifies it. Paths are relative to docs/.
+ */
+
+export const nodeExemptions = [
+  // A failure of the disk or of the state machine is fatal (reference/errors.md). It must have been injected into that process.
+  'fault: node stopped',
+  'fault: snapshot or backup failed',
+  // A node cannot interrupt a call to its disk or its state machine.
+  'fault: stop() timed out',
+  // Faults may delay a join for any time. The node must have joined by the end of the run.
+  'fault: join not completed',
+  // A node without a name, or whose peers have no quorum, cannot repair itself (guide/operations.md#corrupt-data).
+  'fault: corrupt files restored by the operator',
+
+  // The mistakes are `wipe`, `wrongBootstrap`, `recovery`, a change of address before the initial members have a cluster, and
+  // an orchestrator that deletes a quorum. They can create a second cluster or end a quorum, which Raft needs (§5.6).
+  'mistake: join refused',
+  'mistake: cluster mismatch reported',
+  'mistake: node without a name stopped after a wipe',
+  'mistake: corrupt files restored by the operator',
+  'mistake: initial members or contacts corrected',
+  'mistake: no progress without a recovery',
+  // No node has a log from which to recover, so the run ends without the checks of a healed cluster.
+  'mistake: no cluster left',
+  // A recovered member is `split` for as long as the old cluster runs (guide/operations.md).
+  'mistake: split member counted as ready',
+
+  // The autopilot may be off, and does not remove a voter for which it has no replacement.
+  'membership: lost member removed by the operator',
+  // The members do not talk to a revoked name, so its node need not join, or learn of a removal or a mismatch.
+  'membership: revoked node not checked',
+  // Such a node has nobody to ask, so it need not learn of its removal, or rejoin without a restart.
+  'membership: former member knows no current one',
+  // A change with an unknown outcome or a mistake may have set the number, so the checker does not know it.
+  'membership: number of voters not checked',
+  // A leader with a lowered `maxCachedSenders` may forget a request that it has executed (guide/retries.md#when-a-write-fails).
+  'membership: removal took effect, but rejected',
+
+  // See the assumptions in internals/simulator.md#the-orchestrator.
+  'orchestrator: quorum not checked',
+  'orchestrator: voter could not leave',
+  'orchestrator: restarting replicas counted as running',
+  'orchestrator: grace period doubled',
+
+  // The timestamp follows a majority of clocks that agree within a second (reference/cluster.md#time).
+  'clocks: timestamp not checked without a correct majority',
+  'clocks: current time and jobs not checked with skew',
+  // Elapsed time is measured by the leader's clock.
+  'clocks: elapsed time lost during a slowdown',
+  // Leases need clocks that run at about the same rate (guide/reads.md).
+  'clocks: lock or job outlasted its lease',
+
+  // A job waits out a backward step of up to a minute, and continues from the present after a larger one
+  // (guide/schedules.md#wrong-clocks).
+  'jobs: waited out a backward step',
+  'jobs: slots not checked after a large backward step',
+  // Unless `missed` is `latest`, a job runs the slots that are up to a minute late.
+  'jobs: late slot of a backlog',
+  // The checker cannot tell under which schedule the slot was claimed, or whether it was triggered.
+  'jobs: slot of an unknown schedule not checked',
+
+  // A release refuses to run once a later version is active (reference/errors.md).
+  'releases: previous release stopped',
+  // The model has only the queries of the next release.
+  'releases: query of the previous release not compared',
+  // See `migrating`, `version-not-active` and `incompatible-data` in reference/errors.md.
+  'releases: query refused without initial values',
+  'releases: query refused by a paused machine',
+  // The node that verifies a backup holds version 1, because an activation would add to the commands of the cluster.
+  'releases: holdVersion not checked for a backup',
+
+  // A copy may have a corrupt snapshot, and the simulator gives it neither the database nor the version of the application.
+  'copies: copy failed instead of being shut out',
+
+  // A transport does not report which message was lost (reference/transport.md).
+  'load: backlog resent after a reported loss',
+  // To a follower, a message that arrives after the hint of its leader's exit shows that the hint was false.
+  'load: slow failover after a late message',
+] as const
+
+export const rawNodeExemptions = [
+  // The search has exhausted its budget for a key.
+  'linearizability check inconclusive',
+  // Draining a backlog over a narrow link is slow.
+  'time limit extended while the logs advance',
+  // Without PreVote, a candidate that cannot win may keep a higher term than one that can.
+  'time limit extended after a partial configuration change',
+] as const
+
+export type Exemption = (typeof nodeExemptions | typeof rawNodeExemptions)[number]
