@@ -88,7 +88,8 @@ function markerName(token: string): string {
   return `LOCK-${token}.worker`
 }
 
-type HolderState = 'alive' | 'dead' | 'unknown'
+/** `'pid-in-use'`: a process has the holder's PID, but without start times it may be a later one. */
+type HolderState = 'alive' | 'pid-in-use' | 'dead' | 'unknown'
 
 /** Returns `'dead'` only if the holder can no longer modify the directory. */
 export function stateOf(holder: Holder, directory: string, env: Environment): HolderState {
@@ -124,7 +125,7 @@ function processState({ pid, startTime, worker, token }: Holder, directory: stri
   const current = readStartTime(pid)
   const isVisible = startTime !== null && current !== null
   if (isVisible && startTime !== current) return 'dead'
-  if (worker === null) return 'alive'
+  if (worker === null) return isVisible ? 'alive' : 'pid-in-use'
   // The process outlives a worker that is terminated, throws or calls `process.exit`. The socket cannot decide this case,
   // because Node closes a worker's sockets first and only then waits for its file system calls. A successor could recover
   // the log while the worker's last write or rename is still in flight. The thread and its descriptors outlast those calls.

@@ -174,16 +174,18 @@ function throwIfHeld(directory: string, number: number, env: Environment): void 
   if (state === 'dead') return
   const isSameNamespace = holder.pidNamespace === env.pidNamespace
   const thread = holder.worker === null ? '' : 'a worker thread of '
-  if (state === 'alive' && holder.pid === process.pid && isSameNamespace) {
-    const message = `The directory is locked by ${thread}this process`
-    const fix = 'Close the node or storage that uses it, or use another directory'
-    throw new WalError('ERR_WAL_LOCKED', message, { file }, undefined, fix)
-  }
-  const message = `The directory is locked by ${thread}process ${holder.pid} on ${holder.host}`
-  if (state === 'alive')
-    throw new WalError('ERR_WAL_LOCKED', isSameNamespace ? message : `${message} in another container`, {
-      file,
-    })
-  const unknown = `${message}, which cannot be checked from here`
-  throw new WalError('ERR_WAL_LOCKED', unknown, { file }, undefined, unknownHolderFix)
+  const isThisProcess = state !== 'unknown' && holder.pid === process.pid && isSameNamespace
+  const owner = isThisProcess ? 'this process' : `process ${holder.pid} on ${holder.host}`
+  let message = `The directory is locked by ${thread}${owner}`
+  let fix = isThisProcess
+    ? 'Close the node or storage that uses it, or use another directory'
+    : 'Stop the process that holds the lock, or use another directory'
+  if (state === 'unknown') {
+    message += ', which cannot be checked from here'
+    fix = unknownHolderFix
+  } else if (state === 'pid-in-use') {
+    message += ', or by an earlier process with the same PID'
+    fix += '. If nothing uses the directory, delete the lock file'
+  } else if (!isSameNamespace) message += ' in another container'
+  throw new WalError('ERR_WAL_LOCKED', message, { file }, undefined, fix)
 }

@@ -91,6 +91,21 @@ describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () =>
   })
 })
 
+test.each([
+  ['this process', process.pid, 'Close the node'],
+  ['another process', process.ppid, 'Stop the process'],
+])('without a start time, says that %s may have reused the PID of the holder', async (_, pid, advice) => {
+  const directory = temporaryDirectory()
+  const env = { ...here, ...noProc }
+  const holder = { ...env, pid, startTime: null, hasProbe: false, token: 'x' }
+  writeFileSync(join(directory, 'LOCK.1'), JSON.stringify(holder))
+  const error = await walErrorOf(() => lockDirectory(directory, env))
+  expect(error.message).toContain('or by an earlier process with the same PID')
+  expect(error.fix).toMatch(new RegExp(`^${advice}.*delete the lock file`))
+  fs.rmSync(error.file!)
+  expect(tryLock(directory, env)).toBe('acquired')
+})
+
 test('gives up if a holder that has come and gone deleted its lock file', () => {
   const directory = temporaryDirectory()
   const { linkSync } = fs
