@@ -347,3 +347,37 @@ describe('transferLeadership', () => {
     expect(await cluster.node(2).transferLeadership(3, { timeoutMs: 1500 })).toBe(3)
   })
 })
+
+describe('after a change has timed out with its entry appended', () => {
+  /** Leaves the demotion of node 3 uncommitted on node 1, behind other entries. Heartbeats still confirm reads. */
+  async function timeOutDemotion(cluster: TestCluster) {
+    const leader = await cluster.bootstrap(3, { autopilot: false })
+    cluster.filter = ({ type }) => type !== 'MsgApp'
+    for (const i of range(10)) await outcomeOf(leader.propose(i, { timeoutMs: 5 }))
+    const demotion = leader.changeMembership(
+      { replace: { voters: [1, 2], learners: [3] } },
+      { timeoutMs: 100 },
+    )
+    expect(await outcomeOf(demotion)).toBe('OutcomeUnknownError')
+    return leader
+  }
+
+  clusterTest('the next change waits for it, and can undo it', async (cluster) => {
+    const leader = await timeOutDemotion(cluster)
+    const promotion = leader.changeMembership({ promote: 3 })
+    await cluster.sleep(50)
+    cluster.filter = () => true
+    await promotion
+    expect(history(cluster).slice(-2)).toEqual(['1,2||3', '1,2,3||'])
+  })
+
+  clusterTest('the next change does not wait for it if another leader has replaced it', async (cluster) => {
+    const leader = await timeOutDemotion(cluster)
+    cluster.partition([1], [2, 3])
+    cluster.filter = () => true
+    await (await cluster.leader([2, 3])).barrier()
+    cluster.network.heal()
+    await cluster.elect(1)
+    expect(await leader.changeMembership({ remove: 2 })).toMatchObject({ voters: [1, 3] })
+  })
+})

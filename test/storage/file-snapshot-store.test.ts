@@ -7,6 +7,7 @@ import { OptionsError } from 'quorate'
 import { FileSnapshotStore, type FileSnapshotStoreOptions, type FileSystem } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
+import { samePath } from '../support/paths.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { batchOf, diskIdle, entryOf, errorCodeOf, observe, openOn, recordCalls } from '../support/wal.ts'
 
@@ -133,7 +134,7 @@ describe('FileSnapshotStore', () => {
     const { disk, store, ref, path } = await setUp()
     damage(disk, path)
     const reading = collect(store.read(ref))
-    await expect(reading).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT', file: path })
+    await expect(reading).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT', file: samePath(path) })
     await expect(reading).rejects.toThrow(message)
     expect(disk.openFiles).toBe(0)
   })

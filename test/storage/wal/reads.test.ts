@@ -7,6 +7,7 @@ import { seededRandom } from '../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { countRetained, retainedBytes } from '../../support/gc.ts'
+import { samePath } from '../../support/paths.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import {
   batchOf,
@@ -162,7 +163,9 @@ test('recovery reads a segment in parts', async () => {
   const calls = recordCalls(disk)
   expect((await openOn(disk)).lastIndex()).toBe(30)
   expect(Math.max(...calls.map((call) => (call.op === 'read' ? call.buffer.length : 0)))).toBe(mebibyte / 4)
-  expect(calls.filter(({ op }) => op === 'readFile')).toEqual([{ op: 'readFile', path: '/wal/MANIFEST' }])
+  expect(calls.filter(({ op }) => op === 'readFile')).toEqual([
+    { op: 'readFile', path: samePath('/wal/MANIFEST') },
+  ])
 })
 
 describe('errors', () => {
@@ -174,7 +177,7 @@ describe('errors', () => {
     disk.flipBit(file, 8 * 1000)
     expect(await walErrorOf(() => storage.entries(1, 2, 0))).toMatchObject({
       code: 'ERR_WAL_CORRUPT',
-      file,
+      file: samePath(file),
       offset: 584,
       indexes: { from: 1, to: 1 },
     })

@@ -7,6 +7,7 @@ import { type FileCall, FileSnapshotStore, type FileSystem, WalStorage } from 'q
 import { beforeEach, expect, test, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { confState } from '../../support/entries.ts'
+import { samePath } from '../../support/paths.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import {
@@ -258,7 +259,7 @@ test('leaves a segment unchanged when lenient recovery drops its last record', a
 
   const lenient = await WalStorage.open({ ...options, tornTail: 'lenient' })
   expect(lenient.lastIndex()).toBe(40)
-  expect(lenient.torn).toMatchObject({ file: join(directory, name), kind: 'ambiguous' })
+  expect(lenient.torn).toMatchObject({ file: samePath(join(directory, name)), kind: 'ambiguous' })
   expect(fs.readFileSync(join(directory, name)).equals(bytes)).toBe(true)
   await lenient.close()
 })

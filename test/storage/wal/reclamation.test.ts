@@ -4,6 +4,7 @@ import type { WalError, WalStorage } from 'quorate/wal'
 import { expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'
+import { samePath } from '../../support/paths.ts'
 import {
   afterKill,
   batchOf,
@@ -104,7 +105,10 @@ test('detects any missing segment, although others between them have been droppe
   for (const path of segmentsOf(disk)) {
     const damaged = afterKill(disk)
     damaged.callSync({ op: 'remove', path })
-    await expect(openOn(damaged, options)).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT', file: path })
+    await expect(openOn(damaged, options)).rejects.toMatchObject({
+      code: 'ERR_WAL_CORRUPT',
+      file: samePath(path),
+    })
   }
 })
 
@@ -124,4 +128,22 @@ test('a full disk rejects entries and the writes after them, but not an earlier 
   ])
   expect(storage.hardState()?.term).toBe(3)
   await expectDurable(disk, storage)
+})
+
+test('a log opens on a full disk by deleting the segments that it had dropped before a crash', async () => {
+  const disk = new SimulatedFileSystem()
+  const storage = await openOn(disk, options)
+  for (let i = 0; i < 10; i++) await append(storage, 1000)
+  disk.fault = ({ op }) => (op === 'remove' ? 'EBUSY' : undefined)
+  await compactAll(storage)
+  await append(storage, 100)
+  await diskIdle()
+
+  const full = afterKill(disk)
+  full.capacity = full.usedBytes
+  const reopened = await openOn(full, options)
+  expect(contentsOf(reopened)).toBe(contentsOf(storage))
+  expect(segmentsOf(full).length).toBeLessThan(segmentsOf(disk).length)
+  await append(reopened, 100)
+  await expectDurable(full, reopened)
 })

@@ -9,6 +9,7 @@ import { crc32 } from 'node:zlib'
 import { WalError, WalStorage } from 'quorate/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { confState } from '../../support/entries.ts'
+import { samePath } from '../../support/paths.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
@@ -105,7 +106,11 @@ describe('bit flips', () => {
       }),
     )) as WalError
     expect(error).toBeInstanceOf(WalError)
-    expect([error.code, error.file, error.offset]).toEqual(['ERR_WAL_CORRUPT', `/wal/${name}`, start])
+    expect([error.code, error.file, error.offset]).toEqual([
+      'ERR_WAL_CORRUPT',
+      samePath(`/wal/${name}`),
+      start,
+    ])
     expect(error.indexes).toMatchObject({ from: 1 })
     expect(error.message).toContain('npx quorate inspect')
   })
@@ -119,7 +124,7 @@ describe('bit flips', () => {
     })
     expect(await tryOpen(damaged)).toMatchObject({ code: 'ERR_WAL_CORRUPT', offset: start })
     const storage = await openOn(diskWith(damaged), { segmentSize: 4096, tornTail: 'lenient' })
-    expect(storage.torn).toEqual({ file: `/wal/${name}`, offset: start, kind: 'ambiguous' })
+    expect(storage.torn).toEqual({ file: samePath(`/wal/${name}`), offset: start, kind: 'ambiguous' })
     expect(storage.hardState()).toEqual({ term: 2, vote: null, commit: 9 })
   })
 

@@ -114,7 +114,7 @@ export class SimulatedFileSystem implements FileSystem {
   /** The value of {@link usedBytes} beyond which writes fail with ENOSPC. Overwriting always succeeds. */
   capacity: ByteCount = Infinity
   /**
-   * Runs before each call executes, with the path of the file that it concerns. Return an error code such as `'EIO'` or
+   * Runs before each call executes, with the POSIX path of the file that it concerns. Return an error code such as `'EIO'` or
    * `'EMFILE'` to fail the call, a number of bytes to shorten a write, or `undefined` to let it proceed.
    *
    * A failed call has no effect, with three exceptions that follow Linux. A failed `close` releases the descriptor.
@@ -273,7 +273,10 @@ export class SimulatedFileSystem implements FileSystem {
   #run(request: { readonly call: FileCall }): unknown {
     const { call } = request
     if (this.fault === null) return this.#execute(call)
-    const path = 'file' in call ? this.#descriptor(call.file).path : 'path' in call ? call.path : call.from
+    const path =
+      'file' in call
+        ? this.#descriptor(call.file).path
+        : normalize('path' in call ? call.path : call.from) || '/'
     const fault = this.fault(call, path)
     // The hook itself may simulate a crash.
     if (!this.#inFlight.has(request)) throw new Error('The process crashed during a file system call')
@@ -559,9 +562,9 @@ function applyToNames(names: Names, change: Change): void {
   }
 }
 
-/** Accepts Windows separators, because the WAL resolves its directory with `node:path`. The root has no slash. */
+/** Accepts Windows paths, because the WAL resolves its directory with `node:path`. The root has no slash. */
 function normalize(path: string): string {
-  const slashed = path.replaceAll('\\', '/')
+  const slashed = path.replace(/^[a-z]:/i, '').replaceAll('\\', '/')
   return slashed.endsWith('/') ? slashed.slice(0, -1) : slashed
 }
 

@@ -1,0 +1,41 @@
+/**
+ * During a rolling upgrade, members with different releases compare the checksums of their machines. If a release computed
+ * another checksum for the same state, they would report healthy members as diverged. Do not update these values.
+ */
+
+import { combineMachines, defineMachine, table } from 'quorate/machines'
+import { expect, test } from 'vitest'
+
+const notes = defineMachine({
+  state: () => ({ rows: table<unknown>(), count: 0 }),
+  commands: {
+    set: ({ state }, key: string, value: unknown) => void state.rows.set(key, value),
+    delete: ({ state }, key: string) => void state.rows.delete(key),
+    clear: ({ state }) => state.rows.clear(),
+    increment: ({ state }) => ++state.count,
+    announce: ({ emit }) => emit('event'),
+  },
+})
+
+/** Each command, with the checksum after it. */
+const fixture = [
+  [['b', 'set', 'key', 1], '7d3a3305'],
+  [['b', 'set', 'key', { nested: [true, null] }], '5aec62af'],
+  [['b', 'set', 'é€😀', 'é€😀'], '7729712a'],
+  [['b', 'set', 'date', new Date(1)], '7a19c1cd'],
+  [['b', 'increment'], '7f9a49e4'],
+  [['b', 'announce'], '7e5823d3'],
+  [['a', 'set', 'key', 1], '3c879aa7'],
+  [['b', 'delete', 'key'], 'ba85ff9d'],
+  [['b', 'clear'], '7a432df0'],
+] as const
+
+test('machines have the same checksums as in earlier releases', () => {
+  const machines = combineMachines({ b: notes, a: notes, unused: notes })
+  const actual = fixture.map(([command], i) => {
+    const context = { term: 1, revision: i + 1, version: 1, elapsed: 0, timestamp: 0 }
+    machines.apply([...command], context)
+    return [command, machines.checksum?.(context)]
+  })
+  expect(actual).toEqual(fixture)
+})
