@@ -6,14 +6,7 @@ import type { TransportMessage } from 'quorate'
 import type { TlsFiles } from 'quorate/node'
 import { describe, expect, test, vi } from 'vitest'
 import type { ClusterTransport } from 'quorate/cluster'
-import {
-  bootstrapCluster,
-  interceptInput,
-  Member,
-  secret,
-  unsyncedFileSystem,
-  untilMembers,
-} from '../server/nodes.ts'
+import { bootstrapCluster, interceptInput, Member, secret, untilMembers } from '../server/nodes.ts'
 import { TestCa } from '../support/certificates.ts'
 import { quorate, runCommand } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
@@ -134,8 +127,7 @@ test('a node that waits for its first peers shows its status to an operator, but
 
 test('two rolling restarts change the secret, while members join and the command works', async () => {
   const next = 'the next secret of this test'
-  const wal = { segmentSize: 65_536, fileSystem: unsyncedFileSystem }
-  const { members, nodes } = await bootstrapCluster({ secret, wal })
+  const { members, nodes } = await bootstrapCluster({ secret })
   const endpoints = members.map(({ address }) => address)
   const health = (value: string) =>
     runCommand(['health', '--endpoints', endpoints.join(), '--timeout', '30'], {
@@ -154,7 +146,6 @@ test('two rolling restarts change the secret, while members join and the command
       if (i > 0) continue
       const joiner = await Member.create('d', {
         secret: option,
-        wal,
         join: [members[1].address],
         role: 'learner',
       })

@@ -2,8 +2,9 @@
 
 import { chownSync, cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { WalStorage } from 'quorate/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { counter } from '../server/nodes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
@@ -53,7 +54,7 @@ describe('a member that is not ready', () => {
     const { cluster, a, b } = await withLearner()
     await cluster.untilBriefAdvice('b has just lost contact', checkAgain, (isOn) => (b.drops = () => isOn))
     await cluster.untilAdvice('b cannot reach the leader', 'Check its network and its log.')
-    await vi.waitFor(() => expect(b.member.logs.warn.join()).toContain('cannot reach a majority'))
+    await vi.waitFor(() => expect(b.member.logs.warn.join()).toContain('cannot reach a majority'), 30_000)
     b.drops = () => false
     await cluster.untilHealthy()
 
@@ -188,7 +189,27 @@ test('a voter that has lost its disk is replaced under its name', async () => {
   expect(await cluster.run('status')).toContain('tolerates the failure of 1 voter')
 })
 
+/**
+ * A member stores what it has seen of its peers in the background, and only then recognizes their older copies after a
+ * restart. Returns a function that waits until a member has stored the current processes of these peers.
+ */
+function watchIncarnations(): (name: string, peers: string[]) => Promise<void> {
+  const write = vi.spyOn(WalStorage.prototype, 'writeMetadata')
+  onTestFinished(() => write.mockRestore())
+  const storedBy = (name: string) =>
+    write.mock.calls
+      .filter((_, i) => write.mock.settledResults[i]?.type === 'fulfilled')
+      .map(([bytes]) => readMetadata({ metadata: () => bytes }, {}))
+      .findLast((metadata) => metadata?.name === name)
+  return (name, peers) =>
+    vi.waitFor(() => {
+      const tokens = storedBy(name)?.peerIncarnations?.map(([, { token }]) => token)
+      for (const peer of peers) expect(tokens).toContain(storedBy(peer)?.incarnation?.token)
+    }, 30_000)
+}
+
 test('members whose volumes were restored from different times are recovered from the newest', async () => {
+  const untilStored = watchIncarnations()
   const cluster = new Deployment()
   const machines = await cluster.bootstrap('a', 'b', 'c')
   const [a, b, c] = machines
@@ -203,8 +224,7 @@ test('members whose volumes were restored from different times are recovered fro
     }
   }
   await b.instance.propose(1)
-  // A member stores what it has seen of its peers once per election timeout.
-  await sleep(1500)
+  await untilStored('b', ['a', 'c'])
   await Promise.all(machines.map((machine) => machine.stop()))
   await b.start()
   for (const [machine, copy] of copies) {
@@ -232,6 +252,7 @@ test('members whose volumes were restored from different times are recovered fro
 test.each(['older', 'newer'])(
   'if older volumes form a quorum first, the %s side can be kept',
   async (kept) => {
+    const untilStored = watchIncarnations()
     const cluster = new Deployment()
     const machines = await cluster.bootstrap('a', 'b', 'c')
     const [a, b, c] = machines
@@ -241,8 +262,8 @@ test.each(['older', 'newer'])(
     for (const [machine, copy] of copies) cpSync(machine.member.directory, copy, { recursive: true })
     await Promise.all(machines.map((machine) => machine.start()))
     await cluster.untilHealthy()
-    // A member stores what it has seen of its peers once per election timeout.
-    for (let i = 0; i < 30; i++) await Promise.all([c.instance.propose(1, { timeoutMs: 30_000 }), sleep(100)])
+    for (let i = 0; i < 30; i++) await c.instance.propose(1)
+    await untilStored('c', ['a', 'b'])
     await stopAll()
     for (const [machine, copy] of copies) {
       machine.emptyDirectory()

@@ -9,8 +9,8 @@ import { expect, test } from 'vitest'
 const notes = defineMachine({
   state: () => ({ rows: table<unknown>(), count: 0 }),
   commands: {
-    set: ({ state }, key: string, value: unknown) => void state.rows.set(key, value),
-    delete: ({ state }, key: string) => void state.rows.delete(key),
+    set: ({ state }, key: string, value: unknown) => state.rows.set(key, value),
+    delete: ({ state }, key: string) => state.rows.delete(key),
     clear: ({ state }) => state.rows.clear(),
     increment: ({ state }) => ++state.count,
     announce: ({ emit }) => emit('event'),

@@ -82,11 +82,12 @@ export class Member {
       name: this.name,
       directory: this.directory,
       listen: this.address,
+      // A busy machine can cause an election at any time, so tests must not assume that a leader stays.
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 500,
       timeoutMs: 30_000,
       logger: { info: log('info'), warn: log('warn'), error: log('error') },
-      wal: { segmentSize: 65_536 },
+      wal: { segmentSize: 65_536, fileSystem: unsyncedFileSystem },
       tcp: { ...generousTimeouts, backoff: { min: 10, max: 50 } },
       ...this.#options,
     }

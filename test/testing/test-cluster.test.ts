@@ -1,9 +1,8 @@
-import { setTimeout } from 'node:timers/promises'
 import type { StateMachine } from 'quorate/cluster'
 import { defineMachine } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/node/util/clock.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
 import { until } from '../support/recorder.ts'
 
 function counter(): StateMachine<number, number, null, number> {
@@ -39,16 +38,16 @@ test('does not return an isolated leader', async () => {
   expect(await successor.read(null)).toBe(5)
 })
 
-test('finds a leader that takes longer than an election timeout to confirm it', async () => {
-  const stateMachine = () => ({ ...counter(), apply: (ms: number) => setTimeout(ms, 0) })
-  await using cluster = await startTestCluster({ stateMachine })
+clusterTest('finds a leader that takes longer than an election timeout to confirm it', async (virtual) => {
+  const stateMachine = () => ({ ...counter(), apply: (ms: number) => virtual.sleep(ms).then(() => 0) })
+  await using cluster = await startTestCluster({ stateMachine, size: 1, clock: virtual.time.createClock() })
   const leader = await cluster.leader()
   const progress = { isDone: false }
   const client = async (): Promise<void> => {
-    while (!progress.isDone) await leader.propose(120).catch(() => setTimeout(10))
+    while (!progress.isDone) await leader.propose(120).catch(() => virtual.sleep(10))
   }
   const clients = Promise.all([client(), client()])
-  await setTimeout(50)
+  await virtual.sleep(50)
   await expect(cluster.leader().finally(() => (progress.isDone = true))).resolves.toBeDefined()
   await clients
 })
@@ -87,7 +86,7 @@ test('adds voters and learners while a node is stopped', async () => {
 })
 
 test('rejects `leader` without a quorum, and an unknown name', async () => {
-  const cluster = await startTestCluster({ stateMachine: counter, size: 1, timeoutMs: 300 })
+  const cluster = await startTestCluster({ stateMachine: counter, size: 1, seed: 1 })
   onTestFinished(() => cluster.stop())
   await cluster.stopNode('node-1')
   await expect(cluster.leader()).rejects.toMatchObject({ reason: 'timeout' })
@@ -110,16 +109,17 @@ test.each([
   })
 })
 
-test('gives a command of machines as much time as a node with the default options does', async () => {
-  let skippedMs = 0
-  const slow = defineMachine({
-    state: () => ({}),
-    commands: { run: (_, ms: number) => void (skippedMs += ms) },
-  })
-  const clock = { ...systemClock, now: () => systemClock.now() + skippedMs }
-  const cluster = await startTestCluster({ machines: { slow }, size: 1, clock })
-  onTestFinished(() => cluster.stop())
-  const { machines } = await cluster.leader()
-  await machines.slow.run(150)
-  await expect(machines.slow.run(600)).rejects.toMatchObject({ reason: 'too-slow' })
-})
+clusterTest(
+  'gives a command of machines as much time as a node with the default options does',
+  async ({ time }) => {
+    const clock = time.createClock()
+    const slow = defineMachine({
+      state: () => ({}),
+      commands: { run: (_, ms: number) => clock.advance(ms) },
+    })
+    await using cluster = await startTestCluster({ machines: { slow }, size: 1, clock })
+    const { machines } = await cluster.leader()
+    await machines.slow.run(150)
+    await expect(machines.slow.run(600)).rejects.toMatchObject({ reason: 'too-slow' })
+  },
+)

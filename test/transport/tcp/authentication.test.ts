@@ -2,7 +2,6 @@
 
 import { generateKeyPairSync } from 'node:crypto'
 import { connect as connectTcp, createServer } from 'node:net'
-import { setTimeout } from 'node:timers/promises'
 import { connect, type TLSSocket } from 'node:tls'
 import { type TcpOptions, TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -87,9 +86,10 @@ describe('handshake validation', () => {
   test('reports a repeated rejection once on each side and keeps it in the status', async () => {
     const peer = await startNode(3)
     const node = await dialUntilError(peer.port)
-    await until(() => node.errors.length > 0, 'a rejection')
-    // Allow several more attempts.
-    await setTimeout(200)
+    await until(() => {
+      node.transport.send([heartbeat(1, 2)])
+      return node.recorder.unreachables.length >= 5
+    }, 'several attempts')
     expect([node.errors.length, peer.errors.length]).toEqual([1, 1])
     expect(node.transport.status()).toMatchObject([
       { id: 2, isConnected: false, lastError: node.errors[0]?.message },
@@ -205,7 +205,6 @@ describe('without TLS', () => {
     const node = await startNode(1, { peers: new Map([[2, { host: 'localhost', port: peer.port }]]) })
     node.transport.send([heartbeat(1, 2, 4)])
     await until(() => peer.recorder.heartbeatTerms.includes(4), 'a message')
-    await setTimeout(1)
   })
 })
 

@@ -3,7 +3,6 @@
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
-import { setTimeout } from 'node:timers/promises'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { inspect } from 'node:util'
 import { type TcpOptions, TcpTransport, type TransportError } from 'quorate/tcp'
@@ -232,8 +231,8 @@ test.each([
   ['a secret', { secret }],
 ])('does not report a port probe: %s', async (_, options) => {
   const member = await startMember(options)
-  await once(connect(member.port, '127.0.0.1').end().resume(), 'close')
-  await setTimeout(10)
+  // By the end of the second probe, the member has handled the end of the first.
+  for (let i = 0; i < 2; i++) await once(connect(member.port, '127.0.0.1').end().resume(), 'close')
   expect(member.errors).toEqual([])
 })
 

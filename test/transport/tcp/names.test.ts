@@ -1,6 +1,5 @@
 /** Tests over real sockets of member names and their binding to ids. */
 
-import { setTimeout } from 'node:timers/promises'
 import type { NodeId } from 'quorate'
 import { expect, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
@@ -87,7 +86,6 @@ test('a member returns at its address with a new id, without errors about the ol
   await until(() => isRejected(member) && isRejected(returned), 'both to dial the old id')
   await deliver(returned, member, 1)
   await deliver(member, returned, 1)
-  await setTimeout(10)
   expect([...member.errors, ...returned.errors]).toEqual([])
 })
 

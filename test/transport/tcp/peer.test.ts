@@ -1,7 +1,7 @@
-import { createServer } from 'node:net'
-import { setTimeout } from 'node:timers/promises'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { setImmediate as turn } from 'node:timers/promises'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Backoff } from '../../../src/transport/tcp/dial.ts'
+import { headerSize } from '../../../src/transport/tcp/framing.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/ports.ts'
 import type { TcpProxy } from '../../support/tcp-proxy.ts'
@@ -16,6 +16,19 @@ async function startWithProxy(
   const node1 = await startNode(1, { peers: new Map([[2, local(proxy.port)]]), ...options })
   await until(() => node1.transport.status()[0]?.isConnected === true, 'a connection')
   return { node1, node2, proxy }
+}
+
+/** Waits until both the control and the bulk stream from node 1 to node 2 are open. */
+async function untilStreamsOpen(node1: TestNode, node2: TestNode): Promise<void> {
+  node1.transport.send([heartbeat(1, 2), append(1, 2, 10)])
+  await until(() => node2.recorder.received.length === 2, 'a message on each stream')
+  node2.recorder.received.length = 0
+}
+
+/** Lets the current test decide when a backoff ends or a dial times out. */
+function useFakeTimeouts(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
 }
 
 describe('connections', () => {
@@ -48,9 +61,11 @@ describe('connections', () => {
   })
 
   test('keeps an idle connection alive with pings', async () => {
-    const { node1, proxy } = await startWithProxy({ pingIntervalMs: 200 })
-    // This is longer than the idle timeout of four intervals.
-    await setTimeout(1200)
+    const { node1, node2, proxy } = await startWithProxy({ pingIntervalMs: 200 })
+    await untilStreamsOpen(node1, node2)
+    // The idle timeout is four intervals.
+    const expectedBytes = proxy.forwardedBytes + 2 * 6 * (headerSize + 4)
+    await until(() => proxy.forwardedBytes >= expectedBytes, 'six pings on each stream')
     expect(proxy.connectionCount).toBe(2)
     expect(node1.recorder.unreachables).toEqual([])
     await until(() => (node1.transport.status()[0]?.rttMs ?? 0) > 0, 'a round-trip time')
@@ -60,16 +75,17 @@ describe('connections', () => {
 describe('unreachable peers', () => {
   test('reports once per failed dial, not once per dropped message', async () => {
     const [port = 0] = await freePorts(1)
-    const node1 = await startNode(1, { peers: () => local(port), backoff: { min: 40, max: 40 } })
-    const start = performance.now()
-    let sent = 0
-    while (sent < 2000 || node1.recorder.unreachables.length < 3) {
-      for (let i = 0; i < 50; i++) node1.transport.send([heartbeat(1, 2, ++sent)])
-      await setTimeout(5)
+    useFakeTimeouts()
+    const node1 = await startNode(1, { peers: () => local(port) })
+    for (const dials of [1, 2, 3]) {
+      node1.transport.send([heartbeat(1, 2)])
+      await until(() => node1.recorder.unreachables.length >= dials, 'a report')
+      for (let i = 0; i < 50; i++) node1.transport.send([heartbeat(1, 2)])
+      await turn()
+      expect(node1.recorder.unreachables).toHaveLength(dials)
+      expect(node1.transport.status()[0]?.droppedMessages).toBe(50 * dials)
+      vi.runOnlyPendingTimers()
     }
-    const attempts = (performance.now() - start) / 20
-    expect(node1.recorder.unreachables.length).toBeLessThanOrEqual(attempts + 1)
-    expect(node1.transport.status()[0]?.droppedMessages).toBeGreaterThan(sent / 2)
   })
 
   test('reports a peer without an address', async () => {
@@ -124,25 +140,20 @@ describe('addresses', () => {
   })
 
   test('does not redial a released peer after it disconnects', async () => {
-    const [node1, node2] = await startPair()
-    await until(() => node1.transport.status()[0]?.isConnected === true, 'a connection')
+    useFakeTimeouts()
+    const node2 = await startNode(2)
+    const node1 = await startNode(1, { peers: new Map([[2, local(node2.port)]]) })
+    await untilStreamsOpen(node1, node2)
     node1.transport.releasePeer(2)
     node1.transport.send([heartbeat(1, 2, 4)])
     await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message sent after the release')
     await node2.transport.stop()
     await until(() => node1.transport.status().length === 0, 'the peer to leave the status')
-    const [server, dials] = [createServer(), { count: 0 }]
-    server.on('connection', (socket) => {
-      dials.count++
-      socket.destroy()
-    })
-    onTestFinished(() => void server.close())
-    await new Promise<void>((resolve) => server.listen(node2.port, '127.0.0.1', resolve))
-    // Recent traffic may trigger one more dial.
-    await setTimeout(100)
-    const before = dials.count
-    await setTimeout(200)
-    expect(dials.count).toBe(before)
+    // Recent traffic may trigger one more dial. Each dial and each backoff has a timer.
+    await until(() => {
+      vi.runOnlyPendingTimers()
+      return vi.getTimerCount() === 0
+    }, 'the last dial')
   })
 
   test('learns the address of a joining node from its handshake', async () => {
@@ -204,12 +215,13 @@ describe('addresses', () => {
 describe('queues', () => {
   test('drops and reports messages beyond maxQueueBytes', async () => {
     const { node1, node2, proxy } = await startWithProxy({ maxQueueBytes: 2 ** 20, maxMessageBytes: 2 ** 20 })
+    await untilStreamsOpen(node1, node2)
     proxy.setState({ mode: 'stalled' })
     let peak = 0
     for (let index = 1; index <= 600; index++) {
       node1.transport.send([append(1, 2, 60_000, index)])
       peak = Math.max(peak, node1.transport.status()[0]!.queuedBytes)
-      if (index % 10 === 0) await setTimeout(0)
+      if (index % 10 === 0) await turn()
     }
     expect(peak).toBeLessThanOrEqual(2 ** 20)
     await until(() => node1.recorder.unreachables.length > 0, 'a report')
@@ -220,21 +232,12 @@ describe('queues', () => {
 
   test('does not delay heartbeats behind queued entries', async () => {
     const [node1, node2] = await startPair()
-    let isBusy = true
-    node2.recorder.onReceive = (message) => {
-      if (message.type !== 'MsgApp' || !isBusy) return
-      // Slow the receiver so that entries fill the socket buffers.
-      const end = performance.now() + 3
-      while (performance.now() < end);
-    }
+    await untilStreamsOpen(node1, node2)
+    // The entries exceed the socket buffers, so they need many turns of the event loop, however fast the machine is.
     for (let index = 1; index <= 200; index++) node1.transport.send([append(1, 2, 200_000, index)])
-    await until(() => node2.recorder.received.length > 2, 'the first entries')
-    node1.transport.send([heartbeat(1, 2, 7)])
-    await until(() => node2.recorder.heartbeatTerms.includes(7), 'a heartbeat')
-    const before = node2.recorder.received.length
-    isBusy = false
-    expect(before).toBeLessThan(150)
+    node1.transport.send([heartbeat(1, 2)])
     await until(() => node2.recorder.received.length === 201, 'all messages')
+    expect(node2.recorder.received.at(-1)?.type).toBe('MsgApp')
     expect(node1.recorder.unreachables).toEqual([])
   })
 
@@ -273,15 +276,15 @@ test('calls no handler after stopping under load', async () => {
     node2.transport.send([append(2, 1, 50_000), heartbeat(2, 1)])
   }
   const timer = setInterval(send, 1)
+  onTestFinished(() => clearInterval(timer))
   await until(() => node1.recorder.received.length > 50 && node2.recorder.received.length > 50, 'traffic')
   await node1.transport.stop()
   const { length } = node1.recorder.received
   const reportCount = node1.recorder.unreachables.length
-  await setTimeout(30)
-  clearInterval(timer)
+  node2.recorder.unreachables.length = 0
+  await until(() => node2.recorder.unreachables.length > 2, 'node 2 to redial in vain')
   expect(node1.recorder.received).toHaveLength(length)
   expect(node1.recorder.unreachables).toHaveLength(reportCount)
-  await until(() => node2.recorder.unreachables.length > 0, 'node 2 to notice')
 })
 
 test('backoff doubles up to the maximum, with jitter', () => {

@@ -95,7 +95,6 @@ describe('after the handshake', () => {
     const client = await connectAsPeer(node)
     client.write(frame(FrameType.message, testCodec.encode(heartbeat(2, 1))).subarray(0, 30))
     await until(() => client.isClosed, 'the connection to close')
-    await setTimeout(5)
     expect(node.recorder.received).toEqual([])
     expect(node.errors.map(({ message }) => message)).toEqual([expect.stringMatching(reason)])
   })

@@ -1,4 +1,4 @@
-import { setTimeout } from 'node:timers/promises'
+import { setImmediate as turn } from 'node:timers/promises'
 import type { MsgSnap, PeerMessage } from 'quorate'
 import { MessageCodec } from 'quorate/codec'
 import { expect, test } from 'vitest'
@@ -21,7 +21,8 @@ async function startWithProxy(): Promise<{ node1: TestNode; node2: TestNode; pro
 
 async function outcomesOf({ recorder }: TestNode, count = 1): Promise<string[]> {
   await until(() => recorder.snapshots.length >= count, 'a report')
-  await setTimeout(10)
+  // Reports are deferred by one turn, so this reveals a duplicate.
+  await turn()
   return recorder.snapshots.map(({ outcome }) => outcome)
 }
 
