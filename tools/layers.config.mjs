@@ -92,7 +92,7 @@ const rules = [
     from: { path: `^src/(client/|machines/|transport/tcp/|codec/|${shared})` },
     to: { path: '^src/(core|node|storage)/', pathNot: `^src/(${shared})`, dependencyTypesNot: ['type-only'] },
   },
-  { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
+  { name: 'no-cycles', from: { path: '^(src|tools/sim)/' }, to: { circular: true } },
   {
     name: 'only-the-declared-dependencies',
     from: { path: '^src/' },

@@ -9,7 +9,7 @@ export const nodeExemptions = [
   'fault: snapshot or backup failed',
   // A node cannot interrupt a call to its disk or its state machine.
   'fault: stop() timed out',
-  // Faults may delay a join for any time. The node must have joined by the end of the run.
+  // Faults may delay a join for any time, and its name may be in use. The healing checks which nodes have joined.
   'fault: join not completed',
   // A node without a name, or whose peers have no quorum, cannot repair itself (guide/operations.md#corrupt-data).
   'fault: corrupt files restored by the operator',

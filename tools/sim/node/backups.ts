@@ -8,11 +8,11 @@ import type { MinimalClusterTransport } from '../../../src/transport/cluster-tra
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
+import type { RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import { Disk } from './disk.ts'
 import type { History } from './history.ts'
 import { ObservedMachine, taggedCodec } from './observed-machine.ts'
-import type { RunningProcess } from './process.ts'
 import { toRandom, type World } from './world.ts'
 
 const timeoutMs = 3_000

@@ -14,10 +14,10 @@ import { inSession } from '../../../src/node/operations/sessions.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
+import type { RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'
 import { probe } from './observed-machine.ts'
-import type { RunningProcess } from './process.ts'
 import type { World } from './world.ts'
 
 /** The session of a client that numbers its own requests, and may send them to any node. */

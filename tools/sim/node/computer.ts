@@ -3,26 +3,30 @@
 import type { NodeId } from '../../../src/core/types.ts'
 import type { JoinError } from '../../../src/node/api/errors.ts'
 import type { Health } from '../../../src/node/api/health.ts'
-import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
 import type { Rng } from '../common/env/rng.ts'
-import type { Deployment } from './deployment.ts'
+import type { Environment } from './environment.ts'
 import { Disk } from './disk.ts'
 import type { History } from './history.ts'
-import { Process, type RunningProcess } from './process.ts'
+import { Process, type Placement, type SimulatedNode } from './process.ts'
 import { firstPort, formatAddress, serviceName } from './transport.ts'
 import type { World } from './world.ts'
+
+/** A process whose node has started. */
+export type RunningProcess = Process<Computer> & { readonly node: SimulatedNode }
 
 export class Computer {
   /** Identifies the computer on the network and in messages. An unnamed node has it as its id. */
   readonly number: number
   readonly disk: Disk
-  readonly #deployment: Deployment
+  readonly #environment: Environment
+  /** The computers of the run, including this one and those that are added later. */
+  readonly #all: readonly Computer[]
   readonly #world: World
   readonly #rng: Rng
   /** The name of its node. */
   name: string | undefined
   port: number = firstPort
-  process: Process | null = null
+  process: Process<Computer> | null = null
   /** Whether the supervisor has given up on this computer, or the operator has turned it off. */
   isOff = false
   wasWiped = false
@@ -49,12 +53,18 @@ export class Computer {
   #history: History | null = null
   #starts = 0
 
-  constructor(deployment: Deployment, number: number, initialMembers: readonly number[] | null) {
-    const { world } = deployment
+  constructor(
+    environment: Environment,
+    all: readonly Computer[],
+    number: number,
+    initialMembers: readonly number[] | null,
+  ) {
+    const { world } = environment
     const { isNamed } = world.config
     this.number = number
     this.name = isNamed ? `node-${number}` : undefined
-    this.#deployment = deployment
+    this.#environment = environment
+    this.#all = all
     this.#world = world
     this.#rng = world.rng.fork('host', number)
     this.id = isNamed ? null : number
@@ -83,12 +93,9 @@ export class Computer {
   }
 
   /** The options that place the node in a cluster, with the current addresses of the other computers. */
-  get placement(): Pick<
-    RaftNodeOptions<never, never, never, never>,
-    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
-  > {
+  get placement(): Placement {
     const { name, role, initialMembers, contacts } = this
-    const { all } = this.#deployment
+    const all = this.#all
     if (name === undefined)
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
     // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
@@ -111,7 +118,7 @@ export class Computer {
   get history(): History | null {
     if (this.#history !== null) return this.#history
     const { cluster } = this.disk
-    this.#history = cluster && this.#deployment.historyOf(cluster, this)
+    this.#history = cluster && this.#environment.historyOf(cluster, this.number)
     return this.#history
   }
 
@@ -133,7 +140,7 @@ export class Computer {
 
   start(): void {
     if (this.process !== null || this.isOff) return
-    this.process = new Process(this.#deployment, this, this.#rng.fork('process', ++this.#starts))
+    this.process = new Process(this.#environment, this, this.#rng.fork('process', ++this.#starts))
     this.#world.spawn(this.process.start())
   }
 

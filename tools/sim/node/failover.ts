@@ -1,7 +1,7 @@
 /** Checks in a healthy cluster what false and true hints of the leader's exit cause. */
 
+import type { RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
-import type { RunningProcess } from './process.ts'
 
 export async function checkFailover(
   deployment: Deployment,

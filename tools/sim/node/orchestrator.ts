@@ -6,12 +6,11 @@
 import { defaultLimits } from '../../../src/node/api/internals.ts'
 import { kindsOf } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'
-import type { Computer } from './computer.ts'
+import type { Computer, RunningProcess } from './computer.ts'
 import { type Config, type OrchestratorSettings, hasOnlyHarmlessFaults } from './config.ts'
 import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 import type { Operator } from './operator.ts'
-import type { RunningProcess } from './process.ts'
 import { fewestPerZone, inVotingOrder } from './voters.ts'
 import { limitMs, type World } from './world.ts'
 

@@ -26,8 +26,8 @@ import type { VirtualClock } from '../common/env/virtual-clock.ts'
 import type { Exemption } from '../common/exemptions.ts'
 import { type Application, codec } from './application.ts'
 import type { TaggedCommand } from './command-log.ts'
-import type { Computer } from './computer.ts'
-import type { Deployment } from './deployment.ts'
+import type { Disk } from './disk.ts'
+import type { Environment } from './environment.ts'
 import { afterGracePeriod } from './grace-period.ts'
 import type { History } from './history.ts'
 import { LeaderTask } from './leader-task.ts'
@@ -38,13 +38,36 @@ import { type Invariant, toRandom, type World } from './world.ts'
 
 export type SimulatedNode = RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>
 
-/** A process whose node has started. */
-export type RunningProcess = Process & { readonly node: SimulatedNode }
+/** The options that place a node in a cluster. */
+export type Placement = Pick<
+  RaftNodeOptions<never, never, never, never>,
+  'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
+>
+
+/** The parts of a `Computer` that its process uses. */
+interface Host {
+  readonly number: number
+  readonly name: string | undefined
+  readonly address: string
+  readonly zone: string | undefined
+  readonly placement: Placement
+  readonly disk: Disk
+  readonly wasWiped: boolean
+  readonly history: History | null
+  readonly process: Process | null
+  readonly readContexts: Map<string, Process>
+  id: NodeId | null
+  isOff: boolean
+  joinError: JoinError | null
+  revoked: readonly string[]
+  checkRejoined(): void
+  kill(how: 'crash' | 'powerLoss'): void
+}
 
 /** The sum of the timeouts that a node applies in turn while it stops: five of 500 ms, 2.5 s for its vote, and 2 s for writes. */
 const stopLimitMs = 7_000
 
-export class Process implements MessageObserver {
+export class Process<Computer extends Host = Host> implements MessageObserver {
   readonly number: number
   readonly name: string | undefined
   readonly address: string
@@ -56,7 +79,7 @@ export class Process implements MessageObserver {
   readonly machine: ObservedMachine
   readonly computer: Computer
   readonly observer: MessageObserver = this
-  readonly #deployment: Deployment
+  readonly #environment: Environment
   readonly #world: World
   /** The calls that have not settled, each with a function that fails it when the process exits. */
   readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
@@ -75,14 +98,14 @@ export class Process implements MessageObserver {
   hasReportedMismatch = false
   #isStopping = false
 
-  constructor(deployment: Deployment, computer: Computer, rng: Rng) {
-    const { world, rollout, wire } = deployment
+  constructor(environment: Environment, computer: Computer, rng: Rng) {
+    const { world, rollout, wire } = environment
     this.number = computer.number
     this.name = computer.name
     this.address = computer.address
     this.rng = rng
     this.computer = computer
-    this.#deployment = deployment
+    this.#environment = environment
     this.#world = world
     this.clock = world.time.createClock()
     this.clock.setRate(1 + (world.faults.rate('skew') * rng.between(-100, 100)) / 10_000)
@@ -94,7 +117,7 @@ export class Process implements MessageObserver {
       clock: this.clock,
       rng,
       database: computer.disk.database,
-      commands: () => computer.history?.commands ?? deployment.initialStates,
+      commands: () => computer.history?.commands ?? environment.initialStates,
       duringRestore: () => {
         if (world.faults.shouldInject('crashInRestore', rng, computer.number))
           this.killSoon(rng.pick(['crash', 'powerLoss']), 'fails during a restore')
@@ -114,7 +137,7 @@ export class Process implements MessageObserver {
         ...withInternals({
           limits: world.config.limits,
           observe: () =>
-            this.#deployment.rollout.observe(
+            this.#environment.rollout.observe(
               observeState(`node ${number}`, this.machine, () => computer.history?.system),
             ),
         }),
@@ -241,7 +264,7 @@ export class Process implements MessageObserver {
       )
     this.id = id
     this.computer.id = id
-    this.#deployment.rollout.identified(this.number, id)
+    this.#environment.rollout.identified(this.number, id)
     this.#world.observers.add(this.#awaitCluster)
   }
 
@@ -296,7 +319,7 @@ export class Process implements MessageObserver {
     this.#world.cover(`fatal: ${(error as Error).name} ${code}`)
     this.#world.log(() => `node ${this.number} exits: ${message}`)
     this.#exit()
-    if (error instanceof VersionError) this.#deployment.rollout.upgrade(this.number)
+    if (error instanceof VersionError) this.#environment.rollout.upgrade(this.number)
     if (error instanceof JoinError) this.computer.joinError = error
     if (isCorruption(error) && this.name === undefined) {
       this.#world.exempt('fault: corrupt files restored by the operator')
@@ -308,7 +331,7 @@ export class Process implements MessageObserver {
 
   /** Returns what justifies a fatal error, or `null`. */
   #exemptionFor(error: unknown): Exemption | null {
-    const { app, histories, hasOperatorMistake, wire } = this.#deployment
+    const { app, histories, hasOperatorMistake, wire } = this.#environment
     const { disk, wasWiped } = this.computer
     if (error instanceof VersionError)
       return this.release === app ? null : 'releases: previous release stopped'
@@ -400,13 +423,13 @@ export class Process implements MessageObserver {
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
     node.on('removed', () => {
       world.cover('node learned of its removal')
-      if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(this.id)))
+      if (!this.#environment.histories.some(({ removedAt }) => removedAt.has(this.id)))
         world.after(0, () => this.#checkRemoval())
     })
     node.on('clusterMismatch', ({ message }) => {
       world.cover('cluster mismatch reported')
       this.hasReportedMismatch = true
-      if (!this.#deployment.hasOperatorMistake)
+      if (!this.#environment.hasOperatorMistake)
         world.violated(
           'UnexpectedError',
           `node ${this.number} reported a mismatch without an operator mistake: ${message}`,
@@ -417,8 +440,8 @@ export class Process implements MessageObserver {
 
   #checkRemoval(): void {
     if (
-      this.#deployment.histories.length === 1 &&
-      this.#deployment.histories[0]?.removedAt.has(this.id) !== true
+      this.#environment.histories.length === 1 &&
+      this.#environment.histories[0]?.removedAt.has(this.id) !== true
     )
       this.#world.violated('ConfigAgreement', `node ${this.number} reported its removal, but was not removed`)
   }

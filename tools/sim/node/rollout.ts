@@ -1,4 +1,4 @@
-/** Upgrades the computers from the previous release of the application one by one, and rolls them back at random. */
+/** Records which release each computer runs, and checks when a version is activated. */
 
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
@@ -7,10 +7,7 @@ import type { StateObserver } from '../../../src/node/api/internals.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'
 import { type Application, codec, type Machine } from './application.ts'
-import type { Clients } from './clients.ts'
-import type { Computer } from './computer.ts'
 import { Database } from './database.ts'
-import { injectRepeatedly } from './nemesis.ts'
 import type { World } from './world.ts'
 
 /** Situations that a large batch of runs must reach. */
@@ -65,45 +62,23 @@ export class Rollout {
     return this.#sample(release).version ?? 1
   }
 
-  /** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
-  start(all: readonly Computer[], clients: Clients): void {
-    const world = this.#world
-    if (this.#previous === null) return
-    const rng = world.rng.fork('rollout')
-    const meanMs = world.config.faultPhaseMs / world.config.faults.upgrade / world.config.voters
-    const step = (): void => {
-      if (!world.faults.isActive) return
-      const old = all.filter(({ number }) => this.releaseOf(number) !== this.#next)
-      if (old.length > 0) {
-        const computer = rng.pick(old)
-        this.upgrade(computer.number)
-        if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
-        else computer.kill('crash')
-        world.after(700, () => world.faults.isActive && clients.burst(8, rng.fork('burst', rng.next())))
-      }
-      world.after(1 + rng.exponential(meanMs), step)
-    }
-    world.after(rng.exponential(meanMs), step)
-    injectRepeatedly(world, {
-      rollback: (random) => {
-        const computer = random.pick(all)
-        const period = this.#periods.get(computer.number)
-        if (period?.to !== Infinity) return
-        world.note(`node ${computer.number} is rolled back`)
-        if (this.#activations.size === 0) world.cover('rolled back before activation')
-        period.to = world.time.now
-        computer.kill('crash')
-      },
-    })
+  upgrade(computer: number): void {
+    const period = this.#periods.get(computer)
+    if (period?.to === Infinity) return
+    this.#world.note(`node ${computer} is upgraded`)
+    this.#periods.set(computer, { from: period?.from ?? this.#world.time.now, to: Infinity })
   }
 
-  /** Restarts the computers that still run the previous release. */
-  finish(all: readonly Computer[]): void {
-    if (this.#previous === null) return
-    for (const computer of all) {
-      this.upgrade(computer.number)
-      if (computer.process !== null && computer.process.release !== this.#next) computer.kill('crash')
-    }
+  rollBack(computer: number): void {
+    const period = this.#periods.get(computer) as Period
+    this.#world.note(`node ${computer} is rolled back`)
+    if (this.#activations.size === 0) this.#world.cover('rolled back before activation')
+    period.to = this.#world.time.now
+  }
+
+  /** From now on, every process starts with the next release. */
+  finish(): void {
+    if (this.#previous !== null) this.#world.note('all remaining nodes are upgraded')
     this.#previous = null
   }
 
@@ -149,13 +124,6 @@ export class Rollout {
         'Versions',
         `version ${version} was activated at index ${entry.index}, although the member with id ${old.id} had the previous release since before the last member was upgraded`,
       )
-  }
-
-  upgrade(computer: number): void {
-    const period = this.#periods.get(computer)
-    if (period?.to === Infinity) return
-    this.#world.note(`node ${computer} is upgraded`)
-    this.#periods.set(computer, { from: period?.from ?? this.#world.time.now, to: Infinity })
   }
 
   /** Returns a state machine that serves only to ask for its versions. */

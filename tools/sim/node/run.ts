@@ -12,6 +12,7 @@ import { startNemesis } from './nemesis.ts'
 import { Operator } from './operator.ts'
 import { Orchestrator } from './orchestrator.ts'
 import { startCorruption } from './repair.ts'
+import { finishUpgrade, startUpgrade } from './upgrade.ts'
 import { type CallCounts, type Failure, World } from './world.ts'
 
 export interface RunResult {
@@ -65,7 +66,7 @@ export async function run(
 }
 
 async function runWithFaults(deployment: Deployment): Promise<void> {
-  const { world, all, rollout } = deployment
+  const { world } = deployment
   const clients = new Clients(deployment)
   const operator = new Operator(deployment)
   const copies = new Copies(deployment)
@@ -78,10 +79,10 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
   clients.start()
   startCorruption(deployment)
   startNemesis(deployment, clients)
-  rollout.start(all, clients)
+  startUpgrade(deployment, clients)
   await awaitEndOfFaults(world)
   await copies.stop()
-  rollout.finish(all)
+  finishUpgrade(deployment)
   await new Healing(deployment, operator, orchestrator, clients).run()
   operator.checkRefusals()
   operator.voters.checkCounts()

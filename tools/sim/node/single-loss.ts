@@ -1,9 +1,9 @@
 /** Checks that one lost packet or one connection reset in a healthy cluster delays a call by heartbeats, and not by a timeout. */
 
 import { type Clients, isCallFailure } from './clients.ts'
+import type { RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import { probe } from './observed-machine.ts'
-import type { RunningProcess } from './process.ts'
 
 const rounds = 24
 /** The delay that a loss may add, in heartbeat intervals. An election timeout has ten. */

@@ -3,10 +3,9 @@
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
 import { ShutdownTimeoutError } from '../../../src/node/api/errors.ts'
-import type { Computer } from './computer.ts'
+import type { Computer, RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'
-import type { RunningProcess } from './process.ts'
 import type { World } from './world.ts'
 
 export class VoterChecks {

@@ -2,12 +2,12 @@
 
 import { expect, test, vi } from 'vitest'
 import type { ClusterTransportHandler } from '../../../../src/transport/cluster-transport.ts'
-import type { Computer } from '../computer.ts'
+import type { Computer, RunningProcess } from '../computer.ts'
 import { hasOnlyHarmlessFaults, type MachineKind, randomConfig } from '../config.ts'
 import { builtInApplication } from '../counters.ts'
 import { Deployment } from '../deployment.ts'
 import { Operator } from '../operator.ts'
-import type { Process, RunningProcess, SimulatedNode } from '../process.ts'
+import type { Process, SimulatedNode } from '../process.ts'
 import { VoterChecks } from '../voters.ts'
 import { World } from '../world.ts'
 

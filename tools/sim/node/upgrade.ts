@@ -1,0 +1,41 @@
+/** Upgrades the computers from the previous release of the application one by one, and rolls them back at random. */
+
+import type { Clients } from './clients.ts'
+import type { Deployment } from './deployment.ts'
+import { injectRepeatedly } from './nemesis.ts'
+
+/** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
+export function startUpgrade({ world, app, all, rollout }: Deployment, clients: Clients): void {
+  const { faults, faultPhaseMs, voters } = world.config
+  if (faults.upgrade === 0) return
+  const rng = world.rng.fork('rollout')
+  const meanMs = faultPhaseMs / faults.upgrade / voters
+  const step = (): void => {
+    if (!world.faults.isActive) return
+    const old = all.filter(({ number }) => rollout.releaseOf(number) !== app)
+    if (old.length > 0) {
+      const computer = rng.pick(old)
+      rollout.upgrade(computer.number)
+      if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
+      else computer.kill('crash')
+      world.after(700, () => world.faults.isActive && clients.burst(8, rng.fork('burst', rng.next())))
+    }
+    world.after(1 + rng.exponential(meanMs), step)
+  }
+  world.after(rng.exponential(meanMs), step)
+  injectRepeatedly(world, {
+    rollback(random) {
+      const computer = random.pick(all)
+      if (rollout.releaseOf(computer.number) !== app) return
+      rollout.rollBack(computer.number)
+      computer.kill('crash')
+    },
+  })
+}
+
+/** Restarts the computers that still run the previous release. */
+export function finishUpgrade({ app, all, rollout }: Deployment): void {
+  rollout.finish()
+  for (const computer of all)
+    if (computer.process !== null && computer.process.release !== app) computer.kill('crash')
+}
