@@ -71,7 +71,7 @@ export const nodeExemptions = [
   // The node that verifies a backup holds version 1, because an activation would add to the commands of the cluster.
   'releases: holdVersion not checked for a backup',
 
-  // A copy may have a corrupt snapshot, and the simulator gives it neither the database nor the version of the application.
+  // A copy may have a corrupt snapshot, and the simulator does not copy the database of the application.
   'copies: copy failed instead of being shut out',
 
   // A transport does not report which message was lost (reference/transport.md).

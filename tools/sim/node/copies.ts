@@ -210,7 +210,8 @@ export class Copies {
     rng: Rng,
   ) {
     const world = this.#world
-    const { wire } = this.#deployment
+    const { wire, rollout } = this.#deployment
+    const version = rollout.versionOf(rollout.releaseOf(computer.number))
     const { name, disk } = computer
     const number = computerOf(address)
     const history = computer.process?.history ?? null
@@ -244,10 +245,14 @@ export class Copies {
       }
       const run = async (): Promise<void> => {
         const storage = await disk.openCopy(files)
-        process.member = await RaftNode.start({ ...options, storage, stateMachine })
+        process.member = await RaftNode.start({
+          ...options,
+          storage,
+          stateMachine: { ...stateMachine, version },
+        })
         await process.member.stopped
       }
-      // The copy may have a corrupt snapshot, and has neither the database nor the version of the application.
+      // The copy may have a corrupt snapshot, and lacks the database of the application.
       run().catch((error: unknown) => {
         process.hasFailed = true
         log(null, String(error))
