@@ -322,7 +322,7 @@ export class Operator {
       const join = { type: 'join', name, address: formatAddress(0), timeoutMs } as const
       const request = rng.pick<RpcRequest>([join, { type: 'applied', index: 1 }])
       this.#world.cover('forged input from a revoked name')
-      return this.#expectRefusal(target, unusedId, name, fingerprint, request, new Uint8Array())
+      return this.#expectRefusal(target, { from: unusedId, name, fingerprint }, request, new Uint8Array())
     }
     if (senders.length === 0) return
     const [sender, from, name] = rng.pick(senders)
@@ -355,14 +355,12 @@ export class Operator {
       target.mustIgnore(message, isForeign ? 'ClusterIsolation' : 'RemovedNodeIsolation')
       return handler.receive(message)
     }
-    this.#expectRefusal(target, from, name, claimed, forged, data)
+    this.#expectRefusal(target, { from, name, fingerprint: claimed }, forged, data)
   }
 
   #expectRefusal(
     target: RunningProcess,
-    from: NodeId,
-    name: string | undefined,
-    fingerprint: number,
+    { from, name, fingerprint }: { from: NodeId; name: string | undefined; fingerprint: number },
     forged: RpcRequest,
     data: Uint8Array,
   ): void {
