@@ -1,9 +1,10 @@
 import { resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { joinChunks } from '../codec/join-chunks.ts'
 import { describeCause, describeValue, OptionsError, UsageError } from '../core/errors.ts'
 import type { Random } from '../core/random.ts'
 import type { ByteCount } from '../core/types.ts'
-import { assertMethods, checkBytes, isBytes, withDefaults } from '../core/validate.ts'
+import { assertMethods, isBytes, withDefaults } from '../core/validate.ts'
 import type { DirectoryLock, FileHandle, FileSystem, OpenMode } from './fs/file-system.ts'
 import { nodeFileSystem } from './fs/node-fs.ts'
 import { randomHex, secureRandom } from './fs/random-id.ts'
@@ -151,10 +152,8 @@ export class FileSnapshotStore implements SnapshotStore {
     try {
       file = await this.#run('write', name, this.#open(tempName, 'create'))
       const written = { name, size: 0, checksum: 0 }
-      for await (const chunk of chunks) {
-        checkBytes('chunk', chunk)
+      for await (const chunk of joinChunks(chunks))
         await this.#run('write', name, appendChunk(file, chunk, written))
-      }
       await this.#run('write', name, this.#commit(file, name))
       return encodeRef(written)
     } catch (error) {

@@ -52,21 +52,13 @@ describe('a command that the codec cannot decode', () => {
       expect(await cluster.converged()).toEqual([1, 2])
     })
 
-  clusterTest('is refused if the codec depends on a Buffer or on alignment', async (cluster) => {
-    for (const command of [
-      {
-        encode: (value: unknown) => Buffer.from(JSON.stringify(value)),
-        decode: (bytes: Uint8Array): unknown => JSON.parse(bytes.toString()),
-      },
-      {
-        encode: () => new Uint8Array(8),
-        decode: (bytes: Uint8Array) => new Float64Array(bytes.buffer, bytes.byteOffset, 1),
-      },
-    ]) {
-      const node = await cluster.bootstrap(1, { codecs: { command } })
-      expect(await outcomeOf(node.propose('a'))).toBe('UsageError')
-      await cluster.stop(1)
+  clusterTest('is refused if the codec depends on a Buffer', async (cluster) => {
+    const command = {
+      encode: (value: unknown) => Buffer.from(JSON.stringify(value)),
+      decode: (bytes: Uint8Array): unknown => JSON.parse(bytes.toString()),
     }
+    const node = await cluster.bootstrap(1, { codecs: { command } })
+    expect(await outcomeOf(node.propose('a'))).toBe('UsageError')
   })
 
   clusterTest('fails with the CommandRejectedError of the codec', async (cluster) => {

@@ -17,17 +17,26 @@ import { bigIntLimit, PlainData, toBuffer, type ValueLimits, valueLimits } from 
 import type { Codec } from './state-machine.ts'
 
 const allocate = /* @__PURE__ */ createAllocator()
+const allocateCommand = /* @__PURE__ */ createAllocator()
 const textEncoder = /* @__PURE__ */ new TextEncoder()
 const noBytes = /* @__PURE__ */ new Uint8Array()
 
 /**
- * Passes bytes through unchanged. `decode` returns a copy, so a state machine cannot modify the log. Like a small Buffer, the
- * copy may be a view of a larger ArrayBuffer.
+ * Passes bytes through unchanged. `decode` returns a copy, which may be kept and changed.
+ *
+ * A result has its own ArrayBuffer. The commands that a node passes to `apply` share a pool, like small Buffers, so do not
+ * transfer one to a worker or a byte stream, even after a query has returned it. That would empty the others. Transfer a copy.
  */
 export const bytesCodec: Codec<Uint8Array> = {
   encode: (bytes) => bytes,
+  decode: (bytes) => new Uint8Array(bytes),
+}
+
+/** Replaces `bytesCodec` for commands. An ArrayBuffer for each small command would cost a fifth of the throughput. */
+export const pooledBytesCodec: Codec<Uint8Array> = {
+  encode: (bytes) => bytes,
   decode(bytes) {
-    const copy = allocate(bytes.length)
+    const copy = allocateCommand(bytes.length)
     copy.set(bytes)
     return copy
   },
@@ -52,9 +61,18 @@ export function jsonCodec<T>(): Codec<T> {
   return { encode: encodeJson, decode: decodeJson as (bytes: Uint8Array) => T }
 }
 
-/** Returns whether a codec is known to decode whatever it encodes. */
+/** Returns whether a codec is known to decode whatever it encodes, and neither to keep nor to change its input. */
 export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>): boolean {
-  return codec === bytesCodec || (codec.encode === encodeJson && codec.decode === decodeJson)
+  return codec === pooledBytesCodec || (codec.encode === encodeJson && codec.decode === decodeJson)
+}
+
+/**
+ * Gives `decode` its own copy of the input. Most binary decoders return views of it, through which the application could change
+ * an entry that a follower has yet to receive, or a cached result.
+ */
+export function withOwnInput(codec: Codec<unknown>): Codec<unknown> {
+  if (isBuiltIn(codec) || codec === bytesCodec) return codec
+  return { encode: (value) => codec.encode(value), decode: (bytes) => codec.decode(new Uint8Array(bytes)) }
 }
 
 function encodeJson(value: unknown): Uint8Array {

@@ -20,7 +20,7 @@ import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { ClusterTransport, MinimalClusterTransport } from '../../transport/cluster-transport.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../util/clock.ts'
-import { jsonCodec } from './codecs.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from './codecs.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
 import { createLog, type Log, type Logger } from './logger.ts'
 import { defaultVoterCount, type InitialMember, isAddresses, isMemberName } from './members.ts'
@@ -542,7 +542,10 @@ function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknow
   const { command = jsonCodec(), result = jsonCodec() } = codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])
   assertMethods('codecs.result', result, ['encode', 'decode'])
-  return { command, result }
+  return {
+    command: command === bytesCodec ? pooledBytesCodec : withOwnInput(command),
+    result: withOwnInput(result),
+  }
 }
 
 function resolveAutopilot(

@@ -39,7 +39,7 @@ export interface ApplyContext extends ClusterTime, VersionContext {
   readonly term: Term
 }
 
-/** Serialized state: a single buffer, or chunks that are read sequentially. */
+/** Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a buffer may be reused. */
 export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
 /** An immutable copy or view of the state, which the node serializes while it applies later commands. */
@@ -131,10 +131,14 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
   snapshot(context: VersionContext): SnapshotBytes | SnapshotView | PromiseLike<SnapshotBytes | SnapshotView>
   /**
    * Replaces the entire state with a snapshot that was taken at `context.version`. No command or query runs until it
-   * completes. Required unless `restoreFrom` exists.
+   * completes. Required unless `restoreFrom` exists. The bytes have their own ArrayBuffer, and may be kept, changed or
+   * transferred.
    */
   restore?(snapshot: Uint8Array, context: VersionContext): void | PromiseLike<void>
-  /** A streaming alternative to `restore`, used if present. Chunk boundaries may differ from those of `snapshot`. */
+  /**
+   * A streaming alternative to `restore`, used if present. Each chunk has its own ArrayBuffer. The boundaries may differ from
+   * those of `snapshot`.
+   */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
    * Returns a short digest of the state, which must be equal for equal states. The replicas compare it at the same index
@@ -195,7 +199,7 @@ export interface DurableStateMachine<
   /**
    * Stores the records and commits the transaction, atomically. After a power loss, commits since the last `sync` may be
    * missing, provided that no later one is present.
-   * @param records - the changed records. Keys are short ASCII strings, and a `null` value deletes the record
+   * @param records - copies of the changed records. Keys are short ASCII strings, and a `null` value deletes the record
    * @param index - the last applied index. The records already include it
    */
   commit(records: ReadonlyMap<string, Uint8Array | null>, index: LogIndex): void | PromiseLike<void>
@@ -210,9 +214,8 @@ export interface Codec<T> {
   /** Encodes a value. The node copies the returned bytes. */
   encode(value: T): Uint8Array
   /**
-   * Decodes a value. The bytes belong to the log: do not retain or modify them. They need not be a Buffer, and may start at
-   * any `byteOffset`. It may throw to refuse a command, and is also called before a command is submitted, so it must have no
-   * side effects.
+   * Decodes a value. The bytes are a plain Uint8Array with its own ArrayBuffer, and may be kept, changed or transferred. It may
+   * throw to refuse a command, and is also called before a command is submitted, so it must have no side effects.
    */
   decode(bytes: Uint8Array): T
 }

@@ -28,7 +28,7 @@ export function encodeCommand(
   // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node can skip it
   // without risking a different state, so every node would stop when it applies the entry.
   try {
-    if (!isBuiltIn(codec)) codec.decode(asInLog(bytes))
+    if (!isBuiltIn(codec)) codec.decode(bytes)
   } catch (cause) {
     if (cause instanceof CommandRejectedError) throw cause
     throw argumentError(
@@ -54,14 +54,4 @@ export function versionOf(
   if (Number.isInteger(required) && required >= 1 && required <= version) return required
   const expected = `an integer from 1 to ${version}`
   throw unexpectedArgumentError('commandVersion()', expected, 'Check it against `version`', required)
-}
-
-/**
- * Returns a copy in the form that `apply` must expect: a plain Uint8Array at an unaligned offset. A codec that relies on a
- * Buffer or on alignment would accept its own output, and then fail on the bytes from the log.
- */
-function asInLog(bytes: Uint8Array): Uint8Array {
-  const copy = new Uint8Array(1 + bytes.length).subarray(1)
-  copy.set(bytes)
-  return copy
 }

@@ -77,7 +77,9 @@ export class Database {
     yield* call('begin', () => machine.begin())
     try {
       const result = yield* steps
-      yield* call('commit', () => machine.commit(changes(), state.index))
+      // The node goes on using the values, which include cached results.
+      const records = new Map(Array.from(changes(), ([key, value]) => [key, value && new Uint8Array(value)]))
+      yield* call('commit', () => machine.commit(records, state.index))
       return result
     } catch (error) {
       try {

@@ -36,13 +36,13 @@ export class ChunkReader {
     return bytes && new DataView(bytes.buffer, bytes.byteOffset).getUint32(0)
   }
 
-  /** Yields all remaining bytes. */
+  /** Yields all remaining bytes, in copies that each have their own ArrayBuffer. */
   async *rest(): AsyncGenerator<Uint8Array> {
-    if (this.#unread.length > 0) yield this.#unread
+    if (this.#unread.length > 0) yield new Uint8Array(this.#unread)
     for (;;) {
       const next = await this.#source.next()
       if (next.done === true) return
-      yield next.value
+      yield new Uint8Array(next.value)
     }
   }
 }

@@ -142,8 +142,12 @@ export function* writeAll(
   return written
 }
 
-/** Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. */
-export const bytesPerSync: number = 256 * 1024
+/**
+ * Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. Each write and each sync
+ * takes a turn of the event loop. With smaller steps, a busy node's log would grow by many times the size of a snapshot while
+ * that is written.
+ */
+export const bytesPerSync: number = 2 ** 20
 
 const bytesPerTruncate = 2 ** 20
 

@@ -13,6 +13,7 @@ import type { Deployment } from './deployment.ts'
 import { Disk } from './disk.ts'
 import type { History } from './history.ts'
 import { ObservedMachine, taggedCodec } from './observed-machine.ts'
+import { consume, overwriting } from './owned-bytes.ts'
 import { toRandom, type World } from './world.ts'
 
 const timeoutMs = 3_000
@@ -44,7 +45,7 @@ async function readBackup(
       )
       if (isAbandoned) return null
       if (next?.done !== false) return chunks
-      chunks.push(next.value.slice())
+      chunks.push(consume(next.value))
       await world.sleep(rng.exponential(10))
     }
   } catch (error) {
@@ -98,7 +99,7 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
       storage,
       stateMachine,
       transport: noPeers,
-      codecs: { command: taggedCodec, result: codec },
+      codecs: { command: overwriting(taggedCodec), result: overwriting(codec) },
       // An activation would add to the commands of the cluster.
       holdVersion: 1,
       logger: false,

@@ -31,6 +31,7 @@ import { describe, excerpt } from './describe.ts'
 import { afterGracePeriod } from './grace-period.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
+import { consume, consumeChunks } from './owned-bytes.ts'
 import type { World } from './world.ts'
 
 /** A query, with the value of `CommandLog.observed` for each cluster at the time of the call. */
@@ -125,8 +126,11 @@ export class ObservedMachine {
       query: (query, context) => this.#query(query, context),
       snapshot: (context) => this.#snapshot(context),
       ...(machine.restoreFrom === undefined
-        ? { restore: (snapshot, context) => this.#restore(() => snapshot, context) }
-        : { restoreFrom: (chunks, context) => this.#restore(() => concatChunks(chunks), context) }),
+        ? { restore: (snapshot, context) => this.#restore(() => consume(snapshot), context) }
+        : {
+            restoreFrom: (chunks, context) =>
+              this.#restore(() => concatChunks(consumeChunks(chunks)), context),
+          }),
       ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
       ...(machine instanceof SimulatedMachines && {
@@ -452,15 +456,12 @@ export class ObservedMachine {
       commit: (records, index) => {
         if (this.#begunAt === null) this.#overlapped('commit', 'outside a transaction')
         const own = this.#header(index)
+        const copies = new Map(Array.from(records, ([key, value]) => [key, value && consume(value)]))
         const committed = (): void => {
           this.#committedIndex = index
           ended()
         }
-        return this.#write(
-          'commit',
-          () => machine.commit(new Map(records).set(positionKey, own), index),
-          committed,
-        )
+        return this.#write('commit', () => machine.commit(copies.set(positionKey, own), index), committed)
       },
       rollback: () => {
         this.#position = this.committedPosition

@@ -32,6 +32,7 @@ import { afterGracePeriod } from './grace-period.ts'
 import type { History } from './history.ts'
 import { LeaderTask } from './leader-task.ts'
 import { injectedFailure, ObservedMachine, taggedCodec, type TaggedQuery } from './observed-machine.ts'
+import { overwriting } from './owned-bytes.ts'
 import { observeState } from './system-log.ts'
 import { type MessageObserver, SimulatedTransport } from './transport.ts'
 import { type Invariant, toRandom, type World } from './world.ts'
@@ -144,7 +145,7 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
         clock,
         stateMachine: this.machine.stateMachine,
         transport: this.transport,
-        codecs: { command: taggedCodec, result: codec },
+        codecs: { command: overwriting(taggedCodec), result: overwriting(codec) },
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
