@@ -177,7 +177,7 @@ describe('FileSnapshotStore', () => {
       maxUnsynced = Math.max(maxUnsynced, unsynced)
     })
     await store.save([body, new Uint8Array(3_000_000)])
-    expect(maxUnsynced).toBe(256 * 1024)
+    expect(maxUnsynced).toBe(2 ** 20)
   })
 })
 
