@@ -7,6 +7,9 @@ export type SnapshotRef = Uint8Array
 /**
  * Stores snapshot data outside the log, so that it never has to fit in memory or in one message. `Snapshot.data` then
  * holds only a {@link SnapshotRef}. A failed call affects neither the log nor other snapshots, and may be retried.
+ *
+ * Calls overlap, and must not wait for each other: a `save` or a `read` can last as long as a transfer over the network.
+ * A `save` never replaces a stored snapshot, including one from before a restart.
  */
 export interface SnapshotStore {
   /**
@@ -16,7 +19,7 @@ export interface SnapshotStore {
   save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef>
   /**
    * Reads a snapshot in chunks, which the caller owns. The data is verified only when the iteration completes: it throws
-   * an error with the code `ERR_WAL_CORRUPT` if the data is missing or truncated, or its checksum differs.
+   * an error of any class with the `code` `ERR_WAL_CORRUPT` if the data is missing or truncated, or its checksum differs.
    */
   read(ref: SnapshotRef): AsyncIterable<Uint8Array>
   /**

@@ -27,6 +27,13 @@ export interface WriteBatch {
  *   storage finds when it opens must be durable too, because the node acknowledges those entries without another sync.
  * - **Ordered.** When a batch is durable, so are all earlier ones, whatever their `mustSync`.
  * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a failed fsync.
+ *   The error may be of any class.
+ *
+ * The payloads of entries and snapshots are shared with the node in both directions. A storage may keep them, but must never
+ * modify, reuse or transfer them. Each may be a view of a larger `ArrayBuffer`, all of which a structured clone would copy, so
+ * store them encoded by `quorate/codec`.
+ *
+ * Use `storageSuite` from `quorate/testing` to test an implementation.
  */
 export interface Storage extends LogReader {
   /** Where `RaftNode` keeps snapshot data. If absent, the data is inline in `Snapshot.data`. */
@@ -44,17 +51,23 @@ export interface Storage extends LogReader {
    */
   append(batch: WriteBatch): void
   /**
-   * Stores a snapshot of the local state machine. Does not compact the log.
-   * @param index - the applied index; must be after the last snapshot
+   * Stores a snapshot of the local state machine, atomically and durably: `RaftNode` then deletes the data of the previous one.
+   * Does not compact the log.
+   * @param index - the applied index; must be after the last snapshot, and may exceed the stored commit index
    * @param confState - the configuration at `index`, as returned by `applyConfChange`
+   * @param data - opaque, and may be empty
    */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot
   /**
    * Stores the configuration at `index`. `confState()` returns it unless there is a snapshot at or after `index`.
    * Call it after `skipConfChange`, because the log does not record that a change was skipped.
+   * It must be durable once a later batch is.
    */
   saveConfState(confState: ConfState, index: LogIndex): void
-  /** Discards the entries up to and including `index`, which a snapshot must cover. `term(index)` remains available. */
+  /**
+   * Discards the entries up to and including `index`, which a snapshot must cover. `term(index)` remains available.
+   * Reads reflect it at once. It must be durable once a later batch is.
+   */
   compact(index: LogIndex): void
 }
 
@@ -63,7 +76,8 @@ export interface Storage extends LogReader {
  *
  * - Writes may overlap. They take effect and resolve in call order, and may share one fsync. That includes a write without
  *   `mustSync`, even an empty one: once it resolves, the node acknowledges the entries of the earlier writes.
- * - A write becomes visible to reads when it resolves, and not before.
+ * - That order spans all four methods. A write may depend on a pending one, so do not validate it against the completed ones alone.
+ * - A write becomes visible to reads as a whole, at the latest when it resolves.
  * - An invalid write is rejected. After a failed write, all later writes are rejected.
  *
  * A node uses this interface if the storage has all four `write` methods, and {@link Storage} otherwise.
@@ -81,6 +95,6 @@ export interface AsyncStorage extends LogReader {
   writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot>
   /** See {@link Storage.saveConfState}. */
   writeConfState(confState: ConfState, index: LogIndex): Promise<void>
-  /** See {@link Storage.compact}. Disk space may be freed later. */
+  /** See {@link Storage.compact}. Writes may be pending, even one with a later snapshot. Disk space may be freed later. */
   compact(index: LogIndex): void
 }

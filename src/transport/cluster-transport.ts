@@ -34,7 +34,8 @@ export interface ClusterTransport extends Transport {
   start(self: NodeId, handler: ClusterTransportHandler): Promise<void>
   /**
    * Sends a request outside the Raft protocol and resolves with the response. A request holds up to about 1 MiB,
-   * or one command if that is larger. The caller does not modify `request` afterward.
+   * or one command if that is larger. Requests and responses are shared like the payloads of messages.
+   * A handler may take long, so a request must not wait for the response to an earlier one.
    *
    * A request must reach the peer's handler at most once, so a transport must not retry it. If the promise
    * rejects, the peer may still have handled the request. Set `mayHaveArrived: false` on the error only if
@@ -57,7 +58,7 @@ export interface ClusterTransport extends Transport {
    */
   discover(address: string, signal?: AbortSignal, isInvitation?: boolean): Promise<Uint8Array>
   /**
-   * Sets the address of node `id`, as recorded in the cluster's configuration.
+   * Sets the address of node `id`, as recorded in the cluster's configuration. It may be called before `start`.
    * @param name - The member's name. A transport that authenticates names accepts `id` only under this name.
    */
   setPeer(id: NodeId, address: string, name?: string): void

@@ -34,7 +34,7 @@ export interface LogReader {
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable'
   /**
    * Returns the latest snapshot, whose index must be at least `firstIndex() - 1`. Return `'temporarily-unavailable'`
-   * while one is being prepared; the leader will retry.
+   * while one is being prepared; the leader will retry. A `Storage` or an `AsyncStorage` returns that only if it has no snapshot.
    */
   snapshot(): Snapshot | 'temporarily-unavailable'
 }

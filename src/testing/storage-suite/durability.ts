@@ -1,7 +1,7 @@
 /** Tests of restarts, power loss between batches, and power loss during a batch. */
 
 import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
-import { ConformanceError, deepCopy, assert, patternBytes, assertEqual, show } from '../assert.ts'
+import { ConformanceError, deepCopy, patternBytes, assertEqual } from '../assert.ts'
 import type { StorageFixture, StorageCase } from './fixture.ts'
 import { Model, assertRecovered } from './model.ts'
 import {
@@ -78,6 +78,25 @@ const restartCases: readonly StorageCase[] = [
     await fill(storage)
     await storage.writeConfState(joint, 7)
     await write(storage, syncBatch)
+  }),
+  survivesRestart('applies overlapping writes in call order', async (storage) => {
+    await Promise.all([
+      write(storage, { entries: entriesOf([1, 1, 1, 1]) }),
+      storage.writeMetadata(bytes('identity')),
+      write(storage, { entries: entriesOf([2], 2) }),
+      storage.writeSnapshot(2, joint, new Uint8Array()),
+      write(storage, { entries: entriesOf([3], 3) }),
+    ])
+    assertEqual('the terms', contentsOf(storage).terms, [0, 1, 2, 3])
+    assertEqual('snapshot()', storage.snapshot(), { ...snapshotAt(2, 2, joint), data: new Uint8Array() })
+  }),
+  survivesRestart('compacts while a later snapshot is being written', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(7, joint, bytes('seven'))
+    const pending = write(storage, { snapshot: snapshotAt(20, 5) })
+    if (storage.firstIndex() <= 7) storage.compact(7)
+    await Promise.all([pending, write(storage, { entries: entriesOf([5], 21) })])
+    assertEqual('[firstIndex(), lastIndex()]', [storage.firstIndex(), storage.lastIndex()], [21, 21])
   }),
   {
     name: 'persists writes made after a restart',
@@ -164,23 +183,19 @@ const crashCases: readonly StorageCase[] = [
     0,
   ),
   {
-    name: 'has a snapshot that covers the compacted entries after a power loss',
+    name: 'keeps a created snapshot after a power loss',
     needs: 'crash',
     async run(fixture) {
       let storage = await fixture.open()
       await fill(storage)
-      await storage.writeSnapshot(7, joint, patternBytes(5000))
-      storage.compact(7)
-      storage = await fixture.crash(storage)
-      const { firstIndex, snapshot, lastIndex } = contentsOf(storage)
-      const snapshotIndex =
-        typeof snapshot === 'object' && snapshot !== null ? (snapshot as { index: number }).index : 0
-      assert(
-        snapshotIndex >= firstIndex - 1,
-        `a snapshot at index ${firstIndex - 1} or later`,
-        show(snapshot),
-      )
-      assertEqual('lastIndex()', lastIndex, 9)
+      // The first snapshot has no compaction after it, which might sync it. The second is ahead of the commit index.
+      for (const index of [7, 8]) {
+        const snapshot = await storage.writeSnapshot(index, joint, patternBytes(5000))
+        if (index === 8) storage.compact(7)
+        storage = await fixture.crash(storage)
+        assertEqual('snapshot()', storage.snapshot(), snapshot)
+      }
+      assertEqual('lastIndex()', contentsOf(storage).lastIndex, 9)
       assertEqual('hardState()', storage.hardState(), filledState)
     },
   },

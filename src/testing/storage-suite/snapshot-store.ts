@@ -57,8 +57,9 @@ function keepsSnapshot(name: string, hook: 'reopen' | 'crash'): StorageCase {
       const unreferenced = await storeOf(storage).save([patternBytes(storedSize + 1)])
       const store = storeOf(await fixture[hook](storage))
       await store.prune(ref.slice())
-      assertEqual('the snapshot', await read(store, ref), patternBytes(storedSize))
       await assertMissing('a pruned snapshot', store, unreferenced)
+      await store.save([patternBytes(storedSize + 2)])
+      assertEqual('the snapshot', await read(store, ref), patternBytes(storedSize))
     },
   }
 }
@@ -83,6 +84,14 @@ export const snapshotStoreCases: readonly StorageCase[] = [
       await read(store, await store.save(chunks())),
       Uint8Array.of(1, 1, 2, 2, 3, 3),
     )
+  }),
+  storeCase('saves and reads a snapshot while another is being saved', async (store) => {
+    const data = patternBytes(largeSize)
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      yield data.subarray(0, storedSize)
+      yield await read(store, await store.save([data.subarray(storedSize)]))
+    }
+    assertEqual('the snapshot', await read(store, await store.save(chunks())), data)
   }),
   storeCase('rethrows an error from the snapshot chunks unchanged', async (store) => {
     // The code must not be mistaken for an error of the store's own disk.
@@ -110,6 +119,7 @@ export const snapshotStoreCases: readonly StorageCase[] = [
     const ref = await store.save([data.subarray(0, largeSize), data.subarray(largeSize)])
     const reader = store.read(ref)[Symbol.asyncIterator]()
     const first = (await reader.next()).value as Uint8Array
+    assertEqual('a snapshot with two readers', await read(store, ref), data)
     await store.delete(ref)
     assertEqual('a snapshot deleted while it is read', await collect(reader, [first]), data)
     await assertMissing('a deleted snapshot', store, ref)

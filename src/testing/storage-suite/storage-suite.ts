@@ -45,8 +45,8 @@ const cases: readonly StorageCase[] = [
 ]
 
 /**
- * Registers tests of the `Storage` or `AsyncStorage` contract. They await each write before the next, and cannot verify
- * that a sync reaches the physical disk.
+ * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that a sync
+ * reaches the physical disk.
  *
  * @example
  * ```ts

@@ -45,6 +45,12 @@ const payloadCases: readonly TransportCase[] = [
       }
     },
   ),
+  pairCase('does not reuse the buffer of a received message', async (fixture, node1, node2) => {
+    for (const value of [1, 2, 3])
+      await fixture.deliver(node1, node2, [appendMessage(1, 2, value, new Uint8Array(1000).fill(value))])
+    for (const message of node2.received) fixture.checkReceived(node2, message)
+    fixture.check()
+  }),
   pairCase('does not mutate messages', async (fixture, node1, node2) => {
     const messages = everyMessage(1, 2, 3)
     const before = deepCopy(messages)

@@ -82,7 +82,10 @@ export const discoveryCases: readonly TransportCase[] = [
   ),
   transportCase('delivers to the advertised address of a node with an id of 48 bits', async (fixture) => {
     const id = 2 ** 48 - 1
-    const [node1, joiner] = (await fixture.peers([1, id])) as readonly [Peer, Peer]
+    const [node1] = (await fixture.peers([1, id], [1])) as readonly [Peer]
+    const joiner = await fixture.open(id)
+    joiner.transport.setPeer?.(1, addressOf(node1))
+    await joiner.transport.start(id, joiner)
     for (const [from, to] of [
       [node1, joiner],
       [joiner, node1],

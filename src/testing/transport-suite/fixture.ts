@@ -82,6 +82,10 @@ export class Peer implements ClusterTransportHandler {
     this.#fixture.checkNotSending(`unreachable of node ${this.id}`)
   }
 
+  exited(): void {
+    this.#fixture.checkNotSending(`exited of node ${this.id}`)
+  }
+
   snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void {
     this.snapshots.push({ peer, outcome })
     this.#fixture.checkNotSending(`snapshotSent of node ${this.id}`)

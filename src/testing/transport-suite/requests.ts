@@ -58,6 +58,18 @@ export const requestCases: readonly TransportCase[] = [
     await fixture.waitQuiet()
     assertEqual('the senders of the handled requests', node2.requests, [1, 1, 1, 1])
   }),
+  transportCase('completes a request while an earlier one is being handled', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    const received: Uint8Array[] = []
+    node2.onRequest = (request) => {
+      received.push(request)
+      return received.length === 1 ? neverRespond() : Promise.resolve(request)
+    }
+    startRequest(fixture, node1, 2, Uint8Array.of(5))
+    await fixture.until('the first request to arrive', () => received.length > 0)
+    await startRequest(fixture, node1, 2, Uint8Array.of(6))()
+    assertEqual('the requests that the handler has kept', received, [Uint8Array.of(5), Uint8Array.of(6)])
+  }),
   transportCase('fails a request whose handler throws, without retrying it', async (fixture) => {
     const [node1, node2] = await startPair(fixture)
     node2.onRequest = () => Promise.reject(new Error('The handler failed'))

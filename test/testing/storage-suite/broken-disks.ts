@@ -1,6 +1,7 @@
 /** Deliberately broken storages that mishandle restarts or power loss. */
 
 import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate'
+import { promiseTry } from '../../../src/node/util/async.ts'
 import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 
 class ForgetsAll extends JournalStorage {
@@ -158,6 +159,33 @@ class SyncsNoSnapshots extends CustomSync {
   }
 }
 
+class SyncsNoCreatedSnapshots extends JournalStorage {
+  override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
+    const { durable } = this
+    const snapshot = super.createSnapshot(index, confState, data)
+    this.durable = durable
+    return snapshot
+  }
+}
+
+/** Batches take effect later than the other writes. */
+class QueuesOnlyBatches extends JournalStorage {
+  write = (batch: WriteBatch) => Promise.resolve().then(() => this.append(batch))
+  writeSnapshot = (...args: Parameters<JournalStorage['createSnapshot']>) =>
+    promiseTry(() => this.createSnapshot(...args))
+  writeConfState = (confState: ConfState, index: LogIndex) =>
+    promiseTry(() => this.saveConfState(confState, index))
+  writeMetadata = (data: Uint8Array) => promiseTry(() => this.saveMetadata(data))
+}
+
+class JournalsCompactionLate extends QueuesOnlyBatches {
+  override compact(index: LogIndex): void {
+    super.compact(index)
+    const records = this.records.splice(-1)
+    queueMicrotask(() => this.records.push(...records))
+  }
+}
+
 class SkipsEmptyBatch extends JournalStorage {
   override append(batch: WriteBatch): void {
     if (batch.hardState !== null || batch.snapshot !== null || batch.entries.length > 0) super.append(batch)
@@ -301,6 +329,17 @@ export const brokenDisks: readonly BrokenStorage[] = [
   ['invents a hard state on restart', InventsHardState, 'stays empty after a restart'],
   ['journals a rejected batch', JournalsBeforeValidating, 'does not persist a rejected batch'],
   ['persists nothing after a restart', StopsWriting, 'persists writes made after a restart'],
+  [
+    'does not sync a created snapshot',
+    SyncsNoCreatedSnapshots,
+    'keeps a created snapshot after a power loss',
+  ],
+  ['lets a snapshot overtake a batch', QueuesOnlyBatches, 'applies overlapping writes in call order'],
+  [
+    'journals a compaction after a later snapshot',
+    JournalsCompactionLate,
+    'compacts while a later snapshot is being written',
+  ],
   ['never syncs', NeverSyncs, 'keeps a synced batch after a power loss'],
   [
     'does not sync for an empty batch',
@@ -335,7 +374,7 @@ export const brokenDisks: readonly BrokenStorage[] = [
   [
     'compacts before the snapshot is durable',
     CompactsBeforeSnapshot,
-    'has a snapshot that covers the compacted entries after a power loss',
+    'keeps a created snapshot after a power loss',
   ],
   [
     'ignores a lone hard state after a restart',

@@ -53,6 +53,25 @@ class KeepsNewest extends JournalSnapshotStore {
   }
 }
 
+class SharesTemporaryFile extends JournalSnapshotStore {
+  #temporary: Uint8Array[] = []
+
+  override async save(chunks: Chunks): Promise<SnapshotRef> {
+    this.#temporary = []
+    for await (const chunk of chunks) this.#temporary.push(chunk.slice())
+    return super.save(this.#temporary)
+  }
+}
+
+class RestartsNumbering extends JournalSnapshotStore {
+  #count = 0
+
+  override save(chunks: Chunks): Promise<SnapshotRef> {
+    this.files.delete(this.#count++)
+    return super.save(chunks)
+  }
+}
+
 class InMemoryOnly extends JournalSnapshotStore {
   override survivors(): Map<number, Uint8Array[]> {
     return new Map()
@@ -76,6 +95,8 @@ const stores: readonly (readonly [string, new () => JournalSnapshotStore, string
     TruncatesUnderReader,
     'defers deleting a snapshot until its readers finish',
   ],
+  ['has one temporary file', SharesTemporaryFile, 'saves and reads a snapshot while another is being saved'],
+  ['reuses names after a restart', RestartsNumbering, 'keeps a saved snapshot across a restart'],
   ['prunes by age', KeepsNewest, 'prunes all snapshots except the given one'],
   ['keeps snapshots only in memory', InMemoryOnly, 'keeps a saved snapshot across a restart'],
   ['does not sync', NotSynced, 'keeps a saved snapshot after a power loss'],

@@ -33,6 +33,7 @@ export class JournalStorage extends MemStorage {
     this.journal((storage) => {
       storage.createSnapshot(index, confState, data)
     })
+    this.sync()
     return snapshot
   }
 

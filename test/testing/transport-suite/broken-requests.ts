@@ -36,6 +36,16 @@ class KeepsRequestsPending extends FakeTransport {
   }
 }
 
+class SerializesRequests extends FakeTransport {
+  #last: Promise<unknown> = Promise.resolve()
+
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    const response = this.#last.then(() => super.request(to, request, signal))
+    this.#last = response.catch(() => {})
+    return response
+  }
+}
+
 const handlerThrows = 'fails a request whose handler throws, without retrying it'
 const pending = 'fails a pending request when it is aborted or either node stops'
 
@@ -44,6 +54,11 @@ export const brokenRequests: readonly BrokenTransport[] = [
     'truncates requests',
     TruncatesRequests,
     'matches concurrent requests of up to 1.1 MiB with their responses',
+  ],
+  [
+    'sends one request at a time',
+    SerializesRequests,
+    'completes a request while an earlier one is being handled',
   ],
   ['retries requests', RetriesRequests, handlerThrows],
   ['claims that a handled request never arrived', ClaimsNoArrival, handlerThrows],

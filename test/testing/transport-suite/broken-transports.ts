@@ -1,6 +1,7 @@
 /** Deliberately broken transports that corrupt or misroute messages. */
 
 import type { Entry, PeerMessage, TransportMessage } from 'quorate'
+import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 /** Corrupts messages in transit. */
@@ -160,7 +161,26 @@ class FailsOnEmptySend extends FakeTransport {
   }
 }
 
+class ReusesReceiveBuffer extends FakeTransport {
+  readonly #buffer = new Uint8Array(2 ** 21)
+
+  override receive(message: PeerMessage): void {
+    const bytes = encodeMessage(message)
+    this.#buffer.set(bytes)
+    super.receive(decodeMessage(this.#buffer.subarray(0, bytes.length)))
+  }
+}
+
+class HintsFromSend extends FakeTransport {
+  protected override enqueue(message: PeerMessage): void {
+    if (!this.network.running.has(message.to)) this.handler?.exited?.(message.to)
+    super.enqueue(message)
+  }
+}
+
 export const brokenTransports: readonly BrokenTransport[] = [
+  ['reuses its receive buffer', ReusesReceiveBuffer, 'does not reuse the buffer of a received message'],
+  ['calls exited from send', HintsFromSend, 'never calls a handler synchronously from send'],
   ['clears the high bit of bytes', AltersBytes, 'delivers every variant of MsgReadIndex intact'],
   ['encodes bytes as JSON', AsJson, 'delivers every variant of MsgSnap intact'],
   ['drops null properties', DropsNulls, 'delivers every variant of MsgHeartbeat intact'],
