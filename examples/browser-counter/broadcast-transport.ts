@@ -1,8 +1,9 @@
 import type { TransportMessage } from 'quorate'
 import type { ClusterTransportHandler, MinimalClusterTransport } from 'quorate/cluster'
+import { decodeMessage, encodeMessage } from 'quorate/codec'
 
 type Body =
-  | { type: 'message'; message: TransportMessage }
+  | { type: 'message'; data: Uint8Array }
   | { type: 'request'; id: string; data: Uint8Array }
   | { type: 'response'; id: string; data: Uint8Array | Error }
 
@@ -15,6 +16,8 @@ type Packet = Body & { from: number; to: number }
 export class BroadcastTransport implements MinimalClusterTransport {
   readonly #channel: BroadcastChannel
   readonly #pending = new Map<string, (response: Uint8Array | Error) => void>()
+  readonly #watched = new Set<number>()
+  readonly #stopped = new AbortController()
   #self = 0
   #handler: ClusterTransportHandler | null = null
   #releaseLock = (): void => {}
@@ -41,7 +44,8 @@ export class BroadcastTransport implements MinimalClusterTransport {
       const { to, type } = message
       void navigator.locks.request(this.#lockOf(to), { mode: 'shared', ifAvailable: true }, (lock) => {
         const isRunning = lock === null
-        if (isRunning) this.#post(to, { type: 'message', message })
+        // The channel copies the whole buffer behind a view, and small messages are encoded into a shared one.
+        if (isRunning) this.#post(to, { type: 'message', data: encodeMessage(message).slice() })
         else this.#handler?.unreachable(to)
         if (type === 'MsgSnap') this.#handler?.snapshotSent(to, isRunning ? 'finish' : 'failure')
       })
@@ -69,6 +73,7 @@ export class BroadcastTransport implements MinimalClusterTransport {
 
   stop(): Promise<void> {
     this.#handler = null
+    this.#stopped.abort()
     this.#channel.close()
     this.#releaseLock()
     for (const settle of this.#pending.values()) settle(new Error('The transport has stopped'))
@@ -79,13 +84,26 @@ export class BroadcastTransport implements MinimalClusterTransport {
     return `${this.#channel.name}/running/${node}`
   }
 
+  /** Reports when a peer releases its lock, so that the others replace a leader without waiting for an election timeout. */
+  #watch(peer: number): void {
+    if (this.#watched.has(peer)) return
+    this.#watched.add(peer)
+    navigator.locks
+      .request(this.#lockOf(peer), { mode: 'shared', signal: this.#stopped.signal }, () => {
+        this.#watched.delete(peer)
+        this.#handler?.exited?.(peer)
+      })
+      .catch(() => {}) // The transport has stopped.
+  }
+
   #post(to: number, body: Body): void {
     if (this.#handler !== null) this.#channel.postMessage({ ...body, from: this.#self, to } satisfies Packet)
   }
 
   async #receive(packet: Packet): Promise<void> {
     if (this.#handler === null || packet.to !== this.#self) return
-    if (packet.type === 'message') return this.#handler.receive(packet.message)
+    this.#watch(packet.from)
+    if (packet.type === 'message') return this.#handler.receive(decodeMessage(packet.data))
     if (packet.type === 'response') return this.#pending.get(packet.id)?.(packet.data)
     const { from, id, data } = packet
     try {

@@ -6,16 +6,18 @@ import {
   type Snapshot,
   type WriteBatch,
 } from 'quorate'
+import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate/codec'
 
 /** Returns everything but the entries. Each write stores it again, which suits only small snapshots. */
 function stateOf(log: MemStorage) {
   const index = log.firstIndex() - 1
+  const snapshot = log.snapshot()
   return {
     compacted: { index, term: log.term(index) as number },
     lastIndex: log.lastIndex(),
     hardState: log.hardState(),
     configuration: log.confState(),
-    snapshot: log.snapshot(),
+    snapshot: snapshot === 'temporarily-unavailable' ? null : encodeSnapshot(snapshot),
     metadata: log.metadata(),
   }
 }
@@ -24,7 +26,7 @@ type State = ReturnType<typeof stateOf>
 
 function load(log: MemStorage, state: State, entries: readonly Entry[]): void {
   const { compacted, hardState, configuration, metadata } = state
-  const snapshot = state.snapshot === 'temporarily-unavailable' ? null : state.snapshot
+  const snapshot = state.snapshot === null ? null : decodeSnapshot(state.snapshot)
   // The log may start before its snapshot. A placeholder sets that start, and `createSnapshot` replaces it.
   const start = snapshot !== null && compacted.index > 0 ? { ...snapshot, ...compacted } : null
   log.append({ snapshot: start, entries, hardState, mustSync: true })
@@ -59,12 +61,13 @@ export class IndexedDbStorage extends MemStorage implements AsyncStorage {
     const request = indexedDB.open(name)
     request.addEventListener('upgradeneeded', () => {
       request.result.createObjectStore('state')
-      request.result.createObjectStore('entries', { keyPath: 'index' })
+      request.result.createObjectStore('entries')
     })
     const storage = new IndexedDbStorage(await resultOf(request))
     const transaction = storage.#database.transaction(['state', 'entries'])
     const [state] = await resultOf<State[]>(transaction.objectStore('state').getAll())
-    const entries = await resultOf<Entry[]>(transaction.objectStore('entries').getAll())
+    const encoded = await resultOf<Uint8Array[]>(transaction.objectStore('entries').getAll())
+    const entries = encoded.map(decodeEntry)
     if (state !== undefined) for (const log of [storage, storage.#accepted]) load(log, state, entries)
     return storage
   }
@@ -110,7 +113,8 @@ export class IndexedDbStorage extends MemStorage implements AsyncStorage {
       durability: 'strict',
     })
     const stored = transaction.objectStore('entries')
-    for (const entry of entries) stored.put(entry)
+    // A payload may be a view of a much larger buffer, all of which IndexedDB would store.
+    for (const entry of entries) stored.put(encodeEntry(entry), entry.index)
     stored.delete(IDBKeyRange.upperBound(state.compacted.index))
     stored.delete(IDBKeyRange.lowerBound(state.lastIndex + 1))
     transaction.objectStore('state').put(state, 0)

@@ -116,11 +116,11 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
   async restoreFrom(snapshot: AsyncIterable<Uint8Array>): Promise<void> {
     const path = this.#path
     await writeFile(`${path}.restore`, snapshot)
-    await syncPath(`${path}.restore`)
+    await syncPath(`${path}.restore`, 'r+') // Windows syncs only a file that is open for writing.
     this.close()
     for (const suffix of ['-wal', '-shm']) await rm(path + suffix, { force: true })
     await rename(`${path}.restore`, path)
-    await syncPath(dirname(path))
+    if (process.platform !== 'win32') await syncPath(dirname(path), 'r') // Windows cannot sync a directory.
     this.#connection = connect(path, this.#application)
   }
 
@@ -179,8 +179,8 @@ function toRejection(error: unknown): unknown {
   return error
 }
 
-async function syncPath(path: string): Promise<void> {
-  const file = await open(path)
+async function syncPath(path: string, flags: 'r' | 'r+'): Promise<void> {
+  const file = await open(path, flags)
   try {
     await file.sync()
   } finally {

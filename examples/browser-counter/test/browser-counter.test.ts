@@ -23,13 +23,24 @@ beforeAll(async () => {
   }
 })
 
-test.each(['storage', 'transport'])('the %s passes its contract suite', async (suite) => {
+/** Evaluates a call of a function of `suites.ts` in a new page. */
+async function evaluate<Result>(call: string): Promise<Result> {
   const page = await browser.newPage()
   onTestFinished(() => page.close())
   await page.goto(`${url}/test/`)
-  const { count, failures } = await page.evaluate<Awaited<ReturnType<typeof run>>>(
-    `import('./suites.js').then(({ run }) => run('${suite}'))`,
-  )
+  return page.evaluate<Result>(`import('./suites.js').then((suites) => suites.${call})`)
+}
+
+test('the storage does not store the buffer around a payload', async () => {
+  expect(await evaluate('storedSize()')).toBeLessThan(100)
+})
+
+test('the transport reports a peer that has exited', async () => {
+  expect(await evaluate('exitedPeer()')).toBe(1)
+})
+
+test.each(['storage', 'transport'])('the %s passes its contract suite', async (suite) => {
+  const { count, failures } = await evaluate<Awaited<ReturnType<typeof run>>>(`run('${suite}')`)
   expect(failures, failures.join('\n')).toEqual([])
   expect(count).toBeGreaterThan(20)
 })

@@ -1,4 +1,4 @@
-/** Runs the contract suites in a page. */
+/** Runs the contract suites, and other checks of the two adapters, in a page. */
 
 import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
 import { BroadcastTransport } from '../broadcast-transport.ts'
@@ -33,6 +33,34 @@ const suites = {
       timeoutMs: 20_000,
       overloadBytes: 8 * 2 ** 20,
     }),
+}
+
+/** Stores one byte of a large buffer, and returns the size of the buffer that is read back. */
+export async function storedSize(): Promise<number | undefined> {
+  const storage = await open()
+  const data = new Uint8Array(8192).subarray(0, 1)
+  const entry = { type: 'EntryNormal', index: 1, term: 1, data } as const
+  await storage.write({ entries: [entry], hardState: null, snapshot: null, mustSync: true })
+  const [stored] = (await open(names.get(storage))).entries(1, 2, Infinity) as (typeof entry)[]
+  return stored?.data.buffer.byteLength
+}
+
+/** Stops node 1 once node 2 has heard from it, and resolves with the peer that node 2 reports as exited. */
+export function exitedPeer(): Promise<number> {
+  const [first, second] = [new BroadcastTransport('hint'), new BroadcastTransport('hint')]
+  return new Promise((exited, reject) => {
+    const handler = {
+      exited,
+      receive: () => void first.stop(),
+      unreachable: reject,
+      snapshotSent() {},
+      handleRequest: () => Promise.resolve(new Uint8Array()),
+      describe: () => new Uint8Array(),
+    }
+    Promise.all([first.start(1, handler), second.start(2, handler)])
+      .then(() => first.send([{ type: 'MsgTimeoutNow', from: 1, to: 2, term: 1 }]))
+      .catch(reject)
+  })
 }
 
 export async function run(suite: keyof typeof suites): Promise<{ count: number; failures: string[] }> {
