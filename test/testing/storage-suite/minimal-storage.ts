@@ -10,7 +10,7 @@ type Sync = 'nothing' | 'itself' | 'everything'
 
 export class Disk {
   readonly store = new JournalSnapshotStore()
-  #records: { readonly change: Change; isSynced: boolean }[] = []
+  readonly #records: { readonly change: Change; isSynced: boolean }[] = []
 
   write(change: Change, sync: Sync): void {
     this.#records.push({ change, isSynced: sync === 'itself' })
