@@ -43,7 +43,8 @@ export class Replica {
   }
 
   #compact(applied: number): void {
-    if (applied - this.#storage.firstIndex() < maxAppliedEntries) return
+    const last = this.#storage.snapshot()
+    if (last !== 'temporarily-unavailable' && applied <= last.index + maxAppliedEntries) return
     this.#storage.createSnapshot(applied, this.raw.status().confState, encode(this.total))
     this.#storage.compact(applied)
   }

@@ -112,8 +112,9 @@ export type TransferResult =
  *
  * @example
  * ```ts
- * import { MemStorage, RawNode, type Ready } from 'quorate'
+ * import { MemStorage, RawNode, type Ready, type Transport } from 'quorate'
  *
+ * declare const transport: Transport
  * declare function apply(ready: Ready): void
  *
  * const storage = MemStorage.bootstrap({ voters: [1] })
@@ -209,7 +210,8 @@ export class RawNode {
 
   /**
    * Proposes a command. A leader appends it, and a follower forwards it to the leader (§8).
-   * @param data - stored by reference; do not modify it afterwards
+   * @param data - stored by reference; do not modify it afterwards. It must fit in a message of the transport, or it
+   * blocks all later entries
    */
   propose(data: Uint8Array): ProposeResult {
     return this.#run(this.#propose, data)

@@ -215,7 +215,7 @@ export class ReadyVerifier {
       )
     return new ReadyMisuseError(
       `advance() was called, but storage does not hold ${missing}`,
-      'Call storage.append(ready) before sending persistedMessages and before advance()',
+      'Call storage.append(ready), or await storage.write(ready), before sending persistedMessages and before advance()',
     )
   }
 }

@@ -1,6 +1,6 @@
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
 import { assertValid } from '../core/errors.ts'
-import type { NodeId } from '../core/types.ts'
+import type { NodeId, Snapshot } from '../core/types.ts'
 import { isObject } from '../core/validate.ts'
 import type { WriteBatch } from './storage.ts'
 import { validateStoredConfState } from './validate.ts'
@@ -15,7 +15,9 @@ export interface InitialMembership {
  * Returns the first write for the empty storage of an initial cluster member. Every initial member must store the same one.
  *
  * The batch holds the configuration as a snapshot at index 1. A node that is added later starts with an empty storage, and
- * receives the whole configuration with that snapshot.
+ * receives the whole configuration with that snapshot. Its data is empty; you may replace that with an initial state.
+ *
+ * Do not bootstrap a member again that has lost its storage. It has forgotten its votes, and needs a new ID.
  *
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `members` has no voter, an invalid id, or an id that occurs twice
  * @example
@@ -24,11 +26,11 @@ export interface InitialMembership {
  *
  * declare const storage: Storage
  *
- * if (storage.lastIndex() === 0) storage.append(bootstrapBatch({ voters: [1, 2, 3] }))
+ * storage.append(bootstrapBatch({ voters: [1, 2, 3] })) // Once, when the cluster is created.
  * const raw = new RawNode({ id: 1, storage })
  * ```
  */
-export function bootstrapBatch(members: InitialMembership): WriteBatch {
+export function bootstrapBatch(members: InitialMembership): WriteBatch & { readonly snapshot: Snapshot } {
   assertValid(
     validateInitialMembership(members),
     'a valid initial membership',

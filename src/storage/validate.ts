@@ -120,7 +120,7 @@ export function checkCompact(log: LogBounds, index: LogIndex): Term {
     throw unexpectedArgumentError(
       'index',
       `at most the snapshot index, ${covered}`,
-      'Call createSnapshot first',
+      'First call createSnapshot, or await writeSnapshot',
       index,
     )
   return term

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { runnable, useProject } from './project.ts'
 import { readSource, repository, repositoryFiles } from './repository.ts'
-import { snippets } from './snippets.ts'
+import { excerpts, snippets } from './snippets.ts'
 
 const project = useProject()
 
@@ -74,6 +74,11 @@ test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
     expect(status).toBe(0)
   },
 )
+
+test.each(excerpts)('$location is an excerpt of $source', ({ source, code }) => {
+  const indentation = /^ +/gm
+  expect(readSource(source).replaceAll(indentation, '')).toContain(code.replaceAll(indentation, ''))
+})
 
 test('every entry point has an example', () => {
   const { entryPoints } = JSON.parse(readSource('tools/docs/typedoc.json')) as { entryPoints: string[] }

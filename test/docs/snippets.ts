@@ -21,7 +21,7 @@ function readPage(page: string): string {
   return page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
 }
 
-export const snippets: readonly Snippet[] = repositoryFiles(
+const blocks: readonly Snippet[] = repositoryFiles(
   '*.md',
   'src/*.ts',
   ':!test/package/api-report',
@@ -33,4 +33,14 @@ export const snippets: readonly Snippet[] = repositoryFiles(
       /^\/\/ ([\w./-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
     return { location: `${page}:${line}`, file: posix.join(posix.dirname(page), name), code, output }
   })
+})
+
+const excerptHeader = /^\/\/ From (\S+)\n/
+
+export const snippets: readonly Snippet[] = blocks.filter(({ code }) => !excerptHeader.test(code))
+
+/** The blocks that quote a part of the file `source`. */
+export const excerpts = blocks.flatMap(({ location, code }) => {
+  const source = excerptHeader.exec(code)?.[1]
+  return source === undefined ? [] : [{ location, source, code: code.replace(excerptHeader, '') }]
 })

@@ -30,8 +30,9 @@ import { resolveWalOptions, type WalOptions } from './wal-options.ts'
  * After a failed write the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
  * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect reads or writes.
  *
- * `Snapshot.data` is stored in the log and limited to 64 MiB. Save larger snapshots to {@link WalStorage.snapshotStore}
- * and pass the reference as the data, as `RaftNode` does.
+ * `Snapshot.data` is stored in the log and limited to 64 MiB. `RaftNode` has no such limit: it stores a reference to a file
+ * in {@link WalStorage.snapshotStore}, and transfers the file. `RawNode` would send only the reference, so the application
+ * would have to transfer the file before the follower steps the MsgSnap.
  *
  * @example
  * ```ts
@@ -231,6 +232,6 @@ function checkedSize(entries: readonly Entry[]): number {
 const maxSnapshotSize = 64 * 2 ** 20
 
 function checkSnapshotSize({ length }: Uint8Array): void {
-  const fix = 'Save the data to `storage.snapshotStore` and pass its reference instead'
+  const fix = 'Keep the state smaller, or use `RaftNode`, which streams snapshots. If you pass a reference to the data instead, transfer the data to a follower before it steps the MsgSnap'
   checkAtMost('snapshot data', length, maxSnapshotSize, fix)
 }

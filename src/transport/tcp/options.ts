@@ -69,6 +69,7 @@ export interface TcpOptions {
    * Receives errors that need an operator's attention: rejected handshakes, invalid or incomplete frames,
    * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
    * if it has not been identified. Each minute, an error is reported once, and at most 64 are reported per peer.
+   * @defaultValue prints the message to stderr
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
   /**
@@ -154,7 +155,7 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     credentials: resolveCredentials(options),
     insecure: options.insecure ?? false,
     advertise: options.advertise ?? null,
-    onError: options.onError ?? (() => {}),
+    onError: options.onError ?? printError,
     maxMessageBytes: options.maxMessageBytes ?? 16 * 2 ** 20,
     maxQueueBytes: options.maxQueueBytes ?? 64 * 2 ** 20,
     maxSnapshotBytes: options.maxSnapshotBytes ?? 256 * 2 ** 20,
@@ -174,6 +175,10 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
   if (typeof resolved.peers !== 'function')
     for (const [id, { host }] of resolved.peers) checkSecure(resolved, host, `connect to node ${id}`)
   return resolved
+}
+
+function printError({ message }: TransportError, peer: NodeId | null): void {
+  console.warn(`quorate: ${peer === null ? '' : `peer ${peer}: `}${message}`)
 }
 
 function checkRequired(options: unknown): void {

@@ -195,7 +195,7 @@ export class Peer {
       const problem = `Cannot send a ${message.type} of ${size} bytes; the limit is ${limit}`
       const fix = isSnapshot
         ? 'Raise `maxSnapshotBytes` on all nodes'
-        : 'Propose smaller entries, lower `maxSizePerMsg`, or raise `maxMessageBytes` on all nodes'
+        : 'Raise `maxMessageBytes` on all nodes above `maxSizePerMsg` plus the largest entry. An entry in the log that cannot be sent blocks all later ones, so limit the size of proposals'
       this.#context.reportMessageError(problem, fix, this.id)
     } catch (cause) {
       const problem = `Cannot encode a ${message.type}: ${describeCause(cause)}`

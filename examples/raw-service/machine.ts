@@ -1,0 +1,52 @@
+import type { NodeId } from 'quorate'
+
+export const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))
+export const decode = (data: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(data))
+
+/** Sets a key or the address of a member. `null` deletes the key or removes the member. */
+export type Command = { key: string; value: string | null } | { member: NodeId; address: string | null }
+
+/** WalStorage refuses a snapshot above 64 MiB, and without snapshots the log would fill the disk. */
+const maxStateBytes = 32 * 2 ** 20
+
+/** The replicated state. It depends only on the commands, so it is the same on every node. */
+export class Machine {
+  values = new Map<string, string>()
+  /** RawNode knows only IDs. A removed member stays here as `null`, so that its ID is never used again. */
+  addresses = new Map<NodeId, string | null>()
+  #bytes = 0
+
+  /** Returns false, and changes nothing, if the state is full. An exception would stop every node. */
+  apply(command: Command): boolean {
+    if ('key' in command) return this.#set(command.key, command.value)
+    this.addresses.set(command.member, command.address)
+    return true
+  }
+
+  snapshot(): Uint8Array {
+    return encode({ values: [...this.values], addresses: [...this.addresses], bytes: this.#bytes })
+  }
+
+  restore(data: Uint8Array): void {
+    const saved = decode(data) as Saved
+    this.values = new Map(saved.values)
+    this.addresses = new Map(saved.addresses)
+    this.#bytes = saved.bytes
+  }
+
+  #set(key: string, value: string | null): boolean {
+    const bytes = this.#bytes - sizeOf(key, this.values.get(key) ?? null) + sizeOf(key, value)
+    if (bytes > maxStateBytes) return false
+    this.#bytes = bytes
+    if (value === null) this.values.delete(key)
+    else this.values.set(key, value)
+    return true
+  }
+}
+
+type Saved = { values: [string, string][]; addresses: [NodeId, string | null][]; bytes: number }
+
+/** Returns the bytes that a key takes in a snapshot. */
+function sizeOf(key: string, value: string | null): number {
+  return value === null ? 0 : encode([key, value]).length + 1
+}

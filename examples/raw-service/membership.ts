@@ -1,0 +1,52 @@
+/**
+ * Membership changes. They need the leader, which knows how far each node has got. It refuses a change until it has
+ * applied all earlier ones, so a change that it accepts was checked against the current members.
+ */
+
+import type { NodeId, Status } from 'quorate'
+import type { Replica } from './replica.ts'
+import { RequestError } from './requests.ts'
+
+/** A learner does not vote, so a wrong address or a long catch-up cannot cost the majority (thesis §4.2.1). */
+export function addLearner(replica: Replica, id: NodeId, address: string): Promise<void> {
+  leaderStatus(replica)
+  if (replica.machine.addresses.has(id)) throw new RequestError(409, `The ID ${id} has already been used`)
+  try {
+    // Once committed, an invalid address would make setPeer throw on every node.
+    replica.transport.validateAddress(id, address)
+  } catch (error) {
+    throw new RequestError(400, (error as Error).message)
+  }
+  return replica.changeMember('AddLearnerNode', id, address)
+}
+
+export function promote(replica: Replica, id: NodeId): Promise<void> {
+  const status = leaderStatus(replica)
+  const address = replica.machine.addresses.get(id)
+  if (!address) throw new RequestError(404, `Node ${id} is not a member`)
+  if (!isUpToDate(status, id)) throw new RequestError(503, `Node ${id} has not caught up`)
+  return replica.changeMember('AddNode', id, address)
+}
+
+export function remove(replica: Replica, id: NodeId): Promise<void> {
+  const status = leaderStatus(replica)
+  if (!replica.machine.addresses.has(id)) throw new RequestError(404, `Node ${id} is not a member`)
+  const remaining = status.confState.voters.filter((voter) => voter !== id)
+  if (remaining.filter((voter) => isUpToDate(status, voter)).length <= remaining.length / 2)
+    throw new RequestError(409, `Without node ${id}, no majority of the voters is up to date`)
+  return replica.changeMember('RemoveNode', id, null)
+}
+
+function leaderStatus({ raw }: Replica): Status {
+  const status = raw.status()
+  if (status.leader === null) throw new RequestError(503, 'No leader is known')
+  if (status.role !== 'leader') throw new RequestError(421, `Send this to the leader, node ${status.leader}`)
+  return status
+}
+
+/** `reportUnreachable` takes a node out of StateReplicate. */
+function isUpToDate({ progress, commit }: Status, id: NodeId): boolean {
+  return progress.some(
+    (node) => node.id === id && node.state === 'StateReplicate' && node.match >= commit - 100,
+  )
+}

@@ -1,0 +1,114 @@
+import { MessageError, RawNode } from 'quorate'
+import type { ConfChangeType, Entry, NodeId, Ready, Snapshot } from 'quorate'
+import type { TcpTransport } from 'quorate/tcp'
+import type { WalStorage } from 'quorate/wal'
+import { type Command, decode, encode, Machine } from './machine.ts'
+import { type Application, createReadyLoop, type ReadyLoop } from './ready-loop.ts'
+import { RequestError, Requests } from './requests.ts'
+import { compact } from './storage.ts'
+
+/** Without these, the leader's memory and its queue for a slow follower would grow with the load. */
+const limits = { maxUncommittedSize: 16 * 2 ** 20, maxInflightBytes: 16 * 2 ** 20 }
+
+/** One node. It connects a RawNode to the clock, the storage, the transport and the state machine. */
+export class Replica implements Application {
+  readonly raw: RawNode
+  readonly machine = new Machine()
+  readonly transport: TcpTransport
+  readonly #storage: WalStorage
+  readonly #requests = new Requests()
+  readonly #loop: ReadyLoop
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(id: NodeId, storage: WalStorage, transport: TcpTransport) {
+    this.#storage = storage
+    this.transport = transport
+    const snapshot = storage.snapshot() // A node that joins has none yet.
+    if (snapshot !== 'temporarily-unavailable') this.restore(snapshot)
+    this.raw = new RawNode({ id, storage, ...limits })
+    this.#loop = createReadyLoop(this.raw, storage, transport, this)
+  }
+
+  async start(): Promise<void> {
+    const { raw, transport } = this
+    await transport.start(raw.id, {
+      receive: (message) => {
+        try {
+          raw.step(message)
+        } catch (error) {
+          // A fatal error is thrown again by the next tick.
+          if (!(error instanceof MessageError)) throw error
+          if (error.code !== 'ERR_UNKNOWN_PEER') console.warn(error.message)
+        }
+        this.#loop.schedule()
+      },
+      unreachable: (peer) => raw.reportUnreachable(peer),
+      snapshotSent: (peer, outcome) => raw.reportSnapshot(peer, outcome),
+    })
+    this.#timer = setInterval(() => {
+      raw.tick()
+      this.#loop.schedule()
+    }, 100)
+  }
+
+  async stop(): Promise<void> {
+    clearInterval(this.#timer)
+    await this.transport.stop()
+    await this.#loop.stop()
+    await this.#storage.close()
+  }
+
+  /** Reflects every write that any node has acknowledged before the call (thesis §6.4). */
+  async get(key: string): Promise<string | undefined> {
+    await this.#request((id) => this.raw.readIndex(encode(id)))
+    return this.machine.values.get(key)
+  }
+
+  /** Resolves once this node has applied the write. A follower forwards it to the leader. */
+  set(key: string, value: string | null): Promise<void> {
+    return this.#request((id) => this.raw.propose(encode({ id, key, value })))
+  }
+
+  /** The address is in the same entry as the change, so no node has one without the other. */
+  changeMember(type: ConfChangeType, member: NodeId, address: string | null): Promise<void> {
+    return this.#request((id) => {
+      const context = encode({ id, member, address })
+      return this.raw.proposeConfChange({ version: 2, changes: [{ type, nodeId: member }], context })
+    })
+  }
+
+  restore({ data }: Snapshot): void {
+    this.machine.restore(data)
+    this.#updatePeers()
+  }
+
+  apply(entry: Entry): void {
+    const data = entry.type === 'EntryNormal' ? entry.data : entry.change?.context
+    if (!data) return // Such as the first entry of each leader.
+    const command = decode(data) as Command & { id: string }
+    const isApplied = this.machine.apply(command)
+    if ('member' in command) this.#updatePeers()
+    this.#requests.finish(command.id, isApplied ? undefined : new RequestError(507, 'The store is full'))
+  }
+
+  async afterReady({ readStates, softState }: Ready): Promise<void> {
+    if (softState?.role === 'leader') console.log(`node ${this.raw.id} is the leader`)
+    for (const { context, index } of readStates) this.#requests.confirmRead(decode(context) as string, index)
+    this.#requests.finishReads(this.raw.status().applied)
+    await compact(this.raw, this.#storage, this.machine)
+  }
+
+  #request(submit: Parameters<Requests['run']>[0]): Promise<void> {
+    const finished = this.#requests.run(submit)
+    this.#loop.schedule()
+    return finished
+  }
+
+  #updatePeers(): void {
+    for (const [id, address] of this.machine.addresses) {
+      // Unlike removePeer, this keeps the connection. A removed leader needs responses until it steps down.
+      if (address === null) this.transport.releasePeer(id)
+      else this.transport.setPeer(id, address)
+    }
+  }
+}

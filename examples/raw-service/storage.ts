@@ -1,0 +1,50 @@
+import { bootstrapBatch, type NodeId, type RawNode } from 'quorate'
+import { WalStorage } from 'quorate/wal'
+import { encode, Machine } from './machine.ts'
+
+export const cluster = 'raw-service'
+
+/**
+ * Creates the storage of a new node.
+ * @param addresses - those of the initial voters 1, 2 and so on, or none for a node that is added later
+ */
+export async function initStorage(id: NodeId, directory: string, addresses: string[]): Promise<void> {
+  if (addresses.length > 0 && id > addresses.length)
+    throw new Error(`Node ${id} is not an initial voter. Omit the addresses`)
+  const storage = await WalStorage.open({ directory, cluster, node: id })
+  try {
+    if (storage.metadata() !== null) throw new Error(`${directory} is already initialized`)
+    if (addresses.length > 0 && storage.lastIndex() === 0) {
+      const machine = new Machine()
+      for (const [i, address] of addresses.entries()) machine.apply({ member: i + 1, address })
+      const batch = bootstrapBatch({ voters: [...machine.addresses.keys()] })
+      const snapshot = { ...batch.snapshot, data: machine.snapshot() }
+      await storage.write({ ...batch, snapshot })
+    }
+    await storage.writeMetadata(encode('initialized'))
+  } finally {
+    await storage.close()
+  }
+}
+
+/** Refuses an empty directory. A node that has lost its data could vote twice in one term (§5.2). */
+export async function openStorage(id: NodeId, directory: string): Promise<WalStorage> {
+  const storage = await WalStorage.open({ directory, cluster, node: id })
+  if (storage.metadata() !== null) return storage
+  await storage.close()
+  throw new Error(
+    `${directory} has no data. If node ${id} has never run, use "init". Otherwise replace it under a new ID`,
+  )
+}
+
+/** Takes a snapshot and shortens the log, if that is due (§7). Call it between Readys. */
+export async function compact(raw: RawNode, storage: WalStorage, machine: Machine) {
+  const { applied, confState } = raw.status()
+  // Do not count from firstIndex: a crash can undo the compaction
+  // and keep the snapshot, which cannot be stored a second time.
+  const last = storage.snapshot()
+  const lastIndex = last === 'temporarily-unavailable' ? 0 : last.index
+  if (applied < lastIndex + 500) return
+  await storage.writeSnapshot(applied, confState, machine.snapshot())
+  storage.compact(applied - 100) // Keep entries for followers that lag.
+}
