@@ -12,7 +12,7 @@ export function createHttpServer(replica: Replica): Server {
     response.setHeader('content-type', 'text/plain; charset=utf-8')
     route(replica, request).then(
       (body) => response.writeHead(body === undefined ? 204 : 200).end(body),
-      (error: Error) => response.writeHead(statusOf(error)).end(`${error.message}\n`),
+      (error: unknown) => response.writeHead(statusOf(error)).end(`${(error as Error).message}\n`),
     )
   })
 }
@@ -63,7 +63,7 @@ function parseId(text: string): number {
   return Number(text)
 }
 
-function statusOf(error: Error): number {
+function statusOf(error: unknown): number {
   if (error instanceof RequestError) return error.status
   return error instanceof URIError ? 400 : 500
 }

@@ -38,7 +38,7 @@ export async function openStorage(id: NodeId, directory: string): Promise<WalSto
 }
 
 /** Takes a snapshot and shortens the log, if that is due (§7). Call it between Readys. */
-export async function compact(raw: RawNode, storage: WalStorage, machine: Machine) {
+export async function compact(raw: RawNode, storage: WalStorage, machine: Machine): Promise<void> {
   const { applied, confState } = raw.status()
   // Do not count from firstIndex: a crash can undo the compaction
   // and keep the snapshot, which cannot be stored a second time.

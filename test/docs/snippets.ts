@@ -21,19 +21,17 @@ function readPage(page: string): string {
   return page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
 }
 
-const blocks: readonly Snippet[] = repositoryFiles(
-  '*.md',
-  'src/*.ts',
-  ':!test/package/api-report',
-).flatMap((page) => {
-  const text = readPage(page)
-  return [...text.matchAll(block)].map(({ index, 2: language, 3: code = '', 4: output }) => {
-    const line = text.slice(0, index).split('\n').length
-    const name =
-      /^\/\/ ([\w./-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
-    return { location: `${page}:${line}`, file: posix.join(posix.dirname(page), name), code, output }
-  })
-})
+const blocks: readonly Snippet[] = repositoryFiles('*.md', 'src/*.ts', ':!test/package/api-report').flatMap(
+  (page) => {
+    const text = readPage(page)
+    return [...text.matchAll(block)].map(({ index, 2: language, 3: code = '', 4: output }) => {
+      const line = text.slice(0, index).split('\n').length
+      const name =
+        /^\/\/ ([\w./-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
+      return { location: `${page}:${line}`, file: posix.join(posix.dirname(page), name), code, output }
+    })
+  },
+)
 
 const excerptHeader = /^\/\/ From (\S+)\n/
 

@@ -20,6 +20,7 @@ import { findBrokenLinks } from '../docs/links.ts'
 import { checkApiReports } from './api-report.ts'
 import { checkCommand } from './command.ts'
 import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
+import { checkRawService } from './raw-service.ts'
 import { checkNestjs, checkNextjs, checkNodeCluster, checkPm2 } from './recipes.ts'
 
 const args = process.argv.slice(2)
@@ -88,6 +89,7 @@ const defaultSteps: Record<string, () => unknown> = {
   },
   api: () => checkApiReports(project, args.includes('--update')),
   command: () => checkCommand(project.folder),
+  'raw-service': () => checkRawService(project.folder),
   'node-cluster': () => checkNodeCluster(project.folder),
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>

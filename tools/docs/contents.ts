@@ -30,7 +30,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Internals: under('docs/internals', 'architecture simulator testing adr/README'),
   },
   Examples: {
-    Services: under('examples', 'README raw-service/README shop/README sqlite/README apps/kv/README apps/kv/deploy/README'),
+    Services: under(
+      'examples',
+      'README raw-service/README shop/README sqlite/README apps/kv/README apps/kv/deploy/README',
+    ),
     Integrations: under('examples', 'metrics/README custom-transport/README many-groups/README'),
     Applications: under('examples', 'scenarios/README apps/console/README apps/visualizer/README'),
   },

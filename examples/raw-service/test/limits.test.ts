@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Machine } from '../machine.ts'
-import { Requests } from '../requests.ts'
+import { type RequestError, Requests } from '../requests.ts'
 
 test('a full state fits in a snapshot, is still full after a restore, and accepts deletions', () => {
   const [machine, restored] = [new Machine(), new Machine()]
@@ -19,7 +19,7 @@ test('lost requests are limited in number, and end with an unknown outcome', asy
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const requests = new Requests()
-  const run = () => requests.run(() => ({})).catch((error: { status: number }) => error.status)
+  const run = () => requests.run(() => ({})).catch((error: unknown) => (error as RequestError).status)
   for (let round = 0; round < 2; round++) {
     const lost = Array.from({ length: 1024 }, run)
     expect(await run()).toBe(503)

@@ -79,7 +79,7 @@ test('the history is linearizable through kills, snapshots and the replacement o
   rmSync(directory(lost), { recursive: true })
   expect(await run('start', lost).result()).toMatchObject({
     code: 1,
-    error: expect.stringContaining('new ID'),
+    error: expect.stringContaining('new ID') as string,
   })
   expect(await change('DELETE', `/members/${first}`)).toBe(409)
 

@@ -232,6 +232,7 @@ function checkedSize(entries: readonly Entry[]): number {
 const maxSnapshotSize = 64 * 2 ** 20
 
 function checkSnapshotSize({ length }: Uint8Array): void {
-  const fix = 'Keep the state smaller, or use `RaftNode`, which streams snapshots. If you pass a reference to the data instead, transfer the data to a follower before it steps the MsgSnap'
+  const fix =
+    'Keep the state smaller, or use `RaftNode`, which streams snapshots. If you pass a reference to the data instead, transfer the data to a follower before it steps the MsgSnap'
   checkAtMost('snapshot data', length, maxSnapshotSize, fix)
 }

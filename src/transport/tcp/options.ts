@@ -66,7 +66,7 @@ export interface TcpOptions {
    */
   readonly advertise?: PeerAddress | undefined
   /**
-   * Receives errors that need an operator's attention: rejected handshakes, invalid or incomplete frames,
+   * Receives errors that need an operator's attention: missing addresses, rejected handshakes, invalid or incomplete frames,
    * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
    * if it has not been identified. Each minute, an error is reported once, and at most 64 are reported per peer.
    * @defaultValue prints the message to stderr

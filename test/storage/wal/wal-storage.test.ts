@@ -408,10 +408,10 @@ describe('metadata', () => {
 })
 
 describe('inline snapshots', () => {
-  test('rejects data above 64 MiB before writing it, and points to the snapshot store', async () => {
+  test('rejects data above 64 MiB before writing it, and says that a reference needs a transfer', async () => {
     const storage = await openWithEntries(new SimulatedFileSystem())
     const data = new Uint8Array(64 * 2 ** 20 + 1)
-    const tooLarge = /at most 67108864 bytes, got 67108865.*snapshotStore/
+    const tooLarge = /at most 67108864 bytes, got 67108865.*transfer the data to a follower/
     await expect(storage.writeSnapshot(1, confState(), data)).rejects.toThrow(tooLarge)
     await expect(storage.write(batchOf({ snapshot: { ...snapshotAt(9, 1), data } }))).rejects.toThrow(
       tooLarge,

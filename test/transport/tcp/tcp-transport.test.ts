@@ -109,7 +109,13 @@ async function startTransport(
   handler: TransportHandler & Partial<ClusterTransportHandler>,
   overrides: Partial<TcpOptions> = {},
 ): Promise<TcpTransport> {
-  const transport = new TcpTransport({ cluster: 'test', listen: { port: 0 }, peers: new Map(), ...overrides })
+  const transport = new TcpTransport({
+    cluster: 'test',
+    listen: { port: 0 },
+    peers: new Map(),
+    onError() {},
+    ...overrides,
+  })
   await transport.start(id, handler)
   onTestFinished(() => transport.stop())
   return transport

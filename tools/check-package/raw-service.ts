@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { freeBasePort } from '../../test/support/ports.ts'
+import { TestProcess } from '../../test/support/processes.ts'
+import { until } from './until.ts'
+
+/** Follows the README of the example in the project at `folder`, on free ports. */
+export async function checkRawService(folder: string): Promise<void> {
+  const copy = join(folder, 'raw-service')
+  cpSync(join(folder, 'node_modules/quorate/examples/raw-service'), copy, { recursive: true })
+  writeFileSync(join(copy, 'package.json'), JSON.stringify({ type: 'module' }))
+  const base = await freeBasePort(4)
+  for (const file of [join(copy, 'main.ts'), join(copy, 'cluster.ts')])
+    writeFileSync(
+      file,
+      readFileSync(file, 'utf8').replaceAll(/[78]200/g, (port) => `${base + Number(port) - 7200}`),
+    )
+  const url = (id: number): string => `http://127.0.0.1:${base + 1000 + id}/keys/color`
+  const cluster = new TestProcess(['--import', import.meta.resolve('tsx'), 'cluster.ts'], { cwd: copy })
+  try {
+    await until('204', async () => `${(await fetch(url(1), { method: 'PUT', body: 'blue' })).status}`)
+    for (const id of [2, 3]) await until('blue', async () => (await fetch(url(id))).text())
+  } finally {
+    assert.equal(await cluster.kill('SIGTERM'), 0, cluster.output)
+  }
+}
