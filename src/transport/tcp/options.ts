@@ -69,7 +69,7 @@ export interface TcpOptions {
    * Receives errors that need an operator's attention: missing addresses, rejected handshakes, invalid or incomplete frames,
    * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
    * if it has not been identified. Each minute, an error is reported once, and at most 64 are reported per peer.
-   * @defaultValue prints the message to stderr
+   * @defaultValue `process.emitWarning`, which prints to stderr
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
   /**
@@ -177,8 +177,8 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
   return resolved
 }
 
-function printError({ message }: TransportError, peer: NodeId | null): void {
-  console.warn(`quorate: ${peer === null ? '' : `peer ${peer}: `}${message}`)
+function printError({ message, code }: TransportError, peer: NodeId | null): void {
+  process.emitWarning(`quorate: ${peer === null ? '' : `peer ${peer}: `}${message}`, { code })
 }
 
 function checkRequired(options: unknown): void {

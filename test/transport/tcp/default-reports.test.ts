@@ -3,9 +3,12 @@ import { append, heartbeat, until } from '../../support/recorder.ts'
 import { startNode, startPair } from './nodes.ts'
 
 function untilPrinted(expected: RegExp): Promise<void> {
-  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
-  return until(() => expected.test(warn.mock.calls.join('\n')), String(expected))
+  return until(
+    () => expected.test(warn.mock.calls.map(([text]) => String(text)).join('\n')),
+    String(expected),
+  )
 }
 
 test('without onError, different secrets are printed', async () => {
