@@ -3,7 +3,8 @@
  * applied all earlier ones, so a change that it accepts was checked against the current members.
  */
 
-import type { NodeId, Status } from 'quorate'
+import { setTimeout } from 'node:timers/promises'
+import type { LogIndex, NodeId, Status } from 'quorate'
 import type { Replica } from './replica.ts'
 import { RequestError } from './requests.ts'
 
@@ -20,19 +21,21 @@ export function addLearner(replica: Replica, id: NodeId, address: string): Promi
   return replica.changeMember('AddLearnerNode', id, address)
 }
 
-export function promote(replica: Replica, id: NodeId): Promise<void> {
+export async function promote(replica: Replica, id: NodeId): Promise<void> {
+  const index = await replicateEmptyEntry(replica)
   const status = leaderStatus(replica)
   const address = replica.machine.addresses.get(id)
   if (!address) throw new RequestError(404, `Node ${id} is not a member`)
-  if (!isUpToDate(status, id)) throw new RequestError(503, `Node ${id} has not caught up`)
+  if (!hasEntry(status, id, index)) throw new RequestError(503, `Node ${id} has not caught up`)
   return replica.changeMember('AddNode', id, address)
 }
 
-export function remove(replica: Replica, id: NodeId): Promise<void> {
+export async function remove(replica: Replica, id: NodeId): Promise<void> {
+  const index = await replicateEmptyEntry(replica)
   const status = leaderStatus(replica)
   if (!replica.machine.addresses.has(id)) throw new RequestError(404, `Node ${id} is not a member`)
   const remaining = status.confState.voters.filter((voter) => voter !== id)
-  if (remaining.filter((voter) => isUpToDate(status, voter)).length <= remaining.length / 2)
+  if (remaining.filter((voter) => hasEntry(status, voter, index)).length <= remaining.length / 2)
     throw new RequestError(409, `Without node ${id}, no majority of the voters is up to date`)
   return replica.changeMember('RemoveNode', id, null)
 }
@@ -44,9 +47,17 @@ function leaderStatus({ raw }: Replica): Status {
   return status
 }
 
-/** `reportUnreachable` takes a node out of StateReplicate. */
-function isUpToDate({ progress, commit }: Status, id: NodeId): boolean {
-  return progress.some(
-    (node) => node.id === id && node.state === 'StateReplicate' && node.match >= commit - 100,
-  )
+/**
+ * Gives the nodes half an election timeout to store a new entry, and returns its index. Old entries prove nothing: a
+ * node that has just lost power has them all, and a majority that depends on it could not even undo the change.
+ */
+async function replicateEmptyEntry(replica: Replica): Promise<LogIndex> {
+  const { lastIndex } = leaderStatus(replica)
+  replica.raw.propose(new Uint8Array()) // The next tick sends it.
+  await setTimeout(500)
+  return lastIndex + 1
+}
+
+function hasEntry({ progress }: Status, id: NodeId, index: LogIndex): boolean {
+  return progress.some((node) => node.id === id && node.match >= index)
 }

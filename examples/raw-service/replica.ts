@@ -84,7 +84,7 @@ export class Replica implements Application {
 
   apply(entry: Entry): void {
     const data = entry.type === 'EntryNormal' ? entry.data : entry.change?.context
-    if (!data) return // Such as the first entry of each leader.
+    if (!data?.length) return // Such as the first entry of each leader.
     const command = decode(data) as Command & { id: string }
     const isApplied = this.machine.apply(command)
     if ('member' in command) this.#updatePeers()

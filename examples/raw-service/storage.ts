@@ -1,36 +1,47 @@
+import { createHash } from 'node:crypto'
 import { bootstrapBatch, type NodeId, type RawNode } from 'quorate'
 import { WalStorage } from 'quorate/wal'
-import { encode, Machine } from './machine.ts'
+import { decode, encode, Machine } from './machine.ts'
 
-export const cluster = 'raw-service'
+const cluster = 'raw-service'
+
+/**
+ * Returns the transport's name for the cluster with these initial voters. Nodes that disagree on them could elect two
+ * leaders in one term, and Raft would not notice. With different names, they refuse each other's connections.
+ */
+export function clusterName(addresses: string[]): string {
+  return `${cluster}-${createHash('sha256').update(encode(addresses)).digest('hex').slice(0, 16)}`
+}
 
 /**
  * Creates the storage of a new node.
- * @param addresses - those of the initial voters 1, 2 and so on, or none for a node that is added later
+ * @param addresses - those of the initial voters 1, 2 and so on, also for a node that is added later
  */
 export async function initStorage(id: NodeId, directory: string, addresses: string[]): Promise<void> {
-  if (addresses.length > 0 && id > addresses.length)
-    throw new Error(`Node ${id} is not an initial voter. Omit the addresses`)
   const storage = await WalStorage.open({ directory, cluster, node: id })
   try {
     if (storage.metadata() !== null) throw new Error(`${directory} is already initialized`)
-    if (addresses.length > 0 && storage.lastIndex() === 0) {
+    if (id <= addresses.length && storage.lastIndex() === 0) {
       const machine = new Machine()
       for (const [i, address] of addresses.entries()) machine.apply({ member: i + 1, address })
       const batch = bootstrapBatch({ voters: [...machine.addresses.keys()] })
       const snapshot = { ...batch.snapshot, data: machine.snapshot() }
       await storage.write({ ...batch, snapshot })
     }
-    await storage.writeMetadata(encode('initialized'))
+    await storage.writeMetadata(encode(addresses))
   } finally {
     await storage.close()
   }
 }
 
 /** Refuses an empty directory. A node that has lost its data could vote twice in one term (§5.2). */
-export async function openStorage(id: NodeId, directory: string): Promise<WalStorage> {
+export async function openStorage(
+  id: NodeId,
+  directory: string,
+): Promise<{ storage: WalStorage; addresses: string[] }> {
   const storage = await WalStorage.open({ directory, cluster, node: id })
-  if (storage.metadata() !== null) return storage
+  const metadata = storage.metadata()
+  if (metadata !== null) return { storage, addresses: decode(metadata) as string[] }
   await storage.close()
   throw new Error(
     `${directory} has no data. If node ${id} has never run, use "init". Otherwise replace it under a new ID`,

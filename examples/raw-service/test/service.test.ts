@@ -72,21 +72,22 @@ test('the history is linearizable through kills, snapshots and the replacement o
   nodes.start(first)
   await readEverywhere()
 
-  // A follower loses its directory.
+  // A follower stops responding with its connections open, and then loses its directory.
   const second = await leader()
   const lost = running().find((id) => id !== first && id !== second)!
+  nodes.get(lost)!.child.kill(process.platform === 'win32' ? 'SIGKILL' : 'SIGSTOP')
+  expect((await send(second, 'DELETE', `/members/${first}`)).status).toBeOneOf([409, 421, 503])
   await nodes.kill(lost)
   rmSync(directory(lost), { recursive: true })
   expect(await run('start', lost).result()).toMatchObject({
     code: 1,
     error: expect.stringContaining('new ID') as string,
   })
-  expect(await change('DELETE', `/members/${first}`)).toBe(409)
 
   // Its replacement receives a snapshot that does not list it.
   await expect.poll(() => change('PUT', '/members/4', address(4)), pollOptions).toBeOneOf([204, 409])
   expect(await change('PUT', '/voters/4')).toBe(503)
-  expect(await run('init', 4).exited).toBe(0)
+  expect(await run('init', 4, ...[1, 2, 3].map(address)).exited).toBe(0)
   nodes.start(4)
   await expect.poll(() => change('PUT', '/voters/4'), pollOptions).toBe(204)
   await expect.poll(() => change('DELETE', `/members/${lost}`), pollOptions).toBe(204)
@@ -119,7 +120,7 @@ test('the history is linearizable through kills, snapshots and the replacement o
 })
 
 test('a node refuses invalid requests, and restarts after a kill between a snapshot and the next write', async () => {
-  const { nodes, run, httpPort, send, status, leader } = await startCluster(program, [1])
+  const { nodes, run, address, httpPort, send, status, leader } = await startCluster(program, [1])
   connect(httpPort(1), '127.0.0.1')
     .end('PUT /keys/a HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nhalf')
     .resume()
@@ -145,10 +146,18 @@ test('a node refuses invalid requests, and restarts after a kill between a snaps
     await Promise.all(Array.from({ length: Math.min(left, 25) }, () => send(1, 'PUT', '/keys/a', 'kept')))
   await expect.poll(async () => (await status(1)).firstIndex, pollOptions).toBe(402)
   await nodes.kill(1)
-  expect((await run('init', 1).result()).error).toContain('is already initialized')
+  expect((await run('init', 1, address(1)).result()).error).toContain('is already initialized')
   nodes.start(1)
   await leader()
   expect(await status(1)).toMatchObject({ firstIndex: 2 })
   expect(await send(1, 'GET', '/keys/a')).toEqual({ status: 200, text: 'kept' })
   expect(await nodes.get(1)!.kill('SIGTERM')).toBe(0)
+})
+
+test('nodes that disagree on the initial voters refuse each other', async () => {
+  const { nodes, run, address } = await startCluster(program, [1])
+  expect(await run('init', 2).exited).toBe(2)
+  expect(await run('init', 2, address(1), address(2)).exited).toBe(0)
+  nodes.start(2)
+  await expect.poll(() => nodes.get(2)!.output, pollOptions).toContain('Node 2 is in cluster')
 })
