@@ -94,7 +94,7 @@ describe('FileSnapshotStore', () => {
   test('deletes a large file without a free descriptor', async () => {
     const disk = new SimulatedFileSystem()
     const store = await openStore(disk)
-    const ref = await store.save([new Uint8Array(2 ** 21)])
+    const ref = await store.save([new Uint8Array(9 * 2 ** 20)])
     disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
     await store.delete(ref)
     expect(disk.paths()).toEqual([])

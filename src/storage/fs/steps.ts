@@ -149,7 +149,8 @@ export function* writeAll(
  */
 export const bytesPerSync: number = 2 ** 20
 
-const bytesPerTruncate = 2 ** 20
+/** Each step takes a turn of the event loop, and must free more than a busy node writes in one. */
+const bytesPerTruncate = 8 * 2 ** 20
 
 /** Deletes a file if it exists, and frees its space in steps. Freeing a large file at once can stall the disk for 100 ms. */
 export function* removeIncrementally(directory: string, name: string): FileSteps {

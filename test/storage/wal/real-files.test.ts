@@ -265,9 +265,9 @@ test('leaves a segment unchanged when lenient recovery drops its last record', a
 })
 
 test('does not truncate files that a hard-link backup shares', async () => {
-  const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, segmentSize: 4 * 2 ** 20 })
-  for (let i = 1; i < 10; i++) await storage.write(batchOf({ entries: entriesFrom(i, i, 1, 2 ** 20) }))
-  const ref = await storage.snapshotStore.save([new Uint8Array(5 * 2 ** 20).fill(5)])
+  const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, segmentSize: 12 * 2 ** 20 })
+  for (let i = 1; i < 10; i++) await storage.write(batchOf({ entries: entriesFrom(i, i, 1, 3 * 2 ** 20) }))
+  const ref = await storage.snapshotStore.save([new Uint8Array(9 * 2 ** 20).fill(5)])
   await storage.writeSnapshot(4, confState(), ref)
   const before = contentsOf(storage)
   await storage.close()
@@ -287,7 +287,7 @@ test('does not truncate files that a hard-link backup shares', async () => {
   expect(contentsOf(restored)).toBe(before)
   let size = 0
   for await (const chunk of restored.snapshotStore.read(ref)) size += chunk.length
-  expect(size).toBe(5 * 2 ** 20)
+  expect(size).toBe(9 * 2 ** 20)
 })
 
 test('persists votes and compacts on a full disk', async () => {

@@ -29,13 +29,13 @@ async function logOfLargeSegments(shouldBlock = () => true) {
   let isFilled = false
   const disk = new SimulatedFileSystem({
     schedule: (call, run) =>
-      isFilled && call.op === 'truncate' && call.size < 3 * mebibyte && shouldBlock()
+      isFilled && call.op === 'truncate' && call.size < 18 * mebibyte && shouldBlock()
         ? blocked.push(run)
         : queueMicrotask(run),
   })
-  const storage = await openOn(disk, { segmentSize: 3 * mebibyte })
+  const storage = await openOn(disk, { segmentSize: 18 * mebibyte })
   for (let index = 1; index <= 9; index++)
-    await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte)] }))
+    await storage.write(batchOf({ entries: [entryOf(index, 1, index < 9 ? 6 * mebibyte : 1)] }))
   await storage.writeSnapshot(8, confState({ voters: [1] }), new Uint8Array(3))
   await diskIdle()
   isFilled = true
@@ -46,7 +46,7 @@ test('deletes compacted segments without another write', async () => {
   const { disk, storage } = await logOfLargeSegments(() => false)
   storage.compact(8)
   await diskIdle()
-  expect(disk.usedBytes).toBeLessThan(3 * mebibyte)
+  expect(disk.usedBytes).toBeLessThan(18 * mebibyte)
   expect(contentsOf(await openOn(disk.durableCopy()))).toBe(contentsOf(storage))
 })
 
@@ -68,7 +68,7 @@ test('waits for pending deletions before reporting a full disk', async () => {
   await diskIdle()
   expect(blocked).toHaveLength(1)
   disk.capacity = 0
-  const written = storage.write(batchOf({ entries: [entryOf(11, 1, 4 * mebibyte)] }))
+  const written = storage.write(batchOf({ entries: [entryOf(11, 1, 19 * mebibyte)] }))
   await diskIdle()
   isFull = false
   disk.capacity = Infinity
@@ -99,7 +99,8 @@ test('unlinks a large segment durably before truncating it in steps', async () =
   const removals = calls
     .map(({ op }) => op)
     .filter((op) => ['remove', 'syncDirectory', 'truncate'].includes(op))
-  expect(removals.slice(0, 4)).toEqual(['remove', 'syncDirectory', 'truncate', 'truncate'])
+  // The first segment is small, and is deleted in one step.
+  expect(removals.slice(0, 5)).toEqual(['remove', 'remove', 'syncDirectory', 'truncate', 'truncate'])
 })
 
 /** Appends 8 MiB in records of the given sizes. Returns the bytes written, and the share of writes that allocated space. */
