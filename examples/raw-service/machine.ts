@@ -4,7 +4,9 @@ export const encode = (value: unknown): Uint8Array => new TextEncoder().encode(J
 export const decode = (data: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(data))
 
 /** Sets a key or the address of a member. `null` deletes the key or removes the member. */
-export type Command = { key: string; value: string | null } | { member: NodeId; address: string | null }
+export type Command =
+  | { type: 'set'; key: string; value: string | null }
+  | { type: 'member'; member: NodeId; address: string | null }
 
 /** WalStorage refuses a snapshot above 64 MiB, and without snapshots the log would fill the disk. */
 const maxStateBytes = 32 * 2 ** 20
@@ -18,9 +20,16 @@ export class Machine {
 
   /** Returns false, and changes nothing, if the state is full. An exception would stop every node. */
   apply(command: Command): boolean {
-    if ('key' in command) return this.#set(command.key, command.value)
-    this.addresses.set(command.member, command.address)
-    return true
+    switch (command.type) {
+      case 'set':
+        return this.#set(command.key, command.value)
+      case 'member':
+        this.addresses.set(command.member, command.address)
+        return true
+      default:
+        // A node that skipped the command would differ from the others without an error.
+        throw new Error('Cannot apply a command of an unknown type. Update this node')
+    }
   }
 
   snapshot(): Uint8Array {

@@ -66,13 +66,13 @@ export class Replica implements Application {
 
   /** Resolves once this node has applied the write. A follower forwards it to the leader. */
   set(key: string, value: string | null): Promise<void> {
-    return this.#request((id) => this.raw.propose(encode({ id, key, value })))
+    return this.#request((id) => this.raw.propose(encode({ id, type: 'set', key, value })))
   }
 
   /** The address is in the same entry as the change, so no node has one without the other. */
   changeMember(type: ConfChangeType, member: NodeId, address: string | null): Promise<void> {
     return this.#request((id) => {
-      const context = encode({ id, member, address })
+      const context = encode({ id, type: 'member', member, address })
       return this.raw.proposeConfChange({ version: 2, changes: [{ type, nodeId: member }], context })
     })
   }
@@ -87,7 +87,7 @@ export class Replica implements Application {
     if (!data?.length) return // Such as the first entry of each leader.
     const command = decode(data) as Command & { id: string }
     const isApplied = this.machine.apply(command)
-    if ('member' in command) this.#updatePeers()
+    if (command.type === 'member') this.#updatePeers()
     this.#requests.finish(command.id, isApplied ? undefined : new RequestError(507, 'The store is full'))
   }
 
