@@ -5,9 +5,8 @@ const base =
 const core = 'core/[^/]+\\.ts'
 const interfaces = '(storage/storage|storage/snapshot-store|transport/(cluster-)?transport)\\.ts'
 
-/** The modules of `core/` and `node/` that a client loads. */
-const shared =
-  'core/(errors|validate|entry-size)\\.ts|node/(util/|shared/|api/(errors|codecs|plain-data|health|logger)\\.ts)'
+/** The modules of `core/` that a client loads. */
+const shared = 'core/(errors|validate|entry-size)\\.ts'
 
 /** The parts of the simulators' shared code that need Node.js. */
 const nodeOnlyEnv = '^tools/sim/common/env/(virtual-clock|file-system)\\.ts'
@@ -20,8 +19,7 @@ const layer = (path, ...allowed) => ({
 })
 
 /** The folders of `node/`, from the bottom up. */
-const nodeFolders =
-  'util api shared runtime state cluster requests snapshots formation driver operations'.split(' ')
+const nodeFolders = 'api runtime state cluster requests snapshots formation driver operations'.split(' ')
 
 const rules = [
   layer(base),
@@ -35,24 +33,27 @@ const rules = [
   layer('storage/', 'codec/'),
   layer('storage/fs/'),
   layer('transport/', interfaces, 'codec/'),
-  layer('node/', core, 'core/confchange/', interfaces, 'codec/'),
+  layer('common/', 'codec/', 'core/status'),
+  layer('node/', 'common/', core, 'core/confchange/', interfaces, 'codec/'),
   ...nodeFolders.map((folder, i) => ({
     name: 'node-folders',
     from: { path: `^src/node/${folder}/` },
     to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
   })),
-  layer('machines/', 'codec/', 'node/'),
+  layer('machines/', 'common/', 'codec/', 'node/'),
   // The built-in machines use only the public parts of machines, and `withoutBarrier`.
   layer(
     'machines/built-in/',
-    'machines/(client|definition|errors|handler-types|history|schema|table)',
-    'node/api/(codecs|errors|metrics|state-machine)',
+    'machines/(api/(client|definition|errors|handler-types|schema)|watch/history|data/table)',
+    'common/(codecs|errors|state-machine)',
+    'node/api/metrics',
   ),
-  layer('client/', 'node/', 'machines/', 'transport/tcp/'),
-  layer('server/', interfaces, 'node/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
-  layer('cli/', 'server/', 'node/', 'machines/', 'storage/', 'transport/tcp/'),
+  layer('client/', 'common/', 'node/', 'machines/', 'transport/tcp/'),
+  layer('server/', 'common/', interfaces, 'node/', 'machines/', 'client/', 'storage/', 'transport/tcp/'),
+  layer('cli/', 'common/', 'server/', 'node/', 'machines/', 'storage/', 'transport/tcp/'),
   layer(
     'testing/',
+    'common/',
     core,
     interfaces,
     'node/',
@@ -83,13 +84,13 @@ const rules = [
     name: 'the-root-entry-point-is-the-raft-library',
     from: { path: '^src/index\\.ts' },
     to: {
-      path: '^src/(node|machines|client|server|cli|testing|storage/wal|transport/tcp)/',
+      path: '^src/(common|node|machines|client|server|cli|testing|storage/wal|transport/tcp)/',
       reachable: true,
     },
   },
   {
     name: 'a-client-loads-neither-the-core-nor-the-node',
-    from: { path: `^src/(client/|machines/|transport/tcp/|codec/|${shared})` },
+    from: { path: `^src/(client/|common/|machines/|transport/tcp/|codec/|${shared})` },
     to: { path: '^src/(core|node|storage)/', pathNot: `^src/(${shared})`, dependencyTypesNot: ['type-only'] },
   },
   { name: 'no-cycles', from: { path: '^(src|tools/sim)/' }, to: { circular: true } },
@@ -100,12 +101,12 @@ const rules = [
   },
   {
     name: 'one-module-imports-sorted-btree',
-    from: { path: '^src/', pathNot: '^src/machines/store\\.ts' },
+    from: { path: '^src/', pathNot: '^src/machines/data/store\\.ts' },
     to: { path: '/sorted-btree/' },
   },
   {
     name: 'one-module-imports-devalue',
-    from: { path: '^src/', pathNot: '^src/node/api/codecs\\.ts' },
+    from: { path: '^src/', pathNot: '^src/common/codecs\\.ts' },
     to: { path: '^devalue$' },
   },
   {

@@ -1,7 +1,7 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
-import type { MachineStatus } from '../machines/status.ts'
-import type { Health } from '../node/api/health.ts'
+import type { MachineStatus } from '../machines/replica/status.ts'
+import type { Health } from '../common/health.ts'
 import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Reached, Survey } from './client.ts'

@@ -31,12 +31,12 @@ export { connect, type ConnectOptions } from './connect.ts'
 export type { Client } from './client.ts'
 export type { TlsFiles } from '../transport/tcp/tls-files.ts'
 export { OptionsError, RaftError, UsageError } from '../core/errors.ts'
-export { LockLostError, PositionError } from '../machines/errors.ts'
+export { LockLostError, PositionError } from '../machines/api/errors.ts'
 export {
   CommandRejectedError,
   HandlerError,
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,
-} from '../node/api/errors.ts'
+} from '../common/errors.ts'
 export { TransportError } from '../transport/tcp/errors.ts'

@@ -1,7 +1,7 @@
 /** Keeps a client connected to a member that can serve it. */
 
-import { RefusedError, withoutFix } from '../node/api/errors.ts'
-import type { ClusterTime } from '../node/api/state-machine.ts'
+import { RefusedError, withoutFix } from '../common/errors.ts'
+import type { ClusterTime } from '../common/state-machine.ts'
 import type { MemberConnection } from './member-connection.ts'
 import { MemberSearch, minBackoffMs, type SearchOptions } from './member-search.ts'
 import type { MemberStatus } from './protocol.ts'

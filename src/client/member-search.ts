@@ -4,10 +4,10 @@
  */
 
 import type { Random } from '../core/random.ts'
-import { RefusedError, withoutFix } from '../node/api/errors.ts'
-import type { Log } from '../node/api/logger.ts'
-import { type Deferred, deferred, settlesWithin } from '../node/util/async.ts'
-import type { Clock } from '../node/util/clock.ts'
+import { RefusedError, withoutFix } from '../common/errors.ts'
+import type { Log } from '../common/logger.ts'
+import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
+import type { Clock } from '../common/clock.ts'
 import { type ClientTransport, electionGraceMs, MemberConnection } from './member-connection.ts'
 import type { ChannelError, MemberStatus } from './protocol.ts'
 

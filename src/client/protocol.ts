@@ -11,17 +11,17 @@ import {
   RaftError,
   UsageError,
 } from '../core/errors.ts'
-import { PositionError } from '../machines/errors.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
+import { PositionError } from '../machines/api/errors.ts'
+import { parseValue, stringifyValue } from '../common/codecs.ts'
 import {
   CommandRejectedError,
   HandlerError,
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,
-} from '../node/api/errors.ts'
-import type { Health } from '../node/api/health.ts'
-import type { ClusterTime } from '../node/api/state-machine.ts'
+} from '../common/errors.ts'
+import type { Health } from '../common/health.ts'
+import type { ClusterTime } from '../common/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { RequestId } from '../node/state/envelope.ts'
 

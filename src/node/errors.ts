@@ -25,4 +25,4 @@ export {
   VersionError,
   ShutdownTimeoutError,
   ShutOutError,
-} from './api/errors.ts'
+} from '../common/errors.ts'

@@ -39,23 +39,23 @@ export {
 export type { StopOptions } from './operations/call-options.ts'
 export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './api/options.ts'
 export type { Applied } from './state/applier.ts'
-export type { Health } from './api/health.ts'
+export type { Health } from '../common/health.ts'
 export type { ClusterStatus, MemberStatus } from './operations/cluster-status.ts'
 export type { NodeStatus } from './operations/status.ts'
-export type { Logger } from './api/logger.ts'
+export type { Logger } from '../common/logger.ts'
 export type { FollowerMetrics, JobMetrics, Latency, Metrics } from './api/metrics.ts'
 export type { Leadership, LeaderTask } from './requests/leader-tasks.ts'
 export type { Member } from './api/members.ts'
 export type { MembershipChange } from './state/membership.ts'
 export type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
-export type { Clock } from './util/clock.ts'
+export type { Clock } from '../common/clock.ts'
 export type {
   ClusterTransport,
   ClusterTransportHandler,
   MinimalClusterTransport,
 } from '../transport/cluster-transport.ts'
 export * from './errors.ts'
-export { bytesCodec, jsonCodec } from './api/codecs.ts'
+export { bytesCodec, jsonCodec } from '../common/codecs.ts'
 export type {
   ApplyContext,
   Revision,
@@ -66,4 +66,4 @@ export type {
   SnapshotBytes,
   SnapshotView,
   StateMachine,
-} from './api/state-machine.ts'
+} from '../common/state-machine.ts'

@@ -5,7 +5,7 @@
  * behind or cut off has not applied the latest revocations, and would forward a change to the leader in its own name.
  */
 
-import { RefusedError } from '../node/api/errors.ts'
+import { RefusedError } from '../common/errors.ts'
 import type { CallOptions } from '../node/api/options.ts'
 import { beginRequest } from '../node/operations/call-options.ts'
 import type { StartedNode } from '../node/operations/start.ts'

@@ -11,15 +11,15 @@ import {
   instancesOf,
   timeSliceOf,
 } from '../machines/admin.ts'
-import type { MachineHandle } from '../machines/call.ts'
-import type { WatchOptions } from '../machines/watchers.ts'
-import { parseValue, stringifyValue } from '../node/api/codecs.ts'
-import { overloadedError, withoutFix } from '../node/api/errors.ts'
+import type { MachineHandle } from '../machines/api/call.ts'
+import type { WatchOptions } from '../machines/watch/watchers.ts'
+import { parseValue, stringifyValue } from '../common/codecs.ts'
+import { overloadedError, withoutFix } from '../common/errors.ts'
 import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { failIfMigrating } from '../node/shared/migration-waiters.ts'
-import { callerVersions, type VersionRange } from '../node/shared/version-range.ts'
+import { failIfMigrating } from '../common/migration-waiters.ts'
+import { callerVersions, type VersionRange } from '../common/version-range.ts'
 import {
   type Channel,
   type ChannelListener,

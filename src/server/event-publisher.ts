@@ -11,11 +11,11 @@ import {
   eventWindow,
   type Progress,
 } from '../client/protocol.ts'
-import { Cursor, type Feed } from '../machines/cursor.ts'
-import type { StoredEvent } from '../machines/history.ts'
-import type { TimeSlice } from '../machines/time-slice.ts'
-import { checkWatchOptions, type WatchOptions } from '../machines/watchers.ts'
-import { overloadedError } from '../node/api/errors.ts'
+import { Cursor, type Feed } from '../machines/watch/cursor.ts'
+import type { StoredEvent } from '../machines/watch/history.ts'
+import type { TimeSlice } from '../common/time-slice.ts'
+import { checkWatchOptions, type WatchOptions } from '../machines/watch/watchers.ts'
+import { overloadedError } from '../common/errors.ts'
 
 const maxWatcherBytes = 16 * 2 ** 20
 const watcherOverhead = 256

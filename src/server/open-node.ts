@@ -1,4 +1,4 @@
-import type { Machines } from '../machines/definition.ts'
+import type { Machines } from '../machines/api/definition.ts'
 import { expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'

@@ -2,7 +2,7 @@
 
 import { ClientConnection } from './client-service.ts'
 import { listMachines } from '../machines/admin.ts'
-import type { MachineHandle } from '../machines/call.ts'
+import type { MachineHandle } from '../machines/api/call.ts'
 import type { ClientHandler } from '../transport/tcp/client-handler.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
 import type { AdminService } from './admin-service.ts'

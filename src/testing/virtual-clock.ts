@@ -1,6 +1,6 @@
 /** The clock of a test cluster that has a `seed`. */
 
-import { type Clock, systemClock } from '../node/util/clock.ts'
+import { type Clock, systemClock } from '../common/clock.ts'
 
 interface Timer {
   readonly dueAt: number

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import type { TransportMessage } from 'quorate'
 import { expect, onTestFinished, vi } from 'vitest'
 import type { ClusterTransport } from 'quorate/cluster'
-import { systemClock } from '../../src/node/util/clock.ts'
+import { systemClock } from '../../src/common/clock.ts'
 import {
   counter,
   freeAddress,

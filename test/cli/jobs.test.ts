@@ -2,7 +2,7 @@
 
 import { type MachineNode, scheduler } from 'quorate/machines'
 import { expect, test, vi } from 'vitest'
-import { systemClock } from '../../src/node/util/clock.ts'
+import { systemClock } from '../../src/common/clock.ts'
 import { Member } from '../server/nodes.ts'
 import { quorate } from '../support/command.ts'
 

@@ -9,7 +9,7 @@ import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate/node'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { systemClock } from '../../src/node/util/clock.ts'
+import { systemClock } from '../../src/common/clock.ts'
 import { decodeRequest, encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {

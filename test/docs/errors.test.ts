@@ -23,8 +23,8 @@ test('the error reference has a row for each code, and for no other', () => {
 })
 
 test.each([
-  ['Refusal reasons', 'src/node/api/errors.ts', /type RefusalReason =/],
-  ['Join errors', 'src/node/api/errors.ts', /class JoinError .*?readonly reason:/],
+  ['Refusal reasons', 'src/common/errors.ts', /type RefusalReason =/],
+  ['Join errors', 'src/common/errors.ts', /class JoinError .*?readonly reason:/],
   ['Configuration rules', 'src/core/errors.ts', /type ConfChangeRule =/],
 ])('the section "%s" has a row for each value, and for no other', (heading, file, start) => {
   const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
@@ -32,7 +32,7 @@ test.each([
 })
 
 test('the error reference explains each reason for an unknown outcome', () => {
-  for (const reason of union('src/node/api/errors.ts', /class OutcomeUnknownError .*?readonly reason:/))
+  for (const reason of union('src/common/errors.ts', /class OutcomeUnknownError .*?readonly reason:/))
     expect(page).toMatch(new RegExp(`ERR_OUTCOME_UNKNOWN.*\`${reason}\``))
 })
 

@@ -2,7 +2,7 @@
 
 import { type HeldLock, type LockMode, locks, type LocksClient } from 'quorate/machines'
 import { describe, expect } from 'vitest'
-import { RefusedError } from '../../src/node/api/errors.ts'
+import { RefusedError } from '../../src/common/errors.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { aborted, start } from './cluster.ts'

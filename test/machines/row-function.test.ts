@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { callRowFunction } from '../../src/machines/row-function.ts'
+import { callRowFunction } from '../../src/machines/releases/row-function.ts'
 
 interface Row {
   euros?: number

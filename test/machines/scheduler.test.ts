@@ -1,7 +1,7 @@
 import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'

@@ -12,7 +12,7 @@ import {
   type TableRange,
 } from 'quorate/machines'
 import { expect, test, vi } from 'vitest'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start, take, updateAll } from './cluster.ts'
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest, type NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }

@@ -4,7 +4,7 @@ import { MemStorage } from 'quorate'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
 

@@ -1,7 +1,7 @@
 import { MemNetwork, MemStorage, MemTransport } from 'quorate'
 import { RaftNode } from 'quorate/cluster'
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/node/util/clock.ts'
+import { systemClock } from '../../src/common/clock.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { fill } from './helpers.ts'
 

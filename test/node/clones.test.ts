@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import { recoverCluster } from '../../src/node/operations/recover.ts'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { outcomeOf, recordMessages } from './helpers.ts'
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { IdTable } from '../../src/node/util/id-table.ts'
-import { type Link, LinkedList } from '../../src/node/util/linked-list.ts'
+import { IdTable } from '../../src/common/id-table.ts'
+import { type Link, LinkedList } from '../../src/common/linked-list.ts'
 
 /** `null` adds an item. A number deletes one, which may have been deleted before. */
 const steps = fc.array(fc.option(fc.nat(), { freq: 2 }), { size: 'large' })

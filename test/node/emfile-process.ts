@@ -5,7 +5,7 @@ import { devNull } from 'node:os'
 import { MemNetwork, MemTransport } from 'quorate'
 import { RaftNode } from 'quorate/cluster'
 import { WalStorage } from 'quorate/wal'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 
 const directory = process.argv[2]!
 const storage = await WalStorage.open({

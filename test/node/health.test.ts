@@ -1,7 +1,7 @@
 import type { NodeId } from 'quorate'
 import type { Health } from 'quorate/cluster'
 import { expect } from 'vitest'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, stallDisk, track } from './helpers.ts'
 

@@ -4,7 +4,7 @@ import type { NodeId, TransportMessage } from 'quorate'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 import { type Host, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 
 /** Returns `[0, 1, ..., length - 1]`. */

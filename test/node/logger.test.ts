@@ -1,7 +1,7 @@
 import type { Logger } from 'quorate/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { OutcomeUnknownError, StateMachineError } from '../../src/node/api/errors.ts'
-import { createLog } from '../../src/node/api/logger.ts'
+import { OutcomeUnknownError, StateMachineError } from '../../src/common/errors.ts'
+import { createLog } from '../../src/common/logger.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
 const loggerOf = (method: Logger['info']): Logger => ({ info: method, warn: method, error: method })

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 import { defaultLimits, withInternals } from '../../src/node/api/internals.ts'
 import { IdempotencyKeys } from '../../src/node/state/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts'

@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest'
-import { concatChunks } from '../../src/node/util/chunks.ts'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
 import { leaveBehind, range, recordRequests } from './helpers.ts'
 

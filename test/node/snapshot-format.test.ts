@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { StorageError } from 'quorate'
 import { expect, test } from 'vitest'
-import { ChunkReader, concatChunks } from '../../src/node/util/chunks.ts'
+import { ChunkReader, concatChunks } from '../../src/common/chunks.ts'
 import { initialMembership } from '../../src/node/state/membership.ts'
 import { encodeHeader, readHeader } from '../../src/node/state/snapshot-format.ts'
 import { SystemState } from '../../src/node/state/system-state.ts'

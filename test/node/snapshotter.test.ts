@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, leaveBehind, outcomeOf, range, track } from './helpers.ts'
 

@@ -4,7 +4,7 @@ import { seededRandom } from 'quorate'
 import { storageSuite } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
 import { toAsyncStorage } from '../../src/node/api/options.ts'
-import { deferred } from '../../src/node/util/async.ts'
+import { deferred } from '../../src/common/async.ts'
 import { clusterTest, ListMachine, TestCluster } from '../support/driver-cluster.ts'
 import {
   asynchronousStorage,

@@ -1,8 +1,8 @@
 /** Keeps a copy of a map current, by reading its pages and then its changes. */
 
-import type { ClientContext, CommonMethods } from '../client.ts'
-import { PositionError } from '../errors.ts'
-import type { TableRange } from '../table.ts'
+import type { ClientContext, CommonMethods } from '../api/client.ts'
+import { PositionError } from '../api/errors.ts'
+import type { TableRange } from '../data/table.ts'
 import type { MapChange, MapPage } from './map-types.ts'
 import { abortSignal, boolean, checkOptions, string } from './schemas.ts'
 import { retry } from './waiting.ts'

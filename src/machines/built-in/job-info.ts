@@ -1,7 +1,7 @@
 /** What the application and its operators see of a job. */
 
 import type { JobMetrics } from '../../node/api/metrics.ts'
-import type { DeepReadonly } from '../handler-types.ts'
+import type { DeepReadonly } from '../api/handler-types.ts'
 import type { Job, SlotRecord } from './job-table.ts'
 
 /** A job, as {@link SchedulerClient.list} returns it. Times are in milliseconds since the epoch. */

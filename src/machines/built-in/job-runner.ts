@@ -1,8 +1,8 @@
 /** One job on one member. It follows the job's row, and competes with the other members for each attempt. */
 
 import { describeCause } from '../../core/errors.ts'
-import type { ClientContext, MachineClient } from '../client.ts'
-import type { QueryContext } from '../definition.ts'
+import type { ClientContext, MachineClient } from '../api/client.ts'
+import type { QueryContext } from '../api/definition.ts'
 import { type JobRun, runAttempt } from './job-attempt.ts'
 import { jobMetrics, overdueMs } from './job-info.ts'
 import { Planner, type SlotOptions } from './job-plan.ts'

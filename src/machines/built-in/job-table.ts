@@ -5,9 +5,9 @@
  * and `advance` carries it out if the row has not changed since.
  */
 
-import { CommandRejectedError } from '../../node/api/errors.ts'
-import type { CommandContext } from '../definition.ts'
-import type { Table } from '../table.ts'
+import { CommandRejectedError } from '../../common/errors.ts'
+import type { CommandContext } from '../api/definition.ts'
+import type { Table } from '../data/table.ts'
 
 /** The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch. */
 export interface SlotRecord {

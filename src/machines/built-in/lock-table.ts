@@ -4,10 +4,10 @@
  * leave the queue.
  */
 
-import { CommandRejectedError } from '../../node/api/errors.ts'
-import type { CommandContext } from '../definition.ts'
-import type { DeepReadonly } from '../handler-types.ts'
-import { type Table, table } from '../table.ts'
+import { CommandRejectedError } from '../../common/errors.ts'
+import type { CommandContext } from '../api/definition.ts'
+import type { DeepReadonly } from '../api/handler-types.ts'
+import { type Table, table } from '../data/table.ts'
 
 /** Any number of `shared` requests may hold a lock together. An `exclusive` one holds it alone. */
 export type LockMode = 'exclusive' | 'shared'

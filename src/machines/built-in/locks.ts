@@ -1,7 +1,7 @@
 /** Exclusive and shared locks, shaped like the Web Locks API. */
 
 import { UsageError } from '../../core/errors.ts'
-import { defineMachine, type Machine } from '../definition.ts'
+import { defineMachine, type Machine } from '../api/definition.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
 import {
   createLockTable,

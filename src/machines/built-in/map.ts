@@ -1,12 +1,12 @@
 /** A replicated map with string keys. */
 
-import { jsonCodec } from '../../node/api/codecs.ts'
-import { CommandRejectedError } from '../../node/api/errors.ts'
-import type { CommonMethods } from '../client.ts'
-import { type CommandContext, defineMachine, type Machine } from '../definition.ts'
-import type { HistoryOptions } from '../history.ts'
-import type { SchemaResult, StandardSchema } from '../schema.ts'
-import { type ReadonlyTable, type Table, table, type TableRange } from '../table.ts'
+import { jsonCodec } from '../../common/codecs.ts'
+import { CommandRejectedError } from '../../common/errors.ts'
+import type { CommonMethods } from '../api/client.ts'
+import { type CommandContext, defineMachine, type Machine } from '../api/definition.ts'
+import type { HistoryOptions } from '../watch/history.ts'
+import type { SchemaResult, StandardSchema } from '../api/schema.ts'
+import { type ReadonlyTable, type Table, table, type TableRange } from '../data/table.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
 import type { MapChange, MapPage } from './map-types.ts'
 import {

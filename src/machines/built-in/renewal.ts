@@ -1,7 +1,7 @@
 /** Renews the lease of a lock or of a job's run, and notices when it may have ended. */
 
-import type { ClientContext } from '../client.ts'
-import { LockLostError } from '../errors.ts'
+import type { ClientContext } from '../api/client.ts'
+import { LockLostError } from '../api/errors.ts'
 import { checkOnRead, retry, sleep } from './waiting.ts'
 
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */

@@ -6,7 +6,7 @@
  * therefore gives the lock back before its caller sees it, and queues again once it is next.
  */
 
-import type { ClientContext } from '../client.ts'
+import type { ClientContext } from '../api/client.ts'
 import type { HeldLock } from './lease.ts'
 
 interface Pending {

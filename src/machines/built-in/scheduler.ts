@@ -1,8 +1,8 @@
 /** Runs jobs on a schedule. Every member that has a job waits for its next slot, and the first to claim the slot runs it. */
 
 import { argumentError } from '../../core/errors.ts'
-import { defineMachine, type Machine } from '../definition.ts'
-import { table } from '../table.ts'
+import { defineMachine, type Machine } from '../api/definition.ts'
+import { table } from '../data/table.ts'
 import type { JobRun } from './job-attempt.ts'
 import { type JobInfo, jobInfo, jobMetrics, jobsPerPage, listAllJobs } from './job-info.ts'
 import type { Calendar } from './job-plan.ts'

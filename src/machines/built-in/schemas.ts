@@ -1,7 +1,7 @@
 /** Validation for the built-in machines, which cannot depend on a schema library. */
 
 import { OptionsError, redacted } from '../../core/errors.ts'
-import { runSchema, type StandardSchema } from '../schema.ts'
+import { runSchema, type StandardSchema } from '../api/schema.ts'
 
 /** Returns a schema that accepts the values for which `isValid` returns true. */
 export function schema<T>(expected: string, isValid: (value: unknown) => boolean): StandardSchema<T> {

@@ -1,7 +1,7 @@
 /** Waiting and retrying, for the clients of the built-in machines. */
 
-import { OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
-import type { ClientContext } from '../client.ts'
+import { OutcomeUnknownError, RefusedError } from '../../common/errors.ts'
+import type { ClientContext } from '../api/client.ts'
 
 /** The pause before a request is repeated. */
 export const retryMs = 100

@@ -1,7 +1,7 @@
 /** The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md). */
 
 import { unsupportedFormatError } from '../../core/errors.ts'
-import { VersionError } from './errors.ts'
+import { VersionError } from '../../common/errors.ts'
 
 /** Both numbers start at 1 and never decrease. Either may rise without the other. */
 export interface ClusterVersion {

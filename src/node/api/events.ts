@@ -5,9 +5,9 @@ import { unexpectedArgumentError } from '../../core/errors.ts'
 import type { PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
-import { deferred, promiseTry } from '../util/async.ts'
-import type { Clock } from '../util/clock.ts'
-import type { Health } from './health.ts'
+import { deferred, promiseTry } from '../../common/async.ts'
+import type { Clock } from '../../common/clock.ts'
+import type { Health } from '../../common/health.ts'
 
 /** Maps each event name to its payload. */
 export interface NodeEvents {

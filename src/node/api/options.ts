@@ -18,11 +18,11 @@ import {
 } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { ClusterTransport, MinimalClusterTransport } from '../../transport/cluster-transport.ts'
-import { promiseTry } from '../util/async.ts'
-import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../util/clock.ts'
-import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from './codecs.ts'
+import { promiseTry } from '../../common/async.ts'
+import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
-import { createLog, type Log, type Logger } from './logger.ts'
+import { createLog, type Log, type Logger } from '../../common/logger.ts'
 import { defaultVoterCount, type InitialMember, isAddresses, isMemberName } from './members.ts'
 import {
   type AnyStateMachine,
@@ -30,7 +30,7 @@ import {
   type DurableStateMachine,
   durableMethods,
   type StateMachine,
-} from './state-machine.ts'
+} from '../../common/state-machine.ts'
 
 /** Limits how long a request waits. */
 export interface CallOptions {

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
-import type { Fields } from '../util/fields.ts'
+import type { Fields } from '../../common/fields.ts'
 
 export interface Incarnation {
   /** Counts the election timeouts in which the member has written to its log, over all starts of its storage. */

@@ -12,7 +12,7 @@
 
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import { ShutOutError } from '../api/errors.ts'
+import { ShutOutError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'

@@ -2,11 +2,11 @@
 
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
-import type { Health } from '../api/health.ts'
+import type { Health } from '../../common/health.ts'
 import { isMemberList, isMemberName, type Member } from '../api/members.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
-import type { Fields } from '../util/fields.ts'
+import type { Fields } from '../../common/fields.ts'
 
 export interface MemberReport {
   readonly health: Health

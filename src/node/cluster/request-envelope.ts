@@ -14,8 +14,8 @@ import {
   type RefusalReason,
   RefusedError,
   withoutFix,
-} from '../api/errors.ts'
-import type { Fields } from '../util/fields.ts'
+} from '../../common/errors.ts'
+import type { Fields } from '../../common/fields.ts'
 import { isConfAtIndex, isRequestId, type RpcRequest, validators } from './rpc.ts'
 
 export interface RequestEnvelope<Request> {

@@ -2,7 +2,7 @@
 
 import { decodeText } from '../../codec/bytes.ts'
 import type { NodeId, Term } from '../../core/types.ts'
-import { RefusedError } from '../api/errors.ts'
+import { RefusedError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'
 

@@ -7,7 +7,7 @@
  */
 
 import type { LogIndex, Term } from '../../core/types.ts'
-import type { ClusterTime } from '../api/state-machine.ts'
+import type { ClusterTime } from '../../common/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import type { AppliedTime, Applier } from '../state/applier.ts'
 import type { AgreedClock } from './agreed-clock.ts'

@@ -1,6 +1,6 @@
 /** Limits how often a leader announces a commit index without waiting for its timer. */
 
-import type { Clock } from '../util/clock.ts'
+import type { Clock } from '../../common/clock.ts'
 
 /** The number of immediate announcements after a pause, like Linux's quick acknowledgments in TCP. */
 const maxCredits = 16

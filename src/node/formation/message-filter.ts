@@ -3,7 +3,7 @@
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
-import { RefusedError } from '../api/errors.ts'
+import { RefusedError } from '../../common/errors.ts'
 import type { Identity } from '../cluster/identity.ts'
 import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'

@@ -3,8 +3,8 @@
 import { OptionsError } from '../../core/errors.ts'
 import { assertKnownOptions, assertPositive } from '../../core/validate.ts'
 import type { CallOptions } from '../api/options.ts'
-import { abortCancellation, refusalError, type RequestContext } from '../shared/waiters.ts'
-import { checkSignal } from '../util/async.ts'
+import { abortCancellation, refusalError, type RequestContext } from '../../common/waiters.ts'
+import { checkSignal } from '../../common/async.ts'
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'
 

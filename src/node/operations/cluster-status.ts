@@ -1,7 +1,7 @@
 /** Describes all members from the reports that this node has of them. It keeps no state. */
 
 import type { NodeId, Term } from '../../core/types.ts'
-import type { Health } from '../api/health.ts'
+import type { Health } from '../../common/health.ts'
 import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'

@@ -2,8 +2,8 @@
 
 import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
-import { isBuiltIn } from '../api/codecs.ts'
-import { CommandRejectedError } from '../api/errors.ts'
+import { isBuiltIn } from '../../common/codecs.ts'
+import { CommandRejectedError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**

@@ -6,7 +6,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertSupported } from '../api/cluster-version.ts'
-import { JoinError, RefusedError, withoutFix } from '../api/errors.ts'
+import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import { initialMemberOf, isSameCluster } from '../cluster/cluster-record.ts'

@@ -7,7 +7,7 @@ import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/metadata.ts'
 import { encodeEnvelope } from '../state/envelope.ts'
-import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
+import { type Clock, systemClock, systemRandom } from '../../common/clock.ts'
 import { finalConfState } from '../formation/sole-member.ts'
 import { skipAhead } from './skip-ahead.ts'
 

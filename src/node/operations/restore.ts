@@ -11,8 +11,8 @@ import { isEmpty, renewIdentity } from '../cluster/metadata.ts'
 import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
 import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
-import { ChunkReader, type Chunks, concatChunks } from '../util/chunks.ts'
-import { type Clock, systemClock, systemRandom, timeSlices } from '../util/clock.ts'
+import { ChunkReader, type Chunks, concatChunks } from '../../common/chunks.ts'
+import { type Clock, systemClock, systemRandom, timeSlices } from '../../common/clock.ts'
 import { skipAhead } from './skip-ahead.ts'
 
 /** Options of {@link restoreBackup}. */

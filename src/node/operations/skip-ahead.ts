@@ -10,7 +10,7 @@
 
 import { argumentError } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
-import type { Clock } from '../util/clock.ts'
+import type { Clock } from '../../common/clock.ts'
 
 const indexesPerMs = 1000
 const termsPerMs = 1

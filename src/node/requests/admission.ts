@@ -6,9 +6,9 @@
  * lower it. Applying it to the whole queue would then refuse most of a burst that has plenty of time to finish.
  */
 
-import { overloadedError, type RefusedError } from '../api/errors.ts'
+import { overloadedError, type RefusedError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
-import type { RequestContext } from '../shared/waiters.ts'
+import type { RequestContext } from '../../common/waiters.ts'
 
 /** As in BBR's startup, the capacity is known once the best throughput has not risen by this factor for `steadyIntervals`. */
 const growthFactor = 1.25

@@ -2,7 +2,7 @@
 
 import type { MsgApp } from '../../core/messages.ts'
 import type { LogIndex } from '../../core/types.ts'
-import { overloadedError } from '../api/errors.ts'
+import { overloadedError } from '../../common/errors.ts'
 import { LatencyRecorder } from '../api/metrics.ts'
 import type { Config } from '../runtime/config.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'

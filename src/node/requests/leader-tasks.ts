@@ -7,8 +7,8 @@ import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
-import { detached } from '../util/async-context.ts'
-import { promiseTry } from '../util/async.ts'
+import { detached } from '../../common/async-context.ts'
+import { promiseTry } from '../../common/async.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {

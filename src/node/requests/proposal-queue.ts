@@ -1,6 +1,6 @@
 /** The order in which a node submits its proposals. */
 
-import { type Link, LinkedList } from '../util/linked-list.ts'
+import { type Link, LinkedList } from '../../common/linked-list.ts'
 
 /**
  * - `internal`: an operation of the node itself, which precedes all others.

@@ -1,7 +1,7 @@
 /** Lets asynchronous code wait for a state of the node. */
 
-import { deferred } from '../util/async.ts'
-import type { Clock } from '../util/clock.ts'
+import { deferred } from '../../common/async.ts'
+import type { Clock } from '../../common/clock.ts'
 
 /** Pending conditions, which the driver evaluates after each pass. */
 export class Conditions {

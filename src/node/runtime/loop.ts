@@ -1,7 +1,7 @@
 /** Schedules the passes and the timer of a node, and limits the time that the state machine gets in a turn of the event loop. */
 
-import { detached } from '../util/async-context.ts'
-import { ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
+import { detached } from '../../common/async-context.ts'
+import { ticksPerHeartbeat, timeSliceMs } from '../../common/clock.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
 

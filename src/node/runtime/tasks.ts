@@ -4,7 +4,7 @@ import { Conditions } from './conditions.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { Loop } from './loop.ts'
-import { type Cancellation, type RequestContext, Waiters } from '../shared/waiters.ts'
+import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
 
 type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error

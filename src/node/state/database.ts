@@ -2,11 +2,11 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
-import { callStateMachine, StateMachineError, StateMismatchError } from '../api/errors.ts'
-import type { AnyDurableStateMachine } from '../api/state-machine.ts'
+import { callStateMachine, StateMachineError, StateMismatchError } from '../../common/errors.ts'
+import type { AnyDurableStateMachine } from '../../common/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
-import { isThenable, runSteps, type Steps } from '../util/async.ts'
-import { timeSlices } from '../util/clock.ts'
+import { isThenable, runSteps, type Steps } from '../../common/async.ts'
+import { timeSlices } from '../../common/clock.ts'
 import { ownerKey, type RecordChanges, type StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 

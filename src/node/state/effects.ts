@@ -4,9 +4,9 @@
  */
 
 import type { Term } from '../../core/types.ts'
-import type { ApplyContext } from '../api/state-machine.ts'
-import type { VersionRange } from '../shared/version-range.ts'
-import type { Clock } from '../util/clock.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import type { Clock } from '../../common/clock.ts'
 
 /** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */
 export interface HasEffects {

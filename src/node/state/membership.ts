@@ -12,7 +12,7 @@ import type {
   NodeId,
 } from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
-import { RefusedError } from '../api/errors.ts'
+import { RefusedError } from '../../common/errors.ts'
 import {
   type Addresses,
   defaultVoterCount,

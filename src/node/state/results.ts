@@ -7,9 +7,9 @@ import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes
 import { varintSize } from '../../core/entry-size.ts'
 import { describeCause, describeValue } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
-import { jsonCodec, textToBytes } from '../api/codecs.ts'
-import { CommandRejectedError, ResultCodecError } from '../api/errors.ts'
-import type { Codec, Revision } from '../api/state-machine.ts'
+import { jsonCodec, textToBytes } from '../../common/codecs.ts'
+import { CommandRejectedError, ResultCodecError } from '../../common/errors.ts'
+import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {

@@ -2,8 +2,8 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
-import type { Revision } from '../api/state-machine.ts'
-import { idRange } from '../util/clock.ts'
+import type { Revision } from '../../common/state-machine.ts'
+import { idRange } from '../../common/clock.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 

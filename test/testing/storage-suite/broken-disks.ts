@@ -1,7 +1,7 @@
 /** Deliberately broken storages that mishandle restarts or power loss. */
 
 import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate'
-import { promiseTry } from '../../../src/node/util/async.ts'
+import { promiseTry } from '../../../src/common/async.ts'
 import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 
 class ForgetsAll extends JournalStorage {

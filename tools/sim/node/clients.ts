@@ -7,7 +7,7 @@ import {
   HandlerError,
   OutcomeUnknownError,
   RefusedError,
-} from '../../../src/node/api/errors.ts'
+} from '../../../src/common/errors.ts'
 import type { CallOptions } from '../../../src/node/api/options.ts'
 import type { ProposeOptions, ReadOptions } from '../../../src/node/raft-node.ts'
 import { inSession } from '../../../src/node/operations/sessions.ts'

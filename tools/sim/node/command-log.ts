@@ -6,11 +6,11 @@
  */
 
 import type { EntryId, LogIndex } from '../../../src/core/types.ts'
-import type { MachineCall } from '../../../src/machines/call.ts'
-import { decodeEffect } from '../../../src/machines/effect.ts'
-import type { Machines } from '../../../src/machines/definition.ts'
-import { CommandRejectedError, HandlerError } from '../../../src/node/api/errors.ts'
-import { type ApplyContext, isDurable } from '../../../src/node/api/state-machine.ts'
+import type { MachineCall } from '../../../src/machines/api/call.ts'
+import { decodeEffect } from '../../../src/machines/replica/effect.ts'
+import type { Machines } from '../../../src/machines/api/definition.ts'
+import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
+import { type ApplyContext, isDurable } from '../../../src/common/state-machine.ts'
 import { type Application, codec, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'

@@ -1,8 +1,8 @@
 /** A computer has a disk, and a supervisor that restarts its process. */
 
 import type { NodeId } from '../../../src/core/types.ts'
-import type { JoinError } from '../../../src/node/api/errors.ts'
-import type { Health } from '../../../src/node/api/health.ts'
+import type { JoinError } from '../../../src/common/errors.ts'
+import type { Health } from '../../../src/common/health.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { Environment } from './environment.ts'
 import { Disk } from './disk.ts'

@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import type { Status } from '../../../src/core/status.ts'
-import { CommandRejectedError } from '../../../src/node/api/errors.ts'
+import { CommandRejectedError } from '../../../src/common/errors.ts'
 
 /**
  * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map

@@ -4,14 +4,14 @@ import { Buffer } from 'node:buffer'
 import { describeCause } from '../../../src/core/errors.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
 import { isBytes } from '../../../src/core/validate.ts'
-import type { MachineCall } from '../../../src/machines/call.ts'
+import type { MachineCall } from '../../../src/machines/api/call.ts'
 import type { NodeEnvironment } from '../../../src/node/raft-node.ts'
-import { decodeEffect } from '../../../src/machines/effect.ts'
+import { decodeEffect } from '../../../src/machines/replica/effect.ts'
 import type { EffectResult, Effects } from '../../../src/node/state/effects.ts'
-import { isThenable } from '../../../src/node/util/async.ts'
-import { timeSliceMs } from '../../../src/node/util/clock.ts'
-import { CommandRejectedError, HandlerError } from '../../../src/node/api/errors.ts'
-import { concatChunks } from '../../../src/node/util/chunks.ts'
+import { isThenable } from '../../../src/common/async.ts'
+import { timeSliceMs } from '../../../src/common/clock.ts'
+import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
+import { concatChunks } from '../../../src/common/chunks.ts'
 import {
   type AnyDurableStateMachine,
   type ApplyContext,
@@ -21,7 +21,7 @@ import {
   type SnapshotView,
   type StateMachine,
   type VersionContext,
-} from '../../../src/node/api/state-machine.ts'
+} from '../../../src/common/state-machine.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
 import { type Application, codec, execute, type Machine } from './application.ts'

@@ -12,9 +12,9 @@ import {
   ShutOutError,
   StateMachineError,
   VersionError,
-} from '../../../src/node/api/errors.ts'
+} from '../../../src/common/errors.ts'
 import { withInternals } from '../../../src/node/api/internals.ts'
-import type { LogFields } from '../../../src/node/api/logger.ts'
+import type { LogFields } from '../../../src/common/logger.ts'
 import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
 import type { Embedding } from '../../../src/node/operations/start.ts'
 import { RaftNode } from '../../../src/node/raft-node.ts'

@@ -2,7 +2,7 @@
 
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
-import { RefusedError } from '../../../src/node/api/errors.ts'
+import { RefusedError } from '../../../src/common/errors.ts'
 import type { StateObserver } from '../../../src/node/api/internals.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'

@@ -2,7 +2,7 @@
 
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
-import { ShutdownTimeoutError } from '../../../src/node/api/errors.ts'
+import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'

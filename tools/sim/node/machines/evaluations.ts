@@ -3,7 +3,7 @@
 /* oxlint-disable no-restricted-globals, no-restricted-properties -- this file replaces them with seeded values */
 
 import type { LogIndex } from '../../../../src/core/types.ts'
-import type { Machines } from '../../../../src/machines/definition.ts'
+import type { Machines } from '../../../../src/machines/api/definition.ts'
 import { mix } from '../../common/env/rng.ts'
 
 /** The external input of an evaluation. */

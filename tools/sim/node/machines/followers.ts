@@ -2,7 +2,7 @@
 
 import type { MapClient } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
-import type { Machine } from '../../../../src/machines/definition.ts'
+import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 const contentsByCluster = new WeakMap<object, Map<string, string>>()

@@ -5,13 +5,13 @@
  */
 
 import { describeCause } from '../../../../src/core/errors.ts'
-import type { MachineCall } from '../../../../src/machines/call.ts'
-import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/definition.ts'
-import type { AnyMigration } from '../../../../src/machines/migrations.ts'
-import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/table.ts'
-import { jsonCodec } from '../../../../src/node/api/codecs.ts'
-import { CommandRejectedError, HandlerError } from '../../../../src/node/api/errors.ts'
-import type { ApplyContext } from '../../../../src/node/api/state-machine.ts'
+import type { MachineCall } from '../../../../src/machines/api/call.ts'
+import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
+import type { AnyMigration } from '../../../../src/machines/releases/migrations.ts'
+import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
+import { jsonCodec } from '../../../../src/common/codecs.ts'
+import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
+import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 
 /** The replicated data of one machine. A table is a `Map`. */
 export interface MachineData {

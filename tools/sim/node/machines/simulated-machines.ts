@@ -2,25 +2,25 @@
 
 import type { ServingMember } from '../../../../src/server/client-service.ts'
 import { describeCause } from '../../../../src/core/errors.ts'
-import { fireTimers, type MachineCall, type MachineHandle } from '../../../../src/machines/call.ts'
-import { type ClientContext, createClient } from '../../../../src/machines/client.ts'
-import type { MachineClients, Machines } from '../../../../src/machines/definition.ts'
-import { LockLostError, PositionError } from '../../../../src/machines/errors.ts'
-import { eventOf } from '../../../../src/machines/history.ts'
-import type { Instance } from '../../../../src/machines/instance.ts'
+import { fireTimers, type MachineCall, type MachineHandle } from '../../../../src/machines/api/call.ts'
+import { type ClientContext, createClient } from '../../../../src/machines/api/client.ts'
+import type { MachineClients, Machines } from '../../../../src/machines/api/definition.ts'
+import { LockLostError, PositionError } from '../../../../src/machines/api/errors.ts'
+import { eventOf } from '../../../../src/machines/watch/history.ts'
+import type { Instance } from '../../../../src/machines/replica/instance.ts'
 import { MachineSet } from '../../../../src/machines/machine-set.ts'
-import { dataVersion } from '../../../../src/machines/migrations.ts'
-import { validateArguments } from '../../../../src/machines/schema.ts'
-import { BufferedTable } from '../../../../src/machines/table.ts'
+import { dataVersion } from '../../../../src/machines/releases/migrations.ts'
+import { validateArguments } from '../../../../src/machines/api/schema.ts'
+import { BufferedTable } from '../../../../src/machines/data/table.ts'
 import {
   CommandRejectedError,
   HandlerError,
   OutcomeUnknownError,
   RefusedError,
-} from '../../../../src/node/api/errors.ts'
-import type { Log } from '../../../../src/node/api/logger.ts'
+} from '../../../../src/common/errors.ts'
+import type { Log } from '../../../../src/common/logger.ts'
 import type { NodeEnvironment } from '../../../../src/node/raft-node.ts'
-import { promiseTry } from '../../../../src/node/util/async.ts'
+import { promiseTry } from '../../../../src/common/async.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
 import type { Exemption } from '../../common/exemptions.ts'

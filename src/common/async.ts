@@ -1,0 +1,68 @@
+/** Promise utilities. */
+
+import { OptionsError } from '../core/errors.ts'
+import type { Clock } from './clock.ts'
+
+export interface Deferred<T> {
+  readonly promise: Promise<T>
+  readonly resolve: (value: T) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** `Promise.withResolvers`, which Node 20 lacks. A rejection does not count as unhandled. */
+export function deferred<T = void>(): Deferred<T> {
+  let settle!: Omit<Deferred<T>, 'promise'>
+  const promise = new Promise<T>((resolve, reject) => (settle = { resolve, reject }))
+  promise.catch(() => {})
+  return { promise, ...settle }
+}
+
+/** `Promise.try`, which Node 20 lacks. */
+export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
+  return new Promise((resolve) => {
+    resolve(operation())
+  })
+}
+
+/** Returns whether `promise` settles within `ms` milliseconds. */
+export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const cancel = clock.setTimer(ms, () => resolve(false))
+    const settled = (): void => {
+      cancel()
+      resolve(true)
+    }
+    promise.then(settled, settled)
+  })
+}
+
+/** Recognizes the promises of other realms and libraries too. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function'
+}
+
+/** A computation that yields the promises that it must wait for. */
+export type Steps<T> = Generator<PromiseLike<unknown>, T, void>
+
+/** Runs a computation synchronously until it first yields, so that a synchronous one costs no promise. */
+export function runSteps<T>(steps: Steps<T>): T | Promise<T> {
+  const first = steps.next()
+  if (first.done === true) return first.value
+  const finish = async (): Promise<T> => {
+    let step: IteratorResult<PromiseLike<unknown>, T> = first
+    while (step.done !== true)
+      step = await Promise.resolve(step.value).then(
+        () => steps.next(),
+        (error: unknown) => steps.throw(error),
+      )
+    return step.value
+  }
+  return finish()
+}
+
+/** Validates the option `signal`. */
+export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
+  if (signal === undefined) return null
+  if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
+  throw new OptionsError('signal', 'an AbortSignal', signal)
+}

@@ -1,0 +1,20 @@
+/** Members and clients validate the options of a call with the same function, so a client sends none that a member rejects. */
+
+import { OptionsError, redacted } from '../core/errors.ts'
+
+const consistencies = /* @__PURE__ */ new Set<unknown>([undefined, 'linearizable', 'lease', 'local'])
+const priorities = /* @__PURE__ */ new Set<unknown>([undefined, 'normal', 'high'])
+
+/** @throws OptionsError if one of the options is set and invalid */
+export function checkCallOptions(options: {
+  readonly consistency?: unknown
+  readonly priority?: unknown
+  readonly idempotencyKey?: unknown
+}): void {
+  const { consistency, priority, idempotencyKey: key } = options
+  if (!consistencies.has(consistency))
+    throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
+  if (!priorities.has(priority)) throw new OptionsError('priority', '"normal" or "high"', priority)
+  if (key !== undefined && (typeof key !== 'string' || key.length === 0 || key.length > 256))
+    throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', redacted)
+}

@@ -1,0 +1,71 @@
+/** Time and randomness. RaftNode receives both as options, so that a simulation can replay a run exactly. */
+
+import type { Random } from '../core/random.ts'
+
+/** The source of time and timers for a node. */
+export interface Clock {
+  /** Returns monotonic time in milliseconds. */
+  now(): number
+  /** Returns the time in milliseconds since the epoch, like `Date.now`. It is used for timestamps only, and may jump. */
+  wallTime(): number
+  /** Invokes `callback` once after `ms` milliseconds. Returns a function that cancels the timer. */
+  setTimer(ms: number, callback: () => void): () => void
+  /** Invokes `callback` in a later turn of the event loop, after pending I/O, like `setImmediate`. */
+  defer(callback: () => void): void
+}
+
+/** `setTimeout` fires immediately for longer delays. */
+const maxDelayMs = 2 ** 31 - 1
+
+export const systemClock: Clock = {
+  now: () => performance.now(),
+  wallTime: () => Date.now(),
+  setTimer(ms, callback) {
+    const timer = setTimeout(callback, Math.min(ms, maxDelayMs))
+    return () => clearTimeout(timer)
+  },
+  defer(callback) {
+    // Browsers have no setImmediate.
+    const { setImmediate: schedule = setTimeout } = globalThis as {
+      readonly setImmediate?: (callback: () => void) => unknown
+    }
+    schedule(callback)
+  },
+}
+
+/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
+export const ticksPerHeartbeat = 5
+
+/** The longest time that a node works on one backlog before it yields to the event loop. */
+export const timeSliceMs = 4
+
+/** Long work awaits this function between its steps. It returns a promise if the work must yield to the event loop. */
+export type Pause = () => Promise<void> | undefined
+
+/** Returns a {@link Pause} that yields after each time slice. */
+export function timeSlices(clock: Clock): Pause {
+  let sliceEnd = clock.now() + timeSliceMs
+  const nextSlice = async (): Promise<void> => {
+    await new Promise<void>((resolve) => clock.defer(resolve))
+    sliceEnd = clock.now() + timeSliceMs
+  }
+  return () => (clock.now() < sliceEnd ? undefined : nextSlice())
+}
+
+/** A call of `getRandomValues` takes microseconds, whatever its size. */
+const pool = /* @__PURE__ */ new Uint32Array(256)
+let poolSize = 0
+
+/** The default source of randomness. Unlike `Math.random`, it cannot be seeded or mocked to repeat across processes. */
+export function systemRandom(): number {
+  if (poolSize === 0) poolSize = crypto.getRandomValues(pool).length
+  return (pool[--poolSize] as number) / 2 ** 32
+}
+
+/** The exclusive upper bound of random ids. The sum of two ids is still a safe integer. */
+export const idRange: number = 2 ** 52
+
+/** Returns a random id. It takes two draws, because a generator may have only 32 bits of resolution. */
+export function randomId(random: Random): number {
+  return Math.floor(random() * 2 ** 26) * 2 ** 26 + Math.floor(random() * 2 ** 26)
+}

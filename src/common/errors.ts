@@ -1,0 +1,449 @@
+/**
+ * Errors of RaftNode. The error class shows whether a failed request may have taken effect: a refused request is
+ * safe to retry, and a request with an unknown outcome is not.
+ */
+
+import { describeCause, isRaftError, isUnsupportedFormat, LogLostError, RaftError } from '../core/errors.ts'
+import type { Status } from '../core/status.ts'
+import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
+
+/** The reason for a {@link RefusedError}. */
+export type RefusalReason =
+  /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
+  | 'not-leader'
+  /** The request could not complete within its timeout at the current throughput, or too many requests are waiting. */
+  | 'overloaded'
+  /** A leadership transfer is in progress. */
+  | 'transferring'
+  /** Leadership changed, and the request will never commit. */
+  | 'leadership-lost'
+  /** Another membership change did not end in time. */
+  | 'conf-change-in-progress'
+  /** The configuration index differs from `expectedConfIndex`. */
+  | 'membership-changed'
+  /** A learner did not catch up in time. */
+  | 'learner-behind'
+  /** The change is not valid for the current configuration. */
+  | 'invalid-conf-change'
+  /** The change would give the cluster more voters than its `voterCount`. */
+  | 'too-many-voters'
+  /** The change would remove the last voter, or `leave` on the last voter has found no successor in time. */
+  | 'no-voters-left'
+  /** The new configuration would not have a quorum of recently active voters. */
+  | 'quorum-at-risk'
+  /** The target of a leadership transfer is not a voter. */
+  | 'not-a-voter'
+  /** No target of a leadership transfer has confirmed that it can take over now. */
+  | 'transferee-not-ready'
+  /** A member with the same name is running. */
+  | 'name-in-use'
+  /** The idempotency key was used with a different command. */
+  | 'idempotency-key-reused'
+  /** The leader's codec cannot decode the command, although this node's can. */
+  | 'undecodable-command'
+  /** The leader, or the member of a client, runs a release that lacks the command or its machine. */
+  | 'unknown-command'
+  /** The machine was waiting for a migration, or for its initial values, until the request timed out. */
+  | 'migrating'
+  /** The release does not understand the machine's data, and waiting does not change that. */
+  | 'incompatible-data'
+  /** The client's definition of the machine is older than the `minVersion` of the cluster's release. */
+  | 'outdated-client'
+  /** The command or the machine needs a later version of the application than the one in effect. */
+  | 'version-not-active'
+  /** A version cannot be activated, because a member is down or runs an earlier one. */
+  | 'version-blocked'
+  /** The request timed out before submission. */
+  | 'timeout'
+  /** The signal was aborted before submission. */
+  | 'aborted'
+  /** The member is still loading its data or joining its cluster. */
+  | 'starting'
+  /** The node is stopping or has stopped. */
+  | 'stopped'
+  /** The node has been removed from the cluster. */
+  | 'removed'
+  /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
+  | 'shut-out'
+  /** The addresses of a client lead to another cluster than the one that it has used, as after a restore. */
+  | 'cluster-replaced'
+  /** The name in the certificate of a client has been revoked. */
+  | 'revoked'
+  /** The member of a watcher with `failIfStale` is cut off, or has fallen far behind. */
+  | 'stale'
+  /** The transport could not deliver the request to a peer. */
+  | 'unreachable'
+  /** The peer does not recognize the sending process as a member of its cluster. */
+  | 'unknown-sender'
+  /** The sender cannot become a member with its credentials or address. */
+  | 'join-rejected'
+  /** The peer does not accept this part of a snapshot, so the transfer must start again. */
+  | 'snapshot-rejected'
+
+const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
+  'membership-changed': 'Check members()',
+  'invalid-conf-change': 'Check members()',
+  'quorum-at-risk': 'Restore the unreachable voters first',
+  'too-many-voters': 'Raise the count with `changeMembership({ voterCount })`',
+  'no-voters-left': 'Start another member, and wait until it is a voter. With `autopilot: false`, promote it',
+  'not-a-voter': 'Choose a voter; see members()',
+  'transferee-not-ready': 'Retry later, or choose another voter',
+  'join-rejected': 'Correct the configuration of the joining node',
+  'name-in-use': 'Choose another name, or stop that member first',
+  'idempotency-key-reused':
+    'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
+  'undecodable-command': 'Check the command, and that all nodes use the same codec',
+  'unknown-command': 'Retry once all members run a release that has the command',
+  'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
+  'outdated-client': 'Deploy the client with the current definition of the machine',
+  'version-not-active': 'Retry once all members are upgraded and the version is activated',
+  'version-blocked': 'Upgrade, start or remove those members',
+  timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
+  overloaded: 'Retry after `retryAfterMs`, or send fewer requests',
+  'cluster-replaced': 'If the cluster was restored, discard what this client has read, and connect again',
+  revoked: 'Connect with a certificate for another name',
+  stale: 'Watch again once the health is `ready`',
+  stopped: 'Use a node or a client that is running',
+  'shut-out': 'Send the request to another node',
+  removed: 'Stop this node, and send the request to a member',
+}
+
+/** Refusals that show that the request has not reached a working leader. A later attempt, possibly on another node, can succeed. */
+const retryableReasons: ReadonlySet<RefusalReason> = new Set([
+  'unreachable',
+  'unknown-sender',
+  'not-leader',
+  'leadership-lost',
+  'transferring',
+  'stopped',
+])
+
+/** Returns whether the node should repeat a request that a leader refused for this reason. */
+export function isRetryable({ reason }: { readonly reason: RefusalReason }): boolean {
+  return retryableReasons.has(reason)
+}
+
+/** Returns the message of an error without its advice, for use in another message. */
+export function withoutFix(error: unknown): string {
+  const message = describeCause(error)
+  try {
+    const suffix = isRaftError(error) && error.fix !== '' ? `. ${error.fix}` : null
+    return suffix !== null && message.endsWith(suffix) ? message.slice(0, -suffix.length) : message
+  } catch {
+    return message
+  }
+}
+
+/** The request had no effect and is safe to retry (`ERR_REFUSED`). */
+export class RefusedError extends RaftError {
+  static override readonly name = 'RefusedError'
+  readonly reason: RefusalReason
+  /** The leader known to the node that refused the request, or `null`. */
+  readonly leader: NodeId | null
+  /** The request was not applied and never will be. */
+  readonly applied = 'no'
+  /** For the reason `overloaded`, the minimum delay before a retry, in whole milliseconds. Otherwise `null`. */
+  readonly retryAfterMs: number | null
+
+  constructor(
+    reason: RefusalReason,
+    what: string,
+    leader: NodeId | null = null,
+    cause?: unknown,
+    retryAfterMs = 250,
+  ) {
+    super('ERR_REFUSED', what, fixes[reason] ?? 'The request is safe to retry', reason, cause)
+    this.reason = reason
+    this.leader = leader
+    this.retryAfterMs = reason === 'overloaded' ? Math.ceil(retryAfterMs) : null
+  }
+}
+
+export function overloadedError(what: string, retryAfterMs?: number): RefusedError {
+  return new RefusedError('overloaded', what, null, undefined, retryAfterMs)
+}
+
+/**
+ * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
+ * later. A retry can apply a command twice unless the command has an idempotency key.
+ */
+export class OutcomeUnknownError extends RaftError {
+  static override readonly name = 'OutcomeUnknownError'
+  /** The request may or may not be applied. */
+  readonly applied = 'unknown'
+  /** `'session-expired'` if the cluster has evicted the session of a client. Retrying will not help. */
+  readonly reason: 'session-expired' | null
+
+  constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null, fix?: string) {
+    super(
+      'ERR_OUTCOME_UNKNOWN',
+      what,
+      fix ??
+        (reason === null
+          ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey`'
+          : 'The command may have been applied; retrying will not help'),
+      undefined,
+      cause,
+    )
+    this.reason = reason
+  }
+}
+
+/**
+ * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any state; the node
+ * keeps running, and the proposer receives a copy. Like a result, it must be the same on every node.
+ *
+ * @example
+ * ```ts
+ * import { CommandRejectedError } from 'quorate/cluster'
+ *
+ * function withdraw(balance: number, amount: number): number {
+ *   if (amount > balance)
+ *     throw new CommandRejectedError('insufficient-funds', { details: { balance } })
+ *   return balance - amount
+ * }
+ * ```
+ */
+export class CommandRejectedError<Details = unknown> extends RaftError {
+  static override readonly name = 'CommandRejectedError'
+  /** The application's code for the rejection. */
+  readonly reason: string
+  /** `undefined` if the state machine passed none. */
+  readonly details: Details
+
+  /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
+  constructor(
+    reason: string,
+    options: { readonly message?: string | undefined; readonly details?: Details | undefined } = {},
+  ) {
+    super('ERR_COMMAND_REJECTED', '', '', reason)
+    this.message = options.message ?? reason
+    this.reason = reason
+    this.details = options.details as Details
+  }
+}
+
+/**
+ * A command, a query or a schema of a machine has failed (`ERR_HANDLER_FAILED`). That is usually a bug in the application.
+ * An idempotency key does not store it, so a retry with the same key runs the command again.
+ */
+export class HandlerError extends RaftError {
+  static override readonly name = 'HandlerError'
+  /**
+   * - `exception`: it threw something other than a {@link CommandRejectedError}, or produced a value that cannot be encoded.
+   *   The member that ran it has logged the stack trace.
+   * - `too-slow`: it exceeded the time limit.
+   * - `too-large`: the rows, events and result of a command exceeded the size limit.
+   */
+  readonly reason: 'exception' | 'too-slow' | 'too-large'
+  /** The call has changed nothing, and never will. */
+  readonly applied = 'no'
+
+  constructor(reason: HandlerError['reason'], problem: string, cause?: unknown) {
+    const advice = {
+      exception: '',
+      'too-slow': 'Split its work',
+      'too-large': 'Split its work, or raise `maxCommandBytes`',
+    }
+    super('ERR_HANDLER_FAILED', problem, advice[reason], reason, cause)
+    this.reason = reason
+  }
+}
+
+/** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
+export class ResultCodecError extends RaftError {
+  static override readonly name = 'ResultCodecError'
+  /** The command was applied. */
+  readonly applied = 'yes'
+
+  constructor(problem: string) {
+    super(
+      'ERR_RESULT_CODEC',
+      `The command was applied, but its result cannot be serialized: ${problem}`,
+      'Do not retry; change the result or `codecs.result`',
+    )
+  }
+}
+
+/**
+ * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain in effect.
+ * Repeat the change to resume it.
+ */
+export class IncompleteChangeError extends RaftError {
+  static override readonly name = 'IncompleteChangeError'
+  /** The reason that the next step was refused. */
+  readonly reason: RefusalReason
+  /** The configuration after the completed steps. */
+  readonly confState: ConfState
+  /** The index of `confState`, for use as `expectedConfIndex`. */
+  readonly confIndex: LogIndex
+  /** Some of the steps were applied. */
+  readonly applied = 'partly'
+
+  constructor(
+    reason: RefusalReason,
+    what: string,
+    { confState, confIndex }: Pick<Status, 'confState' | 'confIndex'>,
+    cause?: unknown,
+  ) {
+    super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confState, cause)
+    this.reason = reason
+    this.confState = confState
+    this.confIndex = confIndex
+  }
+}
+
+/** The node has stopped, but `stop()` timed out waiting for the storage or the state machine (`ERR_SHUTDOWN_TIMEOUT`). */
+export class ShutdownTimeoutError extends RaftError {
+  static override readonly name = 'ShutdownTimeoutError'
+
+  constructor(name: string, waited: number) {
+    super(
+      'ERR_SHUTDOWN_TIMEOUT',
+      `Node ${name} has stopped, but a storage write or a call to the state machine is still in flight after ${waited} ms`,
+      'Exit the process before reopening its storage',
+      waited,
+    )
+  }
+}
+
+/** Returns the error for a node whose storage is empty, although `peer` knows it as a member. */
+export function wipedError(id: NodeId, peer: NodeId): LogLostError {
+  return new LogLostError(
+    `The storage of node ${id} is empty, but the peer with id ${peer} knows it as a current or former member`,
+    null,
+  )
+}
+
+/**
+ * The node runs on a copy of a member's data, or on data that is older than what the cluster has seen of that member
+ * (`ERR_SHUT_OUT`). It keeps running and gives local backups, but takes no part in the cluster, even after a restart.
+ */
+export class ShutOutError extends RaftError {
+  static override readonly name = 'ShutOutError'
+
+  constructor(node: NodeId | string, evidence: string) {
+    super(
+      'ERR_SHUT_OUT',
+      `Node ${node} is shut out, because its data was cloned or rolled back: ${evidence}`,
+      "Its data is kept, and `backup({ consistency: 'local' })` reads it. " +
+        (typeof node === 'string'
+          ? 'Stop this process. Unless the member is running elsewhere, empty its directory and start it with a running member in `join`, after which it rejoins'
+          : 'Start this machine with an empty storage, and add it under a new id'),
+      node,
+    )
+  }
+}
+
+/** A named node could not join its cluster (`ERR_JOIN`). It may be started again on the same storage. */
+export class JoinError extends RaftError {
+  static override readonly name = 'JoinError'
+  /**
+   * - `unreachable`: no node responded within `joinTimeoutMs`.
+   * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
+   * - `name-in-use`: a member with the same name is running.
+   * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
+   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
+   */
+  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'other-cluster'
+
+  constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
+    const advice = {
+      unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
+      rejected: 'Start the node again after correcting its configuration',
+      'name-in-use': 'Choose another name, or stop that member first',
+      'other-cluster':
+        "Decide which data to keep. For this node's, stop that cluster or remove its addresses from the options. For that cluster's, delete this node's data and start it again. Restore a backup on one node only",
+      timeout: 'Check that a quorum is running and that the members can reach this node',
+    }
+    super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)
+    this.reason = reason
+  }
+}
+
+/** A backup is truncated or corrupt (`ERR_BACKUP`). Nothing was restored. */
+export class BackupError extends RaftError {
+  static override readonly name = 'BackupError'
+
+  constructor(problem: string) {
+    super('ERR_BACKUP', `Cannot read the backup: ${problem}`, 'Use an intact copy or an earlier backup')
+  }
+}
+
+/** The database of a {@link DurableStateMachine} does not match the log (`ERR_STATE_MISMATCH`). Neither was changed. */
+export class StateMismatchError extends RaftError {
+  static override readonly name = 'StateMismatchError'
+
+  constructor(problem: string, fix: string) {
+    super('ERR_STATE_MISMATCH', problem, fix)
+  }
+}
+
+/** Fatal: the cluster or the backup uses a later version of the application than this code (`ERR_APP_VERSION`). No data is lost. */
+export class VersionError extends RaftError {
+  static override readonly name = 'VersionError'
+  /** The version that the data needs. */
+  readonly required: number
+
+  constructor(required: number, problem: string, fix = `Run version ${required} or later`) {
+    super('ERR_APP_VERSION', problem, fix, required)
+    this.required = required
+  }
+}
+
+/**
+ * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
+ * `snapshot`, which is retried, or `checksum`.
+ */
+export class StateMachineError extends RaftError {
+  static override readonly name = 'StateMachineError'
+  /** The index of the entry that could not be applied, or `null` if another method threw. */
+  readonly index: LogIndex | null
+  /** The term of that entry. */
+  readonly term: Term | null
+  /** The revision of the command that could not be applied, or `null` if no command is the cause. */
+  readonly revision: number | null
+
+  constructor(method: string, cause: unknown, entry?: EntryId & { readonly revision?: number }) {
+    const command = entry?.revision === undefined ? '' : ` revision ${entry.revision}, in the entry at`
+    const position = entry === undefined ? '' : `, at${command} index ${entry.index} (term ${entry.term})`
+    super(
+      'ERR_STATE_MACHINE',
+      `The state machine failed in ${method}${position}: ${describeCause(cause)}`,
+      entry === undefined
+        ? 'Fix the cause, and restart the node if it has stopped'
+        : 'The entry is committed and is applied again at restart. If the cause is local, such as a full disk, fix it and restart; if it is the command, deploy to all nodes an `apply` that handles it or throws CommandRejectedError',
+      undefined,
+      cause,
+    )
+    this.index = entry?.index ?? null
+    this.term = entry?.term ?? null
+    this.revision = entry?.revision ?? null
+  }
+}
+
+/** Wraps the exception of a state machine, unless one of quorate's own has found a format that needs an upgrade. */
+export function toStateMachineError(...args: ConstructorParameters<typeof StateMachineError>): RaftError {
+  const [, cause] = args
+  return isUnsupportedFormat(cause) ? cause : new StateMachineError(...args)
+}
+
+/** Calls a method of the state machine, and wraps its exception. */
+export async function callStateMachine<T>(method: string, call: () => T | PromiseLike<T>): Promise<T> {
+  try {
+    return await call()
+  } catch (cause) {
+    throw toStateMachineError(method, cause)
+  }
+}
+
+/**
+ * Returns whether an error means that this node's stored data is damaged. A read that fails with EIO does not count,
+ * because a volume that was detached for a moment fails in the same way.
+ */
+export function isCorruption(error: unknown): boolean {
+  // An error of a state machine may wrap that of a log of its own.
+  if (!isRaftError(error) || error.code === 'ERR_STATE_MACHINE') return false
+  if (error.code !== 'ERR_WAL_CORRUPT') return isCorruption(error.cause)
+  return (error.cause as { readonly code?: unknown } | null | undefined)?.code !== 'EIO'
+}

@@ -1,0 +1,49 @@
+/**
+ * Holds the commands that were refused with `migrating`, until the migration in progress has ended. If they were repeated
+ * meanwhile, thousands of them would overload the leader, and the commands of other machines would be refused.
+ */
+
+import type { Clock } from './clock.ts'
+
+/** An option of `propose` and `read`, with which a call is refused with `migrating` instead of waiting. */
+export const failIfMigrating: unique symbol = /* @__PURE__ */ Symbol.for('quorate:failIfMigrating')
+
+const pollMs = 100
+
+export class MigrationWaiters<Command> {
+  readonly #clock: Clock
+  readonly #migration: () => string | null
+  readonly #release: (commands: Command[]) => void
+  readonly #commands = new Set<Command>()
+  #cancelTimer = (): void => {}
+
+  /**
+   * @param migration - returns the machine that is being converted. It may be behind the leader, so with `null` the commands
+   * only wait for a moment
+   */
+  constructor(clock: Clock, migration: () => string | null, release: (commands: Command[]) => void) {
+    this.#clock = clock
+    this.#migration = migration
+    this.#release = release
+  }
+
+  add(command: Command): void {
+    if (this.#commands.size === 0) this.#wait(this.#migration())
+    this.#commands.add(command)
+  }
+
+  delete(command: Command): void {
+    if (!this.#commands.has(command)) return
+    this.#commands.delete(command)
+    if (this.#commands.size === 0) this.#cancelTimer()
+  }
+
+  #wait(machine: string | null): void {
+    this.#cancelTimer = this.#clock.setTimer(pollMs, () => {
+      if (machine !== null && this.#migration() === machine) return this.#wait(machine)
+      const commands = [...this.#commands]
+      this.#commands.clear()
+      this.#release(commands)
+    })
+  }
+}

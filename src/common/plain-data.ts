@@ -1,0 +1,171 @@
+/**
+ * Decides which values the default codec accepts. It copies a value and reads each property once, so a getter or a Proxy
+ * cannot show one value to the check and another to the encoder.
+ */
+
+import { argumentError } from '../core/errors.ts'
+import { isBytes } from '../core/validate.ts'
+
+export interface ValueLimits {
+  readonly depth: number
+  /** Counts the characters, the bytes and 32 for each value, as often as they are referred to. */
+  readonly size: number
+  readonly allowsNaN: boolean
+}
+
+/**
+ * Each kind leaves room for the one before it, so a row fits into an event, and both fit into a result. The depths are far
+ * below the stack limit, so every node can decode what one node can encode.
+ */
+export const valueLimits: Readonly<Record<'row' | 'event' | 'any', ValueLimits>> = {
+  // A stored NaN nearly always comes from arithmetic on a property that an old row lacks.
+  row: { depth: 128, size: 2 ** 26, allowsNaN: false },
+  event: { depth: 160, size: 1.5 * 2 ** 26, allowsNaN: true },
+  any: { depth: 200, size: 2 ** 27, allowsNaN: true },
+}
+
+/** The time to convert a BigInt to or from text grows faster than its length. */
+export const bigIntLimit: bigint = 2n ** 4096n
+const valueSize = 32
+
+/** A copy that consists of this realm's built-in classes, and in which no object occurs twice. */
+export class PlainData {
+  readonly value: unknown
+  /** Whether JSON represents the value exactly. */
+  isJson = true
+  readonly #limits: ValueLimits
+  readonly #path: (string | number)[] = []
+  #size = 0
+  #problem = 'a value that throws when it is read'
+
+  /** @throws UsageError that names the property, if the value is not supported */
+  constructor(value: unknown, limits: ValueLimits = valueLimits.any) {
+    this.#limits = limits
+    try {
+      this.value = this.#copy(value)
+    } catch {
+      const path = this.#path.slice(0, 8).map((key) => String(key).slice(0, 40))
+      throw argumentError(
+        `The default codec cannot encode ${this.#problem}${path.length === 0 ? '' : ` at \`${path.join('.')}\``}`,
+        'Use plain data. With a `stateMachine`, you can also set the `codecs` option',
+        undefined,
+      )
+    }
+  }
+
+  #copy(value: unknown): unknown {
+    this.#count(typeof value === 'string' ? valueSize + value.length : valueSize)
+    if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
+    if (typeof value === 'object') return this.#copyObject(value)
+    if (Number.isFinite(value) && !Object.is(value, -0)) return value
+    this.isJson = false
+    if (typeof value === 'function' || typeof value === 'symbol') this.#refuse(`a ${typeof value}`)
+    if (Number.isNaN(value) && !this.#limits.allowsNaN) this.#refuse('NaN in stored data')
+    if (typeof value !== 'bigint') return value
+    if (value >= bigIntLimit || value <= -bigIntLimit) this.#refuse('a BigInt of more than 4,096 bits')
+    this.#count(String(value).length)
+    return value
+  }
+
+  #copyObject(value: object): object {
+    const { depth } = this.#limits
+    if (this.#path.length >= depth) this.#refuse(`a circular value, or one with more than ${depth} levels`)
+    const prototype = Object.getPrototypeOf(value) as object | null
+    if (Array.isArray(value)) {
+      // The Array.prototype of every realm is an array itself.
+      const isPlain = prototype === Array.prototype || (Array.isArray(prototype) && isPlainObject(prototype))
+      return isPlain ? this.#copyItems(value) : this.#refuse(describeInstance(value))
+    }
+    if (!isPlainObject(value)) return this.#copyInstance(value)
+    const copy: Record<string, unknown> = { ...value }
+    if (Object.getOwnPropertySymbols(copy).length > 0) this.#refuse('a symbol key')
+    for (const key of Object.keys(copy)) {
+      this.#count(key.length)
+      copy[key] = this.#copyAt(key, copy[key])
+    }
+    if (prototype !== null) return copy
+    this.isJson = false
+    return Object.setPrototypeOf(copy, null) as object
+  }
+
+  #copyItems(array: readonly unknown[]): unknown[] {
+    const items = Object.values(array)
+    let isDense = items.length === array.length
+    for (let i = 0; isDense && i < items.length; i++) {
+      items[i] = this.#copyAt(i, items[i])
+      isDense = i in array
+    }
+    return isDense ? items : this.#refuse('an array with holes or named properties')
+  }
+
+  /**
+   * Classes are compared by name, because values may come from another realm, as they do under Jest. A name can be forged,
+   * so the contents are read with the built-in methods, which throw for any other object.
+   */
+  #copyInstance(value: object): object {
+    this.isJson = false
+    // Fake timers replace the global Date with a subclass.
+    const name = Object.getPrototypeOf(value) === Date.prototype ? 'Date' : classNameOf(value)
+    if (isBytes(value) && (name === 'Uint8Array' || name === 'Buffer')) {
+      this.#count(value.length)
+      const bytes = new Uint8Array(value)
+      return name === 'Buffer' ? toBuffer(bytes) : bytes
+    }
+    if (name !== 'Date' && name !== 'Map' && name !== 'Set') this.#refuse(describeInstance(value))
+    if (Object.keys(value).length > 0) this.#refuse(`a ${name} with properties`)
+    if (name === 'Set') return new Set(this.#copyItems([...Set.prototype.values.call(value)]))
+    if (name === 'Map')
+      return new Map(this.#copyItems([...Map.prototype.entries.call(value)]) as [unknown, unknown][])
+    const time = Date.prototype.getTime.call(value)
+    if (Number.isNaN(time) && !this.#limits.allowsNaN) this.#refuse('an invalid Date in stored data')
+    return new Date(time)
+  }
+
+  #copyAt(key: string | number, value: unknown): unknown {
+    this.#path.push(key)
+    const copy = this.#copy(value)
+    this.#path.pop()
+    return copy
+  }
+
+  /** An array that refers to another one twice, which does the same, has an encoding that doubles with each level. */
+  #count(size: number): void {
+    this.#size += size
+    if (this.#size > this.#limits.size)
+      this.#refuse(`a value that is too large (the limit is ${this.#limits.size})`)
+  }
+
+  #refuse(problem: string): never {
+    this.#problem = problem
+    throw new TypeError(problem)
+  }
+}
+
+/** Returns what the default codec would decode from the value. @throws UsageError if it is not supported */
+export function copyValue(value: unknown): unknown {
+  const isImmutable = value === undefined || typeof value === 'string' || typeof value === 'number'
+  return isImmutable ? value : new PlainData(value).value
+}
+
+/** Returns whether an object inherits nothing but the Object.prototype of some realm. */
+export function isPlainObject(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value) as object | null
+  if (prototype === Object.prototype || prototype === null) return true
+  return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0
+}
+
+/** Returns the same bytes as a Buffer, except in a browser, which has none. */
+export function toBuffer(bytes: Uint8Array): Uint8Array {
+  const { Buffer } = globalThis as { readonly Buffer?: { from(buffer: ArrayBufferLike): Uint8Array } }
+  return Buffer?.from(bytes.buffer) ?? bytes
+}
+
+function classNameOf({ constructor }: object): string {
+  return typeof constructor === 'function' ? constructor.name.slice(0, 100) : ''
+}
+
+function describeInstance(value: object): string {
+  if ('next' in value && Symbol.iterator in value) return 'an iterator'
+  const name = classNameOf(value)
+  return name === '' || name === 'Object' ? 'an object with a custom prototype' : `an instance of ${name}`
+}

@@ -1,0 +1,86 @@
+/**
+ * The work that a node or a client completes before it stops or leaves, while it still serves requests. It first lets its tasks finish,
+ * such as the runs of jobs, and only then calls the hooks, because a task may need a lock that a hook would give up.
+ */
+
+import { detached } from './async-context.ts'
+import { promiseTry, settlesWithin } from './async.ts'
+import type { Clock } from './clock.ts'
+
+/** `signal` is aborted once the node no longer waits for the result. */
+type Hook = (signal: AbortSignal) => unknown
+type Options = { readonly clock: Clock }
+/** `departure` is `null` unless the node has announced that it stops or leaves. */
+type Lifecycle = { readonly isServing: boolean; readonly departure: unknown }
+
+/** Unless the application has chosen a timeout, tasks get this many times as long as hooks. */
+export const taskTimeoutFactor = 5
+/** The time that remains for hooks and aborted tasks if the tasks have used up the timeout. */
+const cleanupMs = 1000
+
+export class StopHooks {
+  readonly #options: Options
+  readonly #lifecycle: Lifecycle
+  readonly #hooks = new Set<Hook>()
+  readonly #tasks = new Map<AbortController, Promise<unknown>>()
+  #isStopping = false
+  #run: { readonly signal: AbortSignal; readonly results: Promise<unknown>[] } | null = null
+
+  constructor(options: Options, lifecycle: Lifecycle) {
+    this.#options = options
+    this.#lifecycle = lifecycle
+  }
+
+  /** Returns a function that removes the hook. If the hooks have already been called, this one is also called at once. */
+  add(hook: Hook): () => void {
+    this.#hooks.add(hook)
+    if (this.#run !== null) void call(hook, this.#run.signal)
+    return () => void this.#hooks.delete(hook)
+  }
+
+  /** Whether the node is about to stop or has announced that it leaves, so that no new task should start. */
+  get isStopping(): boolean {
+    return this.#isStopping || this.#lifecycle.departure !== null
+  }
+
+  /** Calls `task`, and makes a stop wait for it. Its signal is aborted once the time for tasks is over. */
+  async runTask<T>(task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const controller = new AbortController()
+    if (this.#run !== null) controller.abort()
+    const result = promiseTry(() => task(controller.signal))
+    this.#tasks.set(
+      controller,
+      result.catch(() => {}),
+    )
+    return result.finally(() => this.#tasks.delete(controller))
+  }
+
+  /**
+   * Waits up to `taskTimeoutMs` for the tasks. Then calls the hooks, unless an earlier call has, and waits for them for the
+   * rest of `timeoutMs`.
+   */
+  async run(timeoutMs: number, taskTimeoutMs: number = timeoutMs): Promise<void> {
+    if (timeoutMs === 0 || !this.#lifecycle.isServing) return
+    const { clock } = this.#options
+    const deadline = clock.now() + timeoutMs
+    this.#isStopping = true
+    if (this.#run === null && this.#tasks.size > 0)
+      await settlesWithin(clock, taskTimeoutMs, Promise.all(this.#tasks.values()))
+    const controller = new AbortController()
+    const { signal } = controller
+    const pending = this.#run === null ? [...this.#hooks] : []
+    // This is set first, because a hook may add another.
+    this.#run ??= { signal, results: [...this.#tasks.values()] }
+    const { results } = this.#run
+    for (const task of this.#tasks.keys()) detached(() => task.abort())
+    for (const hook of pending) results.push(call(hook, signal))
+    const restMs = Math.max(deadline - clock.now(), Math.min(timeoutMs, cleanupMs))
+    await settlesWithin(clock, restMs, Promise.all(results))
+    controller.abort()
+  }
+}
+
+/** A hook that fails does not prevent the stop. */
+function call(hook: Hook, signal: AbortSignal): Promise<unknown> {
+  return promiseTry(() => detached(() => hook(signal))).catch(() => {})
+}

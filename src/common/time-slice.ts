@@ -1,0 +1,32 @@
+import { type Clock, timeSliceMs } from './clock.ts'
+
+/**
+ * Limits the time that several tasks together spend in one turn of the event loop. Promises alone never let timers and I/O
+ * run, so a thousand watchers that each read a batch of events would otherwise delay the heartbeats.
+ */
+export class TimeSlice {
+  /** `null` until the machines have a node. There is no limit until then. */
+  clock: Clock | null = null
+  #current: { readonly endsAt: number; readonly ended: Promise<void> } | null = null
+
+  /** Returns whether the caller must wait for {@link TimeSlice.next}, and then ask again. */
+  isOver(): boolean {
+    const { clock } = this
+    if (clock === null) return false
+    this.#current ??= {
+      endsAt: clock.now() + timeSliceMs,
+      ended: new Promise((resolve) =>
+        clock.defer(() => {
+          this.#current = null
+          resolve()
+        }),
+      ),
+    }
+    return clock.now() >= this.#current.endsAt
+  }
+
+  /** Resolves in the next turn of the event loop. */
+  next(): Promise<void> {
+    return this.#current?.ended ?? Promise.resolve()
+  }
+}

@@ -1,0 +1,29 @@
+/** The commands and queries that a node with machines handles. */
+
+import type { RaftNode } from '../../node/raft-node.ts'
+
+/**
+ * A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. The leader
+ * proposes the two shorter forms itself, to store the initial values of a machine or continue its migration, and to fire timers.
+ */
+export type MachineCall =
+  | readonly [machine: string, method: string, ...args: unknown[]]
+  | readonly [machine: string]
+  | readonly []
+
+/** The command that fires the due timers of all machines. */
+export const fireTimers: MachineCall = []
+
+/** A command from another member may be any value. */
+export function isCall(value: unknown): value is MachineCall {
+  if (!Array.isArray(value)) return false
+  return (
+    (value.length < 1 || typeof value[0] === 'string') && (value.length < 2 || typeof value[1] === 'string')
+  )
+}
+
+/** The methods of the node that machines use. */
+export type MachineHandle = Pick<
+  RaftNode<MachineCall, unknown, MachineCall, unknown>,
+  'propose' | 'read' | 'barrier' | 'time' | 'whileLeader'
+>

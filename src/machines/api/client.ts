@@ -1,0 +1,164 @@
+/** Turns the commands and queries of a machine into methods. */
+
+import { UsageError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
+import { assertKnownOptions } from '../../core/validate.ts'
+import type { Logger } from '../../common/logger.ts'
+import type { CallOptions } from '../../node/api/options.ts'
+import type { ClusterTime } from '../../common/state-machine.ts'
+import type { Consistency } from '../../node/raft-node.ts'
+import { callerVersions, type VersionRange } from '../../common/version-range.ts'
+import type { Clock } from '../../common/clock.ts'
+import type { MachineCall } from './call.ts'
+import { errorOfCall } from './errors.ts'
+import { copyArguments } from './schema.ts'
+import type { Watched, WatchOptions } from '../watch/watchers.ts'
+
+/** Options of the commands and queries of a machine. */
+export interface MachineCallOptions extends CallOptions {
+  /**
+   * Applies to queries.
+   * @defaultValue 'linearizable'
+   */
+  readonly consistency?: Consistency | undefined
+  /** Applies to commands: a repeated command returns the first result. See `ProposeOptions.idempotencyKey`. */
+  readonly idempotencyKey?: string | undefined
+  /** Applies to commands. See `ProposeOptions.priority`. */
+  readonly priority?: 'normal' | 'high' | undefined
+}
+
+/** An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and {@link RaftNode.read}. */
+type MachineMethods<Handlers> = {
+  readonly [Name in keyof Handlers]: Handlers[Name] extends (
+    context: never,
+    ...args: infer Args
+  ) => infer Result
+    ? (...args: Args) => Promise<Result>
+    : never
+}
+
+/** The methods that every machine has besides its commands and queries. */
+export interface CommonMethods<Methods, Event> {
+  /** Returns the commands and queries with these options, as in `bank.with({ signal }).deposit('savings', 5)`. */
+  with(options: MachineCallOptions): Methods
+  /**
+   * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
+   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`. With
+   * `failIfStale`, also if the member is cut off
+   */
+  watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
+}
+
+/** A machine as `node.machines` exposes it, unless it defines its own `client`. */
+export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> &
+  CommonMethods<MachineMethods<Handlers>, Event>
+
+/** The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock and randomness, so that a test can control them. */
+export interface ClientContext {
+  /** The `name` of the node or the client, or else the id of the node. */
+  readonly name: string
+  /** The `clock` option of the node. */
+  readonly clock: Clock
+  /** The `random` option of the node. */
+  readonly random: Random
+  /** Like `RaftNode.time`. */
+  readonly time: () => ClusterTime
+  /** Writes to the logger of the node. */
+  readonly log: (level: keyof Logger, message: string, fields?: Readonly<Record<string, unknown>>) => void
+  /**
+   * Calls `listener` once the node no longer serves requests, or soon if that is already so. It receives the
+   * `RefusedError` with which requests then fail. Returns a function that removes the listener.
+   */
+  readonly onStop: (listener: (error: Error) => void) => () => void
+  /**
+   * Calls `listener` when the node is about to stop or leave, or at once if that is already so. The node
+   * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
+   */
+  readonly beforeStop: (listener: () => unknown) => () => void
+  /** Returns whether the node is about to stop or leave. Start no new task while it is. */
+  readonly isStopping: () => boolean
+  /**
+   * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of `beforeStop`. When
+   * the timeout of the stop has passed, `signal` is aborted, and the node waits for at most one more second.
+   */
+  readonly runTask: <T>(task: (signal: AbortSignal) => Promise<T>) => Promise<T>
+}
+
+/** The parts of a definition that a client uses. */
+export interface Signatures extends VersionRange {
+  readonly commands: ReadonlyMap<string, unknown>
+  readonly queries: ReadonlyMap<string, unknown>
+  /** Returns the arguments with which to call a method. */
+  validate(method: string, args: unknown[]): unknown[] | Promise<unknown[]>
+}
+
+/** The methods of a node that a client uses. */
+export interface Caller {
+  propose(call: MachineCall, options: MachineCallOptions): Promise<{ readonly result: unknown }>
+  read(call: MachineCall, options: MachineCallOptions): Promise<unknown>
+}
+
+const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey', 'priority']
+
+export function createClient(
+  name: string,
+  machine: Signatures,
+  node: Caller,
+  watch: (options: WatchOptions) => AsyncIterableIterator<Watched<unknown>>,
+): CommonMethods<object, unknown> {
+  const withOptions = (options: MachineCallOptions): object => createMethods(name, machine, node, options)
+  return { ...withOptions({}), with: withOptions, watch: (options = {}) => watch(options) }
+}
+
+type Method = (...args: unknown[]) => Promise<unknown>
+
+/** Calls a command or a query, with the options of `propose` or `read`. */
+export async function callMethod(
+  { name, signatures }: { readonly name: string; readonly signatures: Signatures },
+  node: Caller,
+  method: string,
+  input: unknown[],
+  options: MachineCallOptions,
+): Promise<unknown> {
+  try {
+    const valid = signatures.validate(method, input)
+    // An unconditional `await` would let the caller change an argument before it is encoded.
+    const args = Array.isArray(valid) ? valid : await valid
+    // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
+    while (args.length > 0 && args.at(-1) === undefined) args.pop()
+    // A query may wait for the leader, and the caller may change an argument meanwhile.
+    if (!signatures.commands.has(method))
+      return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options)
+    try {
+      return (await node.propose([name, method, ...args], options)).result
+    } catch (error) {
+      // The node's own error has a path within the whole call, and does not name the argument.
+      if (error instanceof UsageError) copyArguments(`${name}.${method}`, args)
+      throw error
+    }
+  } catch (error) {
+    throw errorOfCall(error, name, method)
+  }
+}
+
+function createMethods(
+  name: string,
+  machine: Signatures,
+  node: Caller,
+  callOptions: MachineCallOptions,
+): Record<string, Method> {
+  const target = { name, signatures: machine }
+  function createMethod(method: string, options: MachineCallOptions): Method {
+    return (...input) => callMethod(target, node, method, input, options)
+  }
+
+  assertKnownOptions('options', callOptions, optionNames)
+  const { signal, timeoutMs, consistency, idempotencyKey, priority } = callOptions
+  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority, [callerVersions]: machine }
+  const readOptions = { signal, timeoutMs, consistency }
+  const methods: Record<string, Method> = {}
+  for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)
+  for (const method of machine.queries.keys()) methods[method] = createMethod(method, readOptions)
+  return methods
+}

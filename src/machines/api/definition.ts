@@ -1,0 +1,288 @@
+/** The definition of a machine, and the types that are inferred from it. */
+
+import { OptionsError } from '../../core/errors.ts'
+import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import type { ClientContext, MachineClient } from './client.ts'
+import type {
+  CallerSignatures,
+  DeepReadonly,
+  SchemasFor,
+  HandlersFor,
+  SynchronousHandlers,
+} from './handler-types.ts'
+import type { HistoryOptions } from '../watch/history.ts'
+import { type AnyMigration, functionsOf, type Migration } from '../releases/migrations.ts'
+import type { StandardSchema } from './schema.ts'
+import { assertSynchronous } from './synchronous.ts'
+import type { TimerOptions } from '../data/timers.ts'
+
+/** The first argument of a command and of a timer handler. */
+export interface CommandContext<State, Event = unknown> extends ApplyContext {
+  /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
+  readonly state: State
+  /** Appends a copy of `event` to the history that watchers read, unless the function throws. */
+  readonly emit: (event: Event) => void
+  /** Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key. */
+  readonly setTimer: (key: string, when: TimerOptions) => void
+  /** Cancels a timer, if it is pending. */
+  readonly clearTimer: (key: string) => void
+}
+
+/** The first argument of a query. */
+export interface QueryContext<State> {
+  /** Changes to it do not compile, and are discarded. */
+  readonly state: DeepReadonly<State>
+  /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
+  readonly position: string
+  /** The version in effect, or the one before a migration that this machine has yet to complete. */
+  readonly version: number
+}
+
+/** Like `NoInfer`, which TypeScript has only since version 5.4. */
+export type Uninferred<T> = [T][T extends unknown ? 0 : never]
+
+/** Commands or queries by name. */
+export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
+
+/** A return type of `void` alone would accept an asynchronous function. */
+type NotPromise = void | null | boolean | number | string | (object & { readonly then?: never })
+
+/** Makes the compiler infer each list as a tuple. In TypeScript 5.2, a `const` type parameter does not suffice. */
+type Tuples = Readonly<Record<string, readonly [] | readonly unknown[] | undefined>>
+
+/** The commands or the queries of a definition. */
+type Checked<Own, Context, Schemas> = Own &
+  Handlers<Context> &
+  Uninferred<HandlersFor<Schemas, Context>> &
+  Uninferred<SynchronousHandlers<Own>>
+
+/** The argument of {@link defineMachine}. */
+export interface MachineDefinition<State, Event, Commands, Queries, Client, Schemas = unknown> {
+  /**
+   * Returns a new initial state: a plain object, each of whose fields is a {@link table} or a value that the default codec
+   * supports. A release may add fields. A field that is stored already keeps its value, and only a migration changes its shape.
+   */
+  readonly state: () => State
+  /** Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under any name. */
+  readonly kind?: string | undefined
+  /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
+  readonly eventKey?: ((event: Event) => string) | undefined
+  /**
+   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing. Its caller
+   * receives a `CommandRejectedError` as it is, and a `HandlerError` for anything else.
+   *
+   * The leader runs them, possibly more than once, so they must have no side effects.
+   */
+  readonly commands: Checked<Commands, CommandContext<State, Event>, Schemas>
+  /** Synchronous functions that read the state. The caller receives a copy of the result. */
+  readonly queries?: Checked<Queries, QueryContext<State>, Schemas> | undefined
+  /**
+   * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is retried with backoff,
+   * and is reported by `quorate status`.
+   */
+  readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
+  /** Validates the arguments of commands and queries on the member that receives the call. Callers pass the input of a schema, and handlers receive its output. */
+  readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
+  /**
+   * The earliest version whose data and clients this definition handles: 1, or the version of one of its migrations. While
+   * the data is older, the commands, queries and timers do not run. A client with an older definition is refused.
+   * @defaultValue the version of the latest migration
+   */
+  readonly minVersion?: number | undefined
+  /**
+   * Converts the data when a version is activated, once all members run a release that has it. A new cluster runs every
+   * migration on the initial state.
+   */
+  readonly migrations?: Uninferred<Readonly<Record<number, Migration<State>>>> | undefined
+  /** Limits the events that each member retains for watchers. */
+  readonly history?: HistoryOptions | undefined
+  /**
+   * Returns the object that `node.machines` exposes in place of the commands and queries, for methods that need several
+   * calls or that run the caller's code. It is called once on each member, at the first use.
+   */
+  readonly client?:
+    | ((
+        machine: MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
+        context: ClientContext,
+      ) => Client)
+    | undefined
+}
+
+/** A machine for the `machines` option. It has no state of its own, so any number of nodes may share it. */
+export interface Machine<Client = unknown, State = unknown> {
+  /** Exists only for type inference. */
+  readonly types?: { readonly client: Client; readonly state: State }
+  /** @internal */
+  readonly resolved: ResolvedMachine
+}
+
+/** Machines by name. The data is stored under the name, so a machine with a new name starts empty. */
+export type Machines = Readonly<Record<string, Machine>>
+
+/** The type of `node.machines`. */
+export type MachineClients<M extends Machines> = {
+  readonly [Name in keyof M]: NonNullable<M[Name]['types']>['client']
+}
+
+type Handler<Context> = (context: Context, ...args: readonly unknown[]) => unknown
+
+/** A validated definition. Its lookups are Maps, so that a name such as `constructor` finds nothing. */
+export interface ResolvedMachine {
+  readonly state: () => unknown
+  readonly kind: string | undefined
+  readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
+  readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
+  readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
+  readonly minVersion: number
+  /** The version of the latest migration, or 1. */
+  readonly version: number
+  readonly migrations: ReadonlyMap<number, AnyMigration>
+  readonly eventKey: ((event: unknown) => string) | undefined
+  readonly onTimer: ((context: CommandContext<unknown>, key: string) => void) | undefined
+  readonly client: ((machine: never, context: ClientContext) => unknown) | undefined
+  readonly history: { readonly maxBytes: number }
+}
+
+/**
+ * Defines a state machine whose commands and queries are typed functions. Snapshots and checksums are automatic.
+ *
+ * @throws OptionsError if the definition is invalid
+ * @example
+ * ```ts
+ * import { defineMachine, table } from 'quorate/machines'
+ * import { openNode } from 'quorate/node'
+ *
+ * const bank = defineMachine({
+ *   state: () => ({ balances: table<number>() }),
+ *   commands: {
+ *     deposit({ state }, account: string, amount: number) {
+ *       const balance = (state.balances.get(account) ?? 0) + amount
+ *       state.balances.set(account, balance)
+ *       return balance
+ *     },
+ *   },
+ *   queries: { balance: ({ state }, account: string) => state.balances.get(account) ?? 0 },
+ * })
+ *
+ * const node = await openNode({ name: 'app-0', directory: 'data/bank', machines: { bank } })
+ * console.log(await node.machines.bank.deposit('savings', 5))
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * 5
+ * ```
+ * @experimental
+ */
+export function defineMachine<
+  State extends object,
+  Commands,
+  Queries = unknown,
+  Event = unknown,
+  Schemas = unknown,
+  Client = MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
+>(
+  definition: MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,
+): Machine<Uninferred<Client>, Uninferred<State>> {
+  return { resolved: resolveDefinition(definition as never) }
+}
+
+type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown, unknown>
+
+const functionNames = ['eventKey', 'onTimer', 'client'] as const
+const objectNames = ['commands', 'queries', 'schemas', 'migrations', 'history'] as const
+/** The client's own methods, and `then`, which would make `await` mistake the client for a promise. */
+const reservedNames: readonly string[] = ['with', 'watch', 'then']
+
+function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
+  assertKnownOptions('options', definition, ['state', 'kind', 'minVersion', ...functionNames, ...objectNames])
+  const { state, kind, eventKey, onTimer, client, schemas = {}, history = {} } = definition
+  assertSynchronous('state', state)
+  if (kind !== undefined && typeof kind !== 'string') throw new OptionsError('kind', 'a string', kind)
+  for (const name of functionNames)
+    if (definition[name] !== undefined) assertSynchronous(name, definition[name])
+  const commands = toHandlers('commands', definition.commands)
+  const queries = toHandlers('queries', definition.queries ?? {})
+  const names = [...commands.keys(), ...queries.keys()]
+  for (const [i, name] of names.entries())
+    if (reservedNames.includes(name) || names.indexOf(name) < i)
+      throw new OptionsError(
+        i < commands.size ? 'commands' : 'queries',
+        `an object whose names are unique in the machine, and none of ${reservedNames.join(', ')}`,
+        name,
+      )
+
+  assertKnownOptions('schemas', schemas, names)
+  for (const [name, list] of Object.entries(schemas))
+    if (
+      !Array.isArray(list) ||
+      !list.every((schema) => schema === undefined || '~standard' in Object(schema))
+    )
+      throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
+  const migrations = new Map<number, AnyMigration>()
+  // The integer keys of an object are in ascending order.
+  for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
+    assertInteger(
+      'migrations',
+      Number(version),
+      2,
+      'Name each migration after the version that it converts to',
+    )
+    const option = `migrations.${version}`
+    for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
+    migrations.set(Number(version), migration)
+  }
+  const versions = [1, ...migrations.keys()]
+  const { minVersion = Math.max(...versions) } = definition
+  if (!versions.includes(minVersion))
+    throw new OptionsError(
+      'minVersion',
+      `1 or the version of a migration: ${versions.join(', ')}`,
+      minVersion,
+    )
+  assertKnownOptions('history', history, ['maxBytes'])
+  const { maxBytes = 16 * 2 ** 20 } = history
+  assertInteger('history.maxBytes', maxBytes, 1)
+
+  return {
+    state,
+    kind,
+    commands,
+    queries,
+    schemas: new Map(Object.entries(schemas)),
+    minVersion,
+    version: Math.max(...versions),
+    migrations,
+    eventKey,
+    onTimer,
+    client,
+    history: { maxBytes },
+  }
+}
+
+function toHandlers(option: string, handlers: unknown): Map<string, Handler<unknown>> {
+  if (!isObject(handlers)) throw new OptionsError(option, 'an object of functions', handlers)
+  for (const [name, handler] of Object.entries(handlers)) assertSynchronous(`${option}.${name}`, handler)
+  return new Map(Object.entries(handlers as Record<string, Handler<unknown>>))
+}
+
+/**
+ * Returns the latest version of the application that any of the machines names.
+ * @throws OptionsError unless `machines` is an object of machines
+ */
+export function versionOf(machines: Machines): number {
+  if (!isObject(machines) || Object.keys(machines).length === 0)
+    throw new OptionsError('machines', 'an object with at least one machine', machines)
+  let version = 1
+  for (const [name, machine] of Object.entries(machines)) {
+    if (!isObject(machine) || !isObject(machine.resolved))
+      throw new OptionsError(
+        `machines.${name}`,
+        'a machine, such as the result of defineMachine() or map()',
+        machine,
+      )
+    version = Math.max(version, machine.resolved.version)
+  }
+  return version
+}

@@ -1,0 +1,89 @@
+/** The errors of machines. */
+
+import { describeCause, isRaftError, RaftError } from '../../core/errors.ts'
+import { CommandRejectedError, HandlerError, withoutFix } from '../../common/errors.ts'
+import { copyValue } from '../../common/plain-data.ts'
+
+/**
+ * Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a caller's arguments.
+ * It never throws.
+ */
+export function withoutProperties(thrown: unknown, depth = 0): Error | undefined {
+  if (thrown === undefined || depth > 4) return undefined
+  const message = describeCause(thrown)
+  try {
+    const { name, stack, cause } = Object(thrown) as Partial<Error>
+    return Object.assign(new Error(message, { cause: withoutProperties(cause, depth + 1) }), {
+      name: typeof name === 'string' ? name.slice(0, 100) : 'Error',
+      stack: typeof stack === 'string' ? stack.slice(0, 20_000) : message,
+    })
+  } catch {
+    return new Error(message)
+  }
+}
+
+/**
+ * Returns a copy of an error that names the call. The original may be shared by many calls, and has the stack of the driver.
+ * The copy has that of the async functions which await the call, so a call that succeeds need not capture one.
+ */
+export function errorOfCall(error: unknown, machine: string, method: string): Error {
+  if (!isRaftError(error)) return error as Error
+  const label = `${machine}.${method}`
+  // The message of a rejection belongs to the application, which may show it to its users.
+  const keepsMessage = error.code === 'ERR_COMMAND_REJECTED' || error.message.includes(label)
+  const copy = new Error(keepsMessage ? error.message : `${label}: ${error.message}`)
+  Object.setPrototypeOf(copy, Object.getPrototypeOf(error) as object)
+  for (const name of Object.getOwnPropertyNames(error))
+    if (name !== 'stack' && name !== 'message')
+      Object.defineProperty(copy, name, Object.getOwnPropertyDescriptor(error, name) as PropertyDescriptor)
+  return Object.assign(copy, { machine, method })
+}
+
+/** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
+export class PositionError extends RaftError {
+  static override readonly name = 'PositionError'
+  /**
+   * - `expired`: the position is older than the events that this member retains.
+   * - `unknown`: the position is malformed, lies in the future, or belongs to another machine or cluster. That includes
+   *   positions that a restored backup does not contain.
+   */
+  readonly reason: 'expired' | 'unknown'
+
+  constructor(reason: PositionError['reason'], summary: string, position?: unknown) {
+    const fix = 'Read the state with a query that returns its `position`, and watch after that position'
+    super('ERR_WATCH_POSITION', summary, fix, position)
+    this.reason = reason
+  }
+}
+
+/** A lock's lease was not renewed in time, or it was released by force (`ERR_LOCK_LOST`). Another request may now hold it. */
+export class LockLostError extends RaftError {
+  static override readonly name = 'LockLostError'
+
+  constructor(name: string, problem: string, cause?: unknown) {
+    super('ERR_LOCK_LOST', `Lost the lock ${JSON.stringify(name)}: ${problem}`, '', name, cause)
+  }
+}
+
+export function tooSlowError(label: string, limitMs: number): HandlerError {
+  return new HandlerError('too-slow', `${label} ran for more than ${limitMs} ms, and has changed nothing`)
+}
+
+/** Returns a copy that can be encoded, or `null` unless the application has thrown a valid rejection. It never throws. */
+export function copyRejection(thrown: unknown): CommandRejectedError | null {
+  try {
+    if (!(thrown instanceof CommandRejectedError)) return null
+    const { reason, message, details } = thrown as { reason: unknown; message: unknown; details: unknown }
+    if (typeof reason !== 'string' || typeof message !== 'string') return null
+    try {
+      const [, , copy] = copyValue([reason, message, details]) as unknown[]
+      return new CommandRejectedError(reason, { message, details: copy })
+    } catch (error) {
+      const explained = `${message} (the details were dropped: ${withoutFix(error)})`
+      copyValue([reason, explained])
+      return new CommandRejectedError(reason, { message: explained })
+    }
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,287 @@
+/** Tables, as commands and queries see them. */
+
+import { argumentError } from '../../core/errors.ts'
+import { assertInteger, assertKnownOptions, checkBoolean, isObject } from '../../core/validate.ts'
+import { parseValue, stringifyRow } from '../../common/codecs.ts'
+import { withoutFix } from '../../common/errors.ts'
+import { noRows, type ReadonlyTree, type Tree } from './store.ts'
+
+/** Selects consecutive rows of a table. */
+export interface TableRange {
+  /** Selects the keys that start with this string. */
+  readonly prefix?: string | undefined
+  /** Selects the keys that are greater than this one, such as the last key of the previous page. */
+  readonly after?: string | undefined
+  /** Selects the keys that are less than this one, such as the last key of the previous page with `reverse`. */
+  readonly before?: string | undefined
+  /** Starts at the greatest key of the range. It does not change the meaning of `after` and `before`. */
+  readonly reverse?: boolean | undefined
+  /** The maximum number of rows. */
+  readonly limit?: number | undefined
+}
+
+/** A {@link Table} as a query sees it. */
+export interface ReadonlyTable<Value> extends Iterable<[key: string, value: Value]> {
+  /** The number of rows. */
+  readonly size: number
+  /** Returns the value, or `undefined` if the key is missing. A command may change the value in place. */
+  get(key: string): Value | undefined
+  /** Returns whether the key exists, without decoding its value. */
+  has(key: string): boolean
+  /** Yields keys in order. The table may change meanwhile: each step continues from the previous key. */
+  keys(range?: TableRange): IterableIterator<string>
+  /** Yields the values in the order of `keys`. */
+  values(range?: TableRange): IterableIterator<Value>
+  /** Like `keys`, with the values. */
+  entries(range?: TableRange): IterableIterator<[key: string, value: Value]>
+}
+
+/**
+ * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost of a call grows
+ * only with the logarithm of the number of rows.
+ */
+export interface Table<Value> extends ReadonlyTable<Value> {
+  /**
+   * Adds or replaces a row.
+   * @throws UsageError if the value is not plain data, or if the encoded row has more than 2^26 characters
+   */
+  set(key: string, value: Value): void
+  /** Returns whether the key existed. */
+  delete(key: string): boolean
+  /** Deletes all rows. Neither its time nor the size of its log entry depends on their number. */
+  clear(): void
+}
+
+/**
+ * Returns a table, for a top-level field of a machine's state. A command decodes only the rows that it reads. A plain
+ * field is decoded and encoded as a whole.
+ *
+ * @param entries - the initial rows
+ * @example
+ * ```ts
+ * import { defineMachine, table } from 'quorate/machines'
+ *
+ * const directory = defineMachine({
+ *   state: () => ({ users: table<{ email: string }>() }),
+ *   commands: { add: ({ state }, name: string, email: string) => state.users.set(name, { email }) },
+ *   queries: {
+ *     find: ({ state }, prefix: string) => [...state.users.entries({ prefix, limit: 100 })],
+ *   },
+ * })
+ * ```
+ * @experimental
+ */
+export function table<Value>(entries: Iterable<readonly [key: string, value: Value]> = []): Table<Value> {
+  const rows = new BufferedTable<Value>('a new table', noRows)
+  for (const [key, value] of entries) rows.set(key, value)
+  return rows
+}
+
+export interface RowCodec {
+  encode(value: unknown, key: string): string
+  decode(text: string, key: string): unknown
+}
+
+const defaultCodec: RowCodec = { encode: stringifyRow, decode: parseValue }
+
+/** A snapshot escapes a row again, and the result must still fit into a string. */
+const maxRowLength = 2 ** 26
+
+interface Row<Value> {
+  readonly value: Value | undefined
+  /** The encoding at the time of the read or the write, or `undefined` if the row is deleted. */
+  readonly text: string | undefined
+  readonly isWritten: boolean
+}
+
+/** Makes `console.log` show the first rows. An exported class cannot have this key under `isolatedDeclarations`. */
+const Inspectable: new () => object = class {
+  [Symbol.for('nodejs.util.inspect.custom')](this: ReadonlyTable<unknown>): object {
+    return { size: this.size, rows: new Map(this.entries({ limit: 100 })) }
+  }
+}
+
+/** Reads stored rows, and keeps its changes to itself. */
+export class BufferedTable<Value = unknown> extends Inspectable implements Table<Value> {
+  readonly #name: string
+  #stored: ReadonlyTree
+  #isCleared = false
+  readonly #codec: RowCodec
+  #onAccess: (() => void) | undefined
+  /** The rows that were written, and the objects that were read, which the caller may change in place. */
+  readonly #rows = new Map<string, Row<Value>>()
+  /** A clone of the stored tree with the written keys. It is created only for a range or a count that follows a write. */
+  #index: Tree | null = null
+  #unindexed: string[] = []
+
+  /**
+   * @param name - describes the table in errors
+   * @param onAccess - is called for each row that is read or written, and may throw
+   */
+  constructor(name: string, stored: ReadonlyTree, onAccess?: () => void, codec: RowCodec = defaultCodec) {
+    super()
+    this.#onAccess = onAccess
+    this.#name = name
+    this.#stored = stored
+    this.#codec = codec
+  }
+
+  get size(): number {
+    return this.#currentKeys().size
+  }
+
+  /** Whether the stored rows must be deleted before the `changes` are applied. */
+  get isCleared(): boolean {
+    return this.#isCleared
+  }
+
+  get(key: string): Value | undefined {
+    this.#onAccess?.()
+    const row = this.#rows.get(checkKey('key', key))
+    if (row !== undefined) return row.value
+    const text = this.#stored.get(key)
+    if (text === undefined) return undefined
+    const value = this.#codec.decode(text, key) as Value
+    if (isObject(value)) this.#rows.set(key, { value, text, isWritten: false })
+    return value
+  }
+
+  has(key: string): boolean {
+    this.#onAccess?.()
+    const row = this.#rows.get(checkKey('key', key))
+    return (row === undefined ? this.#stored.get(key) : row.text) !== undefined
+  }
+
+  set(key: string, value: Value): void {
+    this.#onAccess?.()
+    this.#write(key, value, this.#encode(checkKey('key', key), value))
+  }
+
+  delete(key: string): boolean {
+    const existed = this.has(key)
+    if (existed) this.#write(key, undefined, undefined)
+    return existed
+  }
+
+  clear(): void {
+    this.#onAccess?.()
+    this.#isCleared = true
+    this.#stored = noRows
+    this.#rows.clear()
+    this.#index = null
+    this.#unindexed = []
+  }
+
+  *keys(range: TableRange = {}): IterableIterator<string> {
+    assertKnownOptions('range', range, ['prefix', 'after', 'before', 'reverse', 'limit'])
+    const { reverse = false, limit = Infinity } = range
+    checkBoolean('reverse', reverse)
+    if (limit !== Infinity) assertInteger('limit', limit, 0)
+    let [start, end] = boundsOf(range)
+    for (let count = 0; count < limit; count++) {
+      this.#onAccess?.()
+      const keys = this.#currentKeys()
+      const key = (reverse ? keys.nextLowerPair(end) : keys.getPairOrNextHigher(start))?.[0]
+      if (key === undefined || key < start || (end !== undefined && key >= end)) return
+      yield key
+      if (reverse) end = key
+      else start = `${key}\0`
+    }
+  }
+
+  *values(range?: TableRange): IterableIterator<Value> {
+    for (const key of this.keys(range)) yield this.get(key) as Value
+  }
+
+  *entries(range?: TableRange): IterableIterator<[string, Value]> {
+    for (const key of this.keys(range)) yield [key, this.get(key) as Value]
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, Value]> {
+    return this.entries()
+  }
+
+  /**
+   * Returns the rows that were written or changed in place, each with its encoding, or `null` if it is deleted.
+   * @throws UsageError if a value can no longer be stored
+   */
+  changes(): [key: string, text: string | null][] {
+    const changes: [string, string | null][] = []
+    // `users[name] = row` would otherwise be acknowledged, and store nothing.
+    const [property] = Object.keys(this)
+    if (property !== undefined)
+      throw argumentError(
+        `Cannot store a property of ${this.#name}, which is a table`,
+        'Write its rows with set()',
+        property,
+      )
+    for (const [key, row] of this.#rows) {
+      const text = isObject(row.value) ? this.#encode(key, row.value) : row.text
+      if (row.isWritten || text !== row.text) changes.push([key, text ?? null])
+    }
+    return changes
+  }
+
+  /** Makes every later use of a row throw. A read throws too, because its caller may change the value in place. */
+  close(): void {
+    this.#onAccess = refuseLateAccess
+    // A handler may have assigned a table of its own to a field.
+    for (const { value } of this.#rows.values()) if (value instanceof BufferedTable) value.close()
+  }
+
+  #write(key: string, value: Value | undefined, text: string | undefined): void {
+    this.#rows.set(key, { value, text, isWritten: true })
+    this.#unindexed.push(key)
+  }
+
+  #currentKeys(): ReadonlyTree {
+    if (this.#unindexed.length === 0) return this.#index ?? this.#stored
+    this.#index ??= this.#stored.clone()
+    const index = this.#index
+    for (const key of this.#unindexed)
+      if (this.has(key)) index.set(key, '')
+      else index.delete(key)
+    this.#unindexed = []
+    return index
+  }
+
+  #encode(key: string, value: unknown): string {
+    try {
+      const text = this.#codec.encode(value, key)
+      if (key.length + text.length <= maxRowLength) return text
+      throw new RangeError(`It has ${key.length + text.length} characters, and the limit is ${maxRowLength}`)
+    } catch (cause) {
+      // The key of a row is the user's data, whereas that of a field is a name in the code.
+      const what = this.#codec === defaultCodec ? 'a row' : JSON.stringify(key.slice(0, 100))
+      const summary = `Cannot store ${what} in ${this.#name}. ${withoutFix(cause)}`
+      const fix = /NaN|invalid Date/.test(summary)
+        ? 'Check whether the value is computed from a property that an older row lacks'
+        : 'Store plain data, and large collections in top-level tables'
+      throw argumentError(summary, fix, value)
+    }
+  }
+}
+
+function refuseLateAccess(): never {
+  const fix = 'Do not keep the state for a callback or a promise, because its transaction has ended by then'
+  throw argumentError('Cannot use the state of a machine after its handler has returned', fix, undefined)
+}
+
+/** Returns the least key that a range can contain, and the least key above it, if there is one. */
+function boundsOf({ prefix = '', after, before }: TableRange): [start: string, end: string | undefined] {
+  checkKey('prefix', prefix)
+  // The least string that is greater than a key is that key followed by U+0000.
+  const start = after !== undefined && checkKey('after', after) >= prefix ? `${after}\0` : prefix
+  let last = prefix.length - 1
+  while (prefix[last] === '\uffff') last--
+  const end = last < 0 ? undefined : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1)
+  if (before === undefined) return [start, end]
+  checkKey('before', before)
+  return [start, end !== undefined && end < before ? end : before]
+}
+
+function checkKey(name: string, key: string): string {
+  if (typeof key !== 'string')
+    throw argumentError(`Expected \`${name}\` to be a string, but its type is ${typeof key}`, '', key)
+  return key
+}

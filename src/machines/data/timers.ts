@@ -1,0 +1,135 @@
+/**
+ * The replicated timers of one machine. The table `timers` has the clock and the time of each key. The tables `elapsed` and
+ * `timestamp` index the timers of one clock by their time, and then by their key. A timer whose handler has failed moves to
+ * the index `retries`, which is in `elapsed` time, and waits for the timers that have not failed.
+ */
+
+import { encodeText } from '../../codec/bytes.ts'
+import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
+import { parseValue } from '../../common/codecs.ts'
+import type { ClusterTime } from '../../common/state-machine.ts'
+import type { Store } from './store.ts'
+import type { Transaction } from './transaction.ts'
+
+/** When a timer is due. It fires shortly afterwards if the cluster has a quorum, and never earlier. */
+export type TimerOptions =
+  /** After this many milliseconds of the cluster's `elapsed` time, which no wall clock affects. */
+  | { readonly afterMs: number; readonly at?: undefined }
+  /** Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch, even if the clocks are wrong. */
+  | { readonly at: number; readonly afterMs?: undefined }
+
+type Index = keyof ClusterTime | 'retries'
+
+type Timer = readonly [index: Index, dueAt: number, failures?: number, error?: string]
+
+/** The timers of a machine whose handler has failed. The key and the error are those of the next one to be retried. */
+export interface FailingTimers {
+  readonly count: number
+  readonly key: string
+  readonly error: string
+}
+
+const firstBackoffMs = 1000
+/** Also bounds the wait after a corrected handler has been deployed. */
+const maxBackoffMs = 16_000
+
+export const clocks: readonly (keyof ClusterTime)[] = ['elapsed', 'timestamp']
+
+export function setTimer(transaction: Transaction, key: string, when: TimerOptions, now: ClusterTime): void {
+  const { afterMs, at } = when
+  const given = [afterMs, at].filter((time) => time !== undefined)
+  if (given.length !== 1 || !Number.isFinite(given[0]))
+    throw unexpectedArgumentError('when', '{ afterMs } or { at }, with a finite number', '', afterMs ?? at)
+  // The addition turns -0 into 0.
+  const dueAt = (at ?? now.elapsed + afterMs) + 0
+  replaceTimer(transaction, key, [afterMs === undefined ? 'timestamp' : 'elapsed', dueAt])
+}
+
+/** Keeps a timer whose handler has failed, with a delay that doubles at each failure. */
+export function retryTimer(transaction: Transaction, key: string, error: string, now: ClusterTime): void {
+  const failures = transaction.table<Timer>('timers').get(key)?.[2] ?? 0
+  const backoffMs = Math.min(maxBackoffMs, firstBackoffMs * 2 ** failures)
+  replaceTimer(transaction, key, ['retries', now.elapsed + backoffMs, failures + 1, error.slice(0, 200)])
+}
+
+/**
+ * The effect of {@link retryTimer} has the key three times, and would block the log if no message could carry it.
+ * @throws UsageError if the key takes more than a quarter of an effect
+ */
+export function assertRetryFits(key: string, maxEffectBytes: number): void {
+  const maxBytes = Math.floor(maxEffectBytes / 4)
+  // JSON has at most six bytes for a character.
+  if (
+    typeof key === 'string' &&
+    6 * key.length > maxBytes &&
+    encodeText(JSON.stringify(key)).length > maxBytes
+  )
+    throw argumentError(`Cannot set a timer whose key has more than ${maxBytes} bytes`, '', undefined)
+}
+
+function replaceTimer(transaction: Transaction, key: string, timer: Timer): void {
+  clearTimer(transaction, key)
+  transaction.table<Timer>('timers').set(key, timer)
+  transaction.table(timer[0]).set(sortable(timer[1]) + key, timer[1])
+}
+
+export function clearTimer(transaction: Transaction, key: string): void {
+  const timers = transaction.table<Timer>('timers')
+  const timer = timers.get(key)
+  if (timer === undefined) return
+  timers.delete(key)
+  transaction.table(timer[0]).delete(sortable(timer[1]) + key)
+}
+
+function firstTimer(store: Store, index: Index): { key: string; dueAt: number } | undefined {
+  const row = store.rows(index).getPairOrNextHigher('')
+  return row && { key: row[0].slice(float.byteLength), dueAt: Number(row[1]) }
+}
+
+/** Returns the time of a clock at which {@link dueTimer} first returns one of its timers, or `Infinity`. */
+export function firstDueAt(store: Store, clock: keyof ClusterTime, retriesResumeAt: number): number {
+  const retry = clock === 'elapsed' ? firstTimer(store, 'retries') : undefined
+  return Math.min(
+    firstTimer(store, clock)?.dueAt ?? Infinity,
+    Math.max(retry?.dueAt ?? Infinity, retriesResumeAt),
+  )
+}
+
+export function failingTimers(store: Store): FailingTimers | null {
+  const key = firstTimer(store, 'retries')?.key
+  if (key === undefined) return null
+  const error = (parseValue(store.rows('timers').get(key) as string) as Timer)[3] as string
+  return { count: store.rows('retries').size, key: key.slice(0, 100), error }
+}
+
+export interface DueTimer {
+  readonly key: string
+  readonly dueAt: number
+  /** It is -1 for a retry, which therefore follows all other due timers. */
+  readonly lateMs: number
+}
+
+/** Returns the timer that has been due for the longest time, if any is due. */
+export function dueTimer(store: Store, now: ClusterTime, retriesResumeAt: number): DueTimer | undefined {
+  let due: DueTimer | undefined
+  for (const clock of clocks) {
+    const timer = firstTimer(store, clock)
+    if (timer === undefined || timer.dueAt > now[clock]) continue
+    const lateMs = now[clock] - timer.dueAt
+    if (lateMs > (due?.lateMs ?? -1)) due = { ...timer, lateMs }
+  }
+  if (due !== undefined || now.elapsed < retriesResumeAt) return due
+  const retry = firstTimer(store, 'retries')
+  return retry !== undefined && retry.dueAt <= now.elapsed ? { ...retry, lateMs: -1 } : undefined
+}
+
+const float = /* @__PURE__ */ new DataView(/* @__PURE__ */ new ArrayBuffer(8))
+
+/** Returns one character for each byte of a number, such that the strings are in the order of the numbers. */
+function sortable(time: number): string {
+  // The bytes of a negative number grow with its magnitude, so they are inverted. The other numbers get the sign bit.
+  float.setFloat64(0, -Math.abs(time))
+  const codes: number[] = []
+  for (let i = 0; i < float.byteLength; i++) codes.push(float.getUint8(i) ^ (time < 0 ? 0xff : 0))
+  return String.fromCharCode(...codes)
+}

@@ -1,0 +1,158 @@
+/**
+ * The view of a store that one command or query has. It never changes the store: its owner applies its writes, or drops it.
+ *
+ * The fields of the state are the rows of the table `fields`. A field that is a table has the text `table`, which is not the
+ * encoding of any value, and its rows are in the table `state.NAME`.
+ */
+
+import { unexpectedArgumentError } from '../../core/errors.ts'
+import { isObject } from '../../core/validate.ts'
+import { parseValue, stringifyRow } from '../../common/codecs.ts'
+import { isPlainObject } from '../../common/plain-data.ts'
+import { noRows, type Store, type Write } from './store.ts'
+import { BufferedTable, type Table } from './table.ts'
+
+export const tableMarker = 'table'
+
+/** A plain field of this many characters adds up to a millisecond to each command that uses it. */
+const largeFieldLength = 32 * 1024
+
+export interface TransactionHooks {
+  /** Called for each row that is read or written. It may throw. */
+  readonly onAccess?: (() => void) | undefined
+  readonly onLargeField?: (field: string) => void
+}
+
+export function isTable(store: Store, field: string): boolean {
+  return store.rows('fields').get(field) === tableMarker
+}
+
+export class Transaction {
+  /** An object whose properties are decoded at their first use. */
+  readonly state: Record<string, unknown>
+  readonly #store: Store
+  readonly #onAccess: TransactionHooks['onAccess']
+  readonly #fields: BufferedTable
+  readonly #tables = new Map<string, BufferedTable>()
+
+  constructor(store: Store, { onAccess, onLargeField }: TransactionHooks = {}) {
+    const measured = (text: string, field: string): string => {
+      if (text.length > largeFieldLength) onLargeField?.(field)
+      return text
+    }
+    this.#store = store
+    this.#onAccess = onAccess
+    this.#fields = new BufferedTable('the state', store.rows('fields'), onAccess, {
+      encode: (value, field) =>
+        value instanceof BufferedTable ? tableMarker : measured(stringifyRow(value), field),
+      decode: (text, field) =>
+        text === tableMarker ? this.table(`state.${field}`) : parseValue(measured(text, field)),
+    })
+    this.state = new Proxy(target, new StateHandler(this.#fields)) as Record<string, unknown>
+  }
+
+  table<Value>(name: string): Table<Value> {
+    let table = this.#tables.get(name)
+    if (table === undefined)
+      this.#tables.set(name, (table = new BufferedTable(name, this.#store.rows(name), this.#onAccess)))
+    return table as Table<Value>
+  }
+
+  /** @throws UsageError unless `state` is a plain object of tables and plain data */
+  initialize(label: string, state: unknown): void {
+    if (!isObject(state) || !isPlainObject(state)) {
+      const fix = 'Wrap the value, as in { count: 0 } or { users: table() }'
+      throw unexpectedArgumentError(label, 'a plain object', fix, state)
+    }
+    Object.assign(this.state, state)
+  }
+
+  /**
+   * Returns the writes, in the order in which they must be applied.
+   * @throws UsageError if a value that was changed in place can no longer be stored
+   */
+  writes(): Write[] {
+    const writes: Write[] = []
+    let tables = this.#tables
+    for (const [field, text] of this.#fields.changes()) {
+      writes.push(['fields', field, text])
+      if (text !== tableMarker && !isTable(this.#store, field)) continue
+      const name = `state.${field}`
+      const source = text === tableMarker ? (this.#fields.get(field) as BufferedTable) : []
+      if (source === tables.get(name)) continue
+      // The field was deleted, or was assigned another table.
+      const replacement = new BufferedTable(name, noRows, this.#onAccess)
+      for (const [key, value] of source) replacement.set(key, value)
+      tables = new Map(tables).set(name, replacement)
+      writes.push([name])
+    }
+    for (const [name, table] of tables) {
+      if (table.isCleared) writes.push([name])
+      for (const [key, text] of table.changes()) writes.push([name, key, text])
+    }
+    return writes
+  }
+
+  /** Makes every later use of the state throw. A write would otherwise be lost without an error. */
+  close(): void {
+    this.#fields.close()
+    for (const table of this.#tables.values()) table.close()
+  }
+}
+
+/** `console.log` bypasses the traps of a proxy, and would show an empty object. */
+const target = {
+  [Symbol.for('nodejs.util.inspect.custom')](): object {
+    return { ...this }
+  },
+}
+
+/** Presents the fields as the properties of an object. It is a class, because closures would be allocated for each command. */
+class StateHandler implements ProxyHandler<object> {
+  readonly #fields: Table<unknown>
+
+  constructor(fields: Table<unknown>) {
+    this.#fields = fields
+  }
+
+  get(_: object, key: string | symbol): unknown {
+    return typeof key === 'string' ? this.#fields.get(key) : undefined
+  }
+
+  has(_: object, key: string | symbol): boolean {
+    return typeof key === 'string' && this.#fields.has(key)
+  }
+
+  set(_: object, key: string | symbol, value: unknown): boolean {
+    this.#fields.set(key as string, value)
+    return true
+  }
+
+  defineProperty(_: object, key: string | symbol, property: PropertyDescriptor): boolean {
+    if (!('value' in property)) return false
+    return this.set(_, key, property.value)
+  }
+
+  deleteProperty(_: object, key: string | symbol): boolean {
+    if (!this.has(_, key)) return true
+    return this.#fields.delete(key as string)
+  }
+
+  ownKeys(): string[] {
+    return [...this.#fields.keys()]
+  }
+
+  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
+    if (!this.has(_, key)) return undefined
+    return { value: this.get(_, key), writable: true, enumerable: true, configurable: true }
+  }
+
+  // All states share the target, so it must not change.
+  preventExtensions(): boolean {
+    return false
+  }
+
+  setPrototypeOf(): boolean {
+    return false
+  }
+}

@@ -1,0 +1,350 @@
+/** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
+
+import { HandlerError, RefusedError, withoutFix } from '../../common/errors.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import type { Draft, EvaluationLimits } from '../../node/state/effects.ts'
+import { timeSliceMs } from '../../common/clock.ts'
+import { isCall, type MachineCall } from '../api/call.ts'
+import { assertCaller, dataRefusal } from '../releases/compatibility.ts'
+import type { CommandContext } from '../api/definition.ts'
+import {
+  applyChange,
+  type Change,
+  encodeEffect,
+  type MachineRows,
+  type Outcome,
+  toFailure,
+  toOutcome,
+  toRejection,
+} from '../replica/effect.ts'
+import { copyRejection, tooSlowError } from '../api/errors.ts'
+import { runHandler } from './handler.ts'
+import type { Instance } from '../replica/instance.ts'
+import {
+  type Attempt,
+  failureOf,
+  failureWrites,
+  nextMigration,
+  progressOf,
+  runStep,
+  toAttempt,
+  versionWrites,
+  visibleVersion,
+} from '../releases/migrations.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
+
+/** The outcome of the command that runs the next step of a migration. */
+type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'
+
+/** An effect that has not changed the draft yet. */
+interface Candidate {
+  readonly change: Change
+  readonly effect: Uint8Array
+}
+
+/** Bounds the time for which a replica applies one effect. The leader proposes another command for the rest. */
+const maxTimersPerEffect = 1000
+/** Applying converted rows takes about as long as converting them, and every replica does it. */
+const maxCharactersPerStep = 256 * 1024
+
+export class MachineDraft implements Draft {
+  readonly #instances: ReadonlyMap<string, Instance>
+  readonly #limits: EvaluationLimits
+  /** A machine is copied at its first use. Until then no effect in flight has changed it, so its applied rows are current. */
+  readonly #rows = new Map<Instance, MachineRows>()
+  #deadline = 0
+  /** The latest error of `#tooLarge`. Its class cannot identify it, because the application may throw any class. */
+  #sizeError: HandlerError | null = null
+
+  constructor(instances: ReadonlyMap<string, Instance>, limits: EvaluationLimits) {
+    this.#instances = instances
+    this.#limits = limits
+  }
+
+  evaluate(call: MachineCall, entry: ApplyContext, caller?: VersionRange): Uint8Array {
+    if (!isCall(call)) throw new RefusedError('undecodable-command', 'The command is not a call of a machine')
+    if (call.length === 0) return this.#fireTimers(entry)
+    const instance = this.#instances.get(call[0] as string)
+    if (instance !== undefined && call.length === 1)
+      return this.#initialize(instance, entry) ?? this.#migrate(instance, entry)
+    if (instance?.machine.commands.has(call[1] as string) === true)
+      return this.#runCommand(instance, call[1] as string, call.slice(2), entry, caller)
+    throw new RefusedError('unknown-command', `The leader's release has no command ${call[0]}.${call[1]}`)
+  }
+
+  #runCommand(
+    instance: Instance,
+    method: string,
+    args: readonly unknown[],
+    entry: ApplyContext,
+    caller?: VersionRange,
+  ): Uint8Array {
+    const { name, machine } = instance
+    const label = `The command ${name}.${method}`
+    // A write to the store would be lost when the converted copy replaces it.
+    if (this.#isMigrating(instance, entry))
+      throw new RefusedError(
+        'migrating',
+        `The machine ${name} is converting its data to version ${entry.version}`,
+      )
+    const refusal = dataRefusal(instance, this.#current(instance), entry.version, caller?.minVersion)
+    if (refusal !== null) throw refusal
+    if (caller !== undefined) assertCaller(instance, caller)
+    const command = machine.commands.get(method) as (...args: unknown[]) => unknown
+    let candidate: Candidate
+    try {
+      candidate = this.#run(instance, label, entry, (context) => command(context, ...args))
+    } catch (error) {
+      // This has no effect in the log, so that the proposer can give the command a second attempt.
+      if (this.#isLate()) throw this.#tooSlow(label)
+      return this.#effectOfError(instance, label, error)
+    }
+    return this.#commit(instance, candidate)
+  }
+
+  /**
+   * Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like any other.
+   * Otherwise a caller could get an error that is due to effects which never commit, or to the state of a deposed leader.
+   */
+  #effectOfError(instance: Instance, label: string, error: unknown): Uint8Array {
+    if (error === this.#sizeError && this.#sizeError !== null)
+      return encodeEffect(toFailure(this.#sizeError), [])
+    const rejection = copyRejection(error)
+    if (rejection === null) return encodeEffect(toFailure(instance.reportException(label, error)), [])
+    const effect = encodeEffect(toRejection(rejection), [])
+    if (effect.length <= this.#limits.maxEffectBytes) return effect
+    return encodeEffect(toFailure(this.#tooLarge(label, effect)), [])
+  }
+
+  /** Runs the handlers of due timers, each as a transaction. The result is their number. */
+  #fireTimers(entry: ApplyContext): Uint8Array {
+    const { clock, maxEffectBytes } = this.#limits
+    const startedAt = clock.now()
+    const changes: Change[] = []
+    const failed = new Set<Instance>()
+    let bytes = 0
+    while (changes.length < maxTimersPerEffect) {
+      const due = this.#dueTimer(entry)
+      if (due === null) break
+      const candidate = this.#runTimer(...due, entry, failed)
+      bytes += candidate.effect.length
+      if (changes.length > 0 && bytes > maxEffectBytes) break
+      this.#commit(due[0], candidate)
+      changes.push(candidate.change)
+      if (clock.now() >= startedAt + timeSliceMs) break
+    }
+    for (const { retries } of failed) retries.pause(entry.elapsed, clock.now() - startedAt)
+    return encodeEffect(toOutcome(changes.length), changes)
+  }
+
+  /** Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers of the others. */
+  #dueTimer(entry: ApplyContext): [Instance, DueTimer] | null {
+    let first: [Instance, DueTimer] | null = null
+    for (const instance of this.#instances.values()) {
+      if (!instance.firesTimers(this.#current(instance), entry.version)) continue
+      const timer = dueTimer(this.#current(instance).store, entry, instance.retries.resumesAt)
+      if (timer !== undefined && timer.lateMs > (first?.[1].lateMs ?? -Infinity)) first = [instance, timer]
+    }
+    return first
+  }
+
+  /** If the handler fails, this adds the instance to `failed`, and returns an effect that only schedules the retry. */
+  #runTimer(
+    instance: Instance,
+    { key, dueAt }: DueTimer,
+    entry: ApplyContext,
+    failed: Set<Instance>,
+  ): Candidate {
+    const label = `The timer handler of ${instance.name}`
+    const handler = (context: CommandContext<unknown>): number => {
+      context.clearTimer(key)
+      refusePromise(instance.machine.onTimer?.(context, key))
+      // The size of this effect is then that of one which fires only this timer.
+      return maxTimersPerEffect
+    }
+    try {
+      return this.#attempt(instance, `timer ${dueAt} ${key}`, () =>
+        this.#run(instance, label, entry, handler),
+      )
+    } catch (error) {
+      failed.add(instance)
+      const problem = withoutFix(error)
+      const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, 100))}, and will be retried: ${problem}`
+      instance.retries.log(entry.elapsed, () => instance.logError(message, error))
+      const transaction = instance.begin(this.#current(instance).store)
+      retryTimer(transaction, key, problem, entry)
+      return toCandidate('', [instance.name, 'write', transaction.writes(), []])
+    }
+  }
+
+  /** Stores the initial values that the machine lacks. Returns `null` if there are none, or if they do not fit. */
+  #initialize(instance: Instance, { version }: ApplyContext): Uint8Array | null {
+    const [, writes] = instance.complete(this.#current(instance).store, version)
+    if (writes.length === 0 || instance.cannotInitialize) return null
+    const candidate = toCandidate(toOutcome('initialized'), [instance.name, 'write', writes, []])
+    if (candidate.effect.length <= this.#limits.maxEffectBytes) return this.#commit(instance, candidate)
+    const error = this.#tooLarge(`The function state() of ${instance.name}`, candidate.effect)
+    instance.cannotInitialize = true
+    instance.logError(error.message, error)
+    return null
+  }
+
+  /** Runs the next step of the machine's migration, or records that it has none for the version in effect. */
+  #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
+    const { name, machine } = instance
+    const { version, term } = entry
+    const { clock, maxEffectBytes } = this.#limits
+    const rows = this.#current(instance)
+    const finish = (outcome: MigrationOutcome, type: Change[1], writes: Change[2]): Uint8Array =>
+      this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
+    const fail = (attempt: Attempt, problem: string, error?: unknown): Uint8Array => {
+      const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
+      const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
+      instance.failedAtVersion = version
+      instance.logError(`${message}. The data is unchanged. ${advice}`, error)
+      return finish('failed', 'discard', failureWrites(attempt, message))
+    }
+    if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])
+    const next = nextMigration(machine, rows.store, version)
+    const progress = rows.staged === null ? undefined : progressOf(rows.staged)
+    const earlier = progress ?? failureOf(rows.store)
+    const isSame = earlier?.version === next?.[0] && earlier?.name === next?.[1].name
+    // The release of the earlier attempt may be running until a later version is activated. If the data reached that version
+    // without its migration, all members with that release would stop, and the cluster could lose its quorum in mid-rollout.
+    if (earlier?.activeVersion === version && !isSame)
+      return fail(
+        earlier,
+        `it was started as ${JSON.stringify(earlier.name)}, which the leader's release lacks`,
+      )
+    if (next === null) return finish('idle', 'discard', versionWrites(version))
+    // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor has run. If it
+    // continued that leader's copy, it could publish rows that the faulty code has converted.
+    if (progress !== undefined && progress.term !== term) return finish('idle', 'discard', [])
+    const label = `The migration of ${name} to version ${next[0]}`
+    const step = (): Candidate => {
+      const endsAt = this.#start() + timeSliceMs
+      // An effect escapes its rows, and a converted row may be larger than the old one.
+      const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
+      const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
+      const [store, initial] = instance.complete(rows.staged ?? rows.store, version)
+      const { writes, isDone } = runStep(name, store, next, entry, { onAccess: this.#assertInTime, isFull })
+      const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
+      return this.#check(label, toOutcome(outcome), [
+        name,
+        isDone ? 'publish' : 'stage',
+        [...initial, ...writes],
+        [],
+      ])
+    }
+    try {
+      return this.#commit(instance, this.#attempt(instance, 'migration', step))
+    } catch (error) {
+      return fail(toAttempt(next, entry), withoutFix(error).slice(0, 500), error)
+    }
+  }
+
+  /**
+   * Runs a command or a timer handler without changing the draft.
+   * @throws whatever it throws, or HandlerError if it exceeds a limit
+   */
+  #run(
+    instance: Instance,
+    label: string,
+    entry: ApplyContext,
+    handler: (context: CommandContext<unknown>) => unknown,
+  ): Candidate {
+    const { name, machine } = instance
+    this.#start()
+    const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
+    const version = visibleVersion(machine, store, entry.version)
+    const context = version === entry.version ? entry : { ...entry, version }
+    const { outcome, writes, events } = runHandler(
+      instance,
+      instance.begin(store, this.#assertInTime),
+      context,
+      handler,
+      this.#limits.maxEffectBytes,
+    )
+    return this.#check(label, outcome, [
+      name,
+      'write',
+      initial.length > 0 ? [...initial, ...writes] : writes,
+      events,
+    ])
+  }
+
+  /** An effect that no message can carry would block the log. */
+  #check(label: string, outcome: Outcome, change: Change): Candidate {
+    const candidate = toCandidate(outcome, change)
+    // The application may have caught the exception of a table.
+    if (this.#isLate()) throw this.#tooSlow(label)
+    if (candidate.effect.length > this.#limits.maxEffectBytes) throw this.#tooLarge(label, candidate.effect)
+    return candidate
+  }
+
+  #commit(instance: Instance, { change, effect }: Candidate): Uint8Array {
+    let rows = this.#rows.get(instance)
+    if (rows === undefined) {
+      const { store, staged } = instance.rows
+      this.#rows.set(instance, (rows = { store: store.clone(), staged: staged?.clone() ?? null }))
+    }
+    applyChange(rows, change)
+    return effect
+  }
+
+  #current(instance: Instance): Readonly<MachineRows> {
+    return this.#rows.get(instance) ?? instance.rows
+  }
+
+  #isMigrating(instance: Instance, { version }: ApplyContext): boolean {
+    return instance.isMigrating(this.#current(instance), version)
+  }
+
+  /**
+   * Runs a timer handler or a step of a migration. A pause of the process must not make it fail, so it gets a second attempt.
+   *
+   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader would block in the
+   * same way, forever. A process therefore remembers the failure, and records it at once when it leads again.
+   */
+  #attempt(instance: Instance, id: string, run: () => Candidate): Candidate {
+    for (let attempts = 0; instance.tooSlow !== id; attempts++)
+      try {
+        return run()
+      } catch (error) {
+        if (!this.#isLate()) throw error
+        if (attempts > 0) instance.tooSlow = id
+      }
+    throw this.#tooSlow('It')
+  }
+
+  /** Starts to measure the time of the application's code, and returns the current time. */
+  #start(): number {
+    const now = this.#limits.clock.now()
+    this.#deadline = now + this.#limits.maxCommandMs
+    return now
+  }
+
+  #isLate(): boolean {
+    return this.#limits.clock.now() > this.#deadline
+  }
+
+  readonly #assertInTime = (): void => {
+    if (this.#isLate()) throw this.#tooSlow('The code')
+  }
+
+  #tooSlow(label: string): HandlerError {
+    return tooSlowError(label, this.#limits.maxCommandMs)
+  }
+
+  #tooLarge(label: string, effect: Uint8Array): HandlerError {
+    const size = `${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}`
+    this.#sizeError = new HandlerError('too-large', `${label} produced ${size}. It has changed nothing`)
+    return this.#sizeError
+  }
+}
+
+function toCandidate(outcome: Outcome, change: Change): Candidate {
+  return { change, effect: encodeEffect(outcome, [change]) }
+}

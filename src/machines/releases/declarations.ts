@@ -1,0 +1,98 @@
+/**
+ * Compares the fields that `state()` declares with the stored ones, which always take precedence.
+ *
+ * Commands and migrations may change a field in any way, so a difference alone is no mistake. It is one if `state()` has been
+ * edited since the field was initialized. The row `field/NAME` of `meta` therefore has the {@link Outline} from that time.
+ */
+
+import { isObject } from '../../core/validate.ts'
+import { parseValue } from '../../common/codecs.ts'
+import type { Store, Write } from '../data/store.ts'
+import { isTable } from '../data/transaction.ts'
+
+/** For a plain value, the paths of its properties, such as `totals.sold`. */
+type Outline = 'table' | readonly string[]
+
+/** Records that a stored field has been initialized. It never is again, even if it is deleted. */
+export function initializedWrite(store: Store, field: string): Write {
+  return ['meta', `field/${field}`, JSON.stringify(outlineOf(store, field))]
+}
+
+export function hasInitialized(store: Store, field: string): boolean {
+  return store.rows('meta').get(`field/${field}`) !== undefined
+}
+
+export function fieldsOf(store: Store): string[] {
+  return Array.from(store.rows('fields').entries(), ([field]) => field)
+}
+
+/** Describes a field that `state()` has changed between a table and a plain value, and that no migration has converted. */
+export function findChangedField(initial: Store, store: Store): string | undefined {
+  for (const field of fieldsOf(store)) {
+    const declaresTable = isTable(initial, field)
+    if (initial.rows('fields').get(field) === undefined || declaresTable === isTable(store, field)) continue
+    const first = firstOutline(store, field)
+    if (declaresTable && first !== 'table')
+      return `its field ${field} is stored as a plain value, but state() declares a table`
+    if (!declaresTable && !Array.isArray(first))
+      return `its field ${field} is stored as a table, but state() declares a plain value`
+  }
+  return undefined
+}
+
+/** Returns the paths of the properties that `state()` has added inside stored fields, and that the data lacks. */
+export function missingProperties(initial: Store, store: Store): string[] {
+  return fieldsOf(initial).flatMap((field) => {
+    const declared = outlineOf(initial, field)
+    if (declared === 'table' || store.rows('fields').get(field) === undefined) return []
+    const known = new Set([firstOutline(store, field)].flat())
+    const added = declared.filter((path) => !known.has(path))
+    const stored = new Set(added.length === 0 ? [] : [outlineOf(store, field)].flat())
+    return added.filter((path) => !stored.has(path))
+  })
+}
+
+/** Returns the stored fields that only an earlier `state()` has declared. */
+export function undeclaredFields(initial: Store, store: Store): string[] {
+  const declared = fieldsOf(initial)
+  return fieldsOf(store).filter((field) => hasInitialized(store, field) && !declared.includes(field))
+}
+
+/** Records the fields that these writes of the migration to `version` delete. */
+export function deletionWrites(writes: readonly Write[], version: number): Write[] {
+  return writes
+    .filter(([table, , text]) => table === 'fields' && text === null)
+    .map(([, field]) => ['meta', `deleted/${field}`, String(version)])
+}
+
+/** Returns the declared fields that were deleted by a migration which the release lacks. A new cluster would have them. */
+export function redeclaredFields(
+  initial: Store,
+  store: Store,
+  migrations: ReadonlyMap<number, unknown>,
+): string[] {
+  return fieldsOf(initial).filter((field) => {
+    const version = store.rows('meta').get(`deleted/${field}`)
+    return (
+      version !== undefined &&
+      !migrations.has(Number(version)) &&
+      store.rows('fields').get(field) === undefined
+    )
+  })
+}
+
+function firstOutline(store: Store, field: string): unknown {
+  return JSON.parse(store.rows('meta').get(`field/${field}`) ?? 'null')
+}
+
+function outlineOf(store: Store, field: string): Outline {
+  if (isTable(store, field)) return 'table'
+  return pathsOf(field, parseValue(store.rows('fields').get(field) as string))
+}
+
+function pathsOf(path: string, value: unknown): string[] {
+  if (!isObject(value) || Symbol.iterator in value) return []
+  return Object.entries(value).flatMap(([key, child]) =>
+    [`${path}.${key}`].concat(pathsOf(`${path}.${key}`, child)),
+  )
+}

@@ -1,0 +1,343 @@
+/**
+ * The shape of a machine's data: its initial fields, and the migrations that convert it.
+ *
+ * The table `meta` records both. It has these rows:
+ * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
+ * - `field/NAME`: the field has been initialized. See declarations.ts.
+ * - `deleted/NAME`: the version of the migration that has deleted the field.
+ * - `migration/VERSION`: the name of the migration that has run.
+ * - `progress`: in a staged copy, the {@link Attempt} that converts it, with its cursor.
+ * - `failure`: the latest attempt of the next migration, with the reason for its failure.
+ */
+
+import { describeValue, OptionsError } from '../../core/errors.ts'
+import { isObject } from '../../core/validate.ts'
+import { parseValue, stringifyRow } from '../../common/codecs.ts'
+import { withoutFix } from '../../common/errors.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import { callRowFunction, type RowFunction } from './row-function.ts'
+import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
+import { Store, type Write } from '../data/store.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import type { Table } from '../data/table.ts'
+import { isTable, Transaction } from '../data/transaction.ts'
+
+/** The names of the tables of a state, or of any member of a union of states. */
+type TableNames<State> = State extends unknown
+  ? { [Name in keyof State]: State[Name] extends Table<infer _> ? Name : never }[keyof State]
+  : never
+
+type RowOf<State, Name> = State extends unknown
+  ? Name extends keyof State
+    ? State[Name] extends Table<infer Row>
+      ? Row
+      : never
+    : never
+  : never
+
+/**
+ * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command, it is synchronous,
+ * has no side effects, and may run more than once.
+ *
+ * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version stops.
+ */
+export type Migration<State> =
+  /**
+   * Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. A result that
+   * is probably a mistake, such as `null`, a part of the row, or a number for an object, fails the migration.
+   */
+  | {
+      readonly name: string
+      /** A function for each table to convert, by the name of the table. */
+      readonly rows: {
+        readonly [Name in TableNames<State>]?: (
+          row: RowOf<State, Name>,
+          key: string,
+        ) => RowOf<State, Name> | void
+      }
+    }
+  /**
+   * Converts the state in place, and may assign and delete fields. It returns nothing when it is done. To convert a large state
+   * in parts, it returns the cursor for the next call.
+   */
+  | {
+      readonly name: string
+      /** Converts the next part. `cursor` is `undefined` in the first call. */
+      readonly step: (
+        context: { readonly state: State },
+        cursor: string | undefined,
+      ) => string | undefined | void
+    }
+
+type RowConverters = Readonly<Record<string, RowFunction>>
+
+export type AnyMigration =
+  | { readonly name: string; readonly rows: RowConverters }
+  | {
+      readonly name: string
+      readonly step: (context: { readonly state: unknown }, cursor?: string) => unknown
+    }
+
+/** The parts of a definition that determine the shape of its data. */
+export interface Shape {
+  readonly state: () => unknown
+  readonly minVersion: number
+  /** In the order of their versions. */
+  readonly migrations: ReadonlyMap<number, AnyMigration>
+}
+
+/** One attempt to run a migration. */
+export interface Attempt {
+  readonly version: number
+  readonly name: string
+  /** The version that was in effect, which is higher if a release has brought several migrations. */
+  readonly activeVersion: number
+  /** The term of the leader that has run the latest step. */
+  readonly term: number
+}
+
+export interface StepLimits {
+  /** Throws once the step has taken too long. */
+  readonly onAccess: () => void
+  /** Returns whether a step whose rows have this many characters should end. */
+  readonly isFull: (characters: number) => boolean
+}
+
+type EntryContext = Pick<ApplyContext, 'version' | 'term'>
+
+const maxInitialSteps = 1000
+const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
+
+/** Returns the functions of a migration. @throws OptionsError if it has no name, or neither of the two forms */
+export function functionsOf(option: string, migration: unknown): unknown[] {
+  const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  if (typeof name === 'string' && name.trim() !== '' && Object.keys(rest).length === 0) {
+    if (isObject(rows) && step === undefined) return Object.values(rows)
+    if (rows === undefined && step !== undefined) return [step]
+  }
+  throw new OptionsError(option, '{ name, rows } or { name, step }, with a name that is not empty', migration)
+}
+
+/** Returns the latest version whose migration the data has had, or 0 if the machine has never been written to. */
+export function storedVersion(store: Store): number {
+  return Number(store.rows('meta').get('version') ?? 0)
+}
+
+/** Returns the version of the latest migration that the data has had, or 1. */
+export function dataVersion(store: Store): number {
+  let version = 1
+  for (const [key] of store.rows('meta').entries('migration/'))
+    if (key.startsWith('migration/')) version = Math.max(version, Number(key.slice('migration/'.length)))
+  return version
+}
+
+export function failureOf(store: Store): (Attempt & { readonly message: string }) | undefined {
+  return readMeta(store, 'failure') as ReturnType<typeof failureOf>
+}
+
+export function failureWrites({ version, name, activeVersion, term }: Attempt, message: string): Write[] {
+  return [meta('failure', { version, name, activeVersion, term, message })]
+}
+
+export function progressOf(staged: Store): (Attempt & { readonly cursor: unknown }) | undefined {
+  return readMeta(staged, 'progress') as ReturnType<typeof progressOf>
+}
+
+/** Returns the first migration up to `version` that the data has yet to have. */
+export function nextMigration(
+  { migrations }: Shape,
+  store: Store,
+  version: number,
+): [number, AnyMigration] | null {
+  if (migrations.size === 0) return null
+  const stored = storedVersion(store)
+  for (const entry of migrations) if (entry[0] > stored && entry[0] <= version) return entry
+  return null
+}
+
+/** Returns the version that commands and queries see. It stays before a migration that is in progress or has failed. */
+export function visibleVersion(shape: Shape, store: Store, version: number): number {
+  return (nextMigration(shape, store, version)?.[0] ?? Math.max(version, shape.minVersion) + 1) - 1
+}
+
+/** Records that the data needs no migration up to `version`. */
+export function versionWrites(version: number): Write[] {
+  return [meta('version', version), meta('failure', undefined)]
+}
+
+/** Returns the stored initial state, which is as of version 1. @throws UsageError if `state()` returns anything else */
+export function initialStore(name: string, shape: Shape): Store {
+  const store = new Store()
+  const transaction = new Transaction(store)
+  transaction.initialize(`${name}.state()`, refusePromise(shape.state(), `${name}.state()`))
+  store.apply(transaction.writes())
+  return store
+}
+
+/**
+ * Returns a copy of the store with the initial values of the fields that have never existed, and the writes that produce it.
+ * A stored field always takes precedence, or else an edit of `state()` would change data. A machine that has never been
+ * written to also has its migrations up to the version in effect, and at least to its `minVersion`. It has no earlier data
+ * to protect, so it need not wait for an activation.
+ */
+export function withInitialFields(
+  name: string,
+  shape: Shape,
+  initial: Store,
+  stored: Store,
+  activeVersion: number,
+): [Store, Write[]] {
+  const version = Math.max(activeVersion, shape.minVersion)
+  const store = stored.clone()
+  const writes: Write[] = []
+  const write = (more: readonly Write[]): void => {
+    store.apply(more)
+    for (const one of more) writes.push(one)
+  }
+  for (const [field, text] of initial.rows('fields').entries()) {
+    if (hasInitialized(store, field)) continue
+    const table = `state.${field}`
+    const rows = Array.from(initial.rows(table).entries(), ([key, row]): Write => [table, key, row])
+    if (store.rows('fields').get(field) === undefined) write([['fields', field, text], ...rows])
+    write([initializedWrite(store, field)])
+  }
+  if (storedVersion(store) > 0) return [store, writes]
+  write(versionWrites(1))
+  for (;;) {
+    const next = nextMigration(shape, store, version)
+    if (next === null) break
+    const staged = store.clone()
+    const steps: Write[][] = []
+    try {
+      for (let isDone = false; !isDone;) {
+        // A migration that never ends would block the event loop. As an ordinary migration, it shows in the status instead.
+        if (steps.length === maxInitialSteps) return [store, writes]
+        const step = runStep(name, staged, next, { version, term: 0 }, unlimited)
+        staged.apply(step.writes)
+        steps.push(step.writes)
+        isDone = step.isDone
+      }
+    } catch {
+      // The leader runs the migration again like any other, and reports its failure.
+      return [store, writes]
+    }
+    // All steps become part of one effect, whose size is limited and which needs no cursors.
+    write(steps.flat().filter(([table, key]) => table !== 'meta' || key !== 'progress'))
+  }
+  write(versionWrites(version))
+  return [store, writes]
+}
+
+export function toAttempt([version, { name }]: [number, AnyMigration], entry: EntryContext): Attempt {
+  return { version, name, activeVersion: entry.version, term: entry.term }
+}
+
+/**
+ * Runs the next step of a migration, and returns its writes. They include the cursor for the following step.
+ * @throws whatever the migration throws
+ */
+export function runStep(
+  name: string,
+  store: Store,
+  [version, migration]: [number, AnyMigration],
+  entry: EntryContext,
+  limits: StepLimits,
+): { writes: Write[]; isDone: boolean } {
+  const cursor = progressOf(store)?.cursor
+  const label = `${name}.migrations[${version}]`
+  let writes: Write[] = []
+  let next: unknown
+  if ('rows' in migration)
+    next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
+  else {
+    const transaction = new Transaction(store, { onAccess: limits.onAccess })
+    try {
+      const context = { state: transaction.state }
+      next = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
+      writes = transaction.writes()
+      writes.push(...deletionWrites(writes, version))
+    } finally {
+      transaction.close()
+    }
+    // A repeated cursor would make the machine unavailable forever, and a returned state would be ignored.
+    if (next !== undefined && (typeof next !== 'string' || next === cursor))
+      throw new TypeError(
+        `${label}.step() must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(next)}`,
+      )
+  }
+  const isDone = next === undefined
+  writes.push(
+    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry), cursor: next }),
+  )
+  if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
+  return { writes, isDone }
+}
+
+type RowCursor = readonly [field: string, key: string, hasConverted?: boolean]
+
+/** Adds converted rows to `writes`, and returns the position of the next row if there is one. */
+function convertRows(
+  store: Store,
+  converters: RowConverters,
+  [firstField, firstKey, hasConvertedFirst = false]: RowCursor | undefined = ['', ''],
+  { isFull }: StepLimits,
+  writes: Write[],
+): RowCursor | undefined {
+  let characters = 0
+  for (const [field, convert] of Object.entries(converters).sort(([a], [b]) => (a < b ? -1 : 1))) {
+    if (!isTable(store, field)) throw new TypeError(`the state has no table ${field}`)
+    if (field < firstField) continue
+    const table = `state.${field}`
+    const rows = store.rows(table)
+    let hasConverted = field === firstField && hasConvertedFirst
+    for (const [key, text] of rows.entries(field === firstField ? firstKey : '')) {
+      if (writes.length > 0 && isFull(characters + key.length + text.length))
+        return [field, key, hasConverted]
+      let converted: string
+      try {
+        const row = parseValue(text)
+        const result = callRowFunction(convert, row, key)
+        converted = stringifyRow(result ?? row)
+        hasConverted ||= result !== undefined || converted !== text
+      } catch (cause) {
+        const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${table}`
+        throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
+      }
+      writes.push([table, key, converted])
+      characters += table.length + key.length + converted.length
+    }
+    if (rows.size > 0 && !hasConverted)
+      throw new TypeError(
+        `the function for ${field} has neither changed nor returned any row, so it probably lacks a \`return\`. Return the row even if it needs no change`,
+      )
+  }
+  return undefined
+}
+
+/**
+ * Two branches of an application may each add a migration with the same version. The one that is deployed second would never
+ * run, and its commands would then misread the data.
+ * @throws if the code has a migration that the data should have had, and has not
+ */
+export function assertSameMigrations(name: string, { migrations }: Shape, store: Store): void {
+  for (const [version, migration] of migrations) {
+    const applied = readMeta(store, `migration/${version}`)
+    if (version > storedVersion(store) || applied === migration.name) continue
+    const had =
+      applied === undefined ? 'without a migration' : `with the migration ${JSON.stringify(applied)}`
+    throw new Error(
+      `the data of ${name} has reached version ${version} ${had}, but this release has the migration ` +
+        `${JSON.stringify(migration.name)} for that version. The data is unchanged. ` +
+        'If the migration was only renamed, restore its name. Give a new one the next unused version',
+    )
+  }
+}
+
+function meta(key: string, value: unknown): Write {
+  return ['meta', key, value === undefined ? null : JSON.stringify(value)]
+}
+
+function readMeta(store: Store, key: string): unknown {
+  const text = store.rows('meta').get(key)
+  return text === undefined ? undefined : JSON.parse(text)
+}

@@ -1,0 +1,47 @@
+/**
+ * Checks the result of a migration's row function. An arrow function without braces returns its expression, so
+ * `(row) => delete row.legacy` would replace each row with `true`, and `(row) => (row.tags ??= [])` with an array.
+ */
+
+import { isObject } from '../../core/validate.ts'
+import { refusePromise } from '../api/synchronous.ts'
+
+export type RowFunction = (row: unknown, key: string) => unknown
+
+/**
+ * Returns the new row, or `undefined` if the function has returned nothing.
+ * @throws TypeError if the result is probably a mistake, or whatever the function throws
+ */
+export function callRowFunction(convert: RowFunction, row: unknown, key: string): unknown {
+  // `(row) => row.history.pop()` returns an object that is no longer a part of the row.
+  const formerParts = objectsIn(row)
+  const result = refusePromise(convert(row, key), 'the function')
+  if (result === row) return result
+  const mistake = findMistake(row, result, formerParts)
+  if (mistake === null) return result
+  throw new TypeError(
+    `the function returned ${mistake}. Return the whole new row. To delete rows or to store such a value, use a migration with \`step\``,
+  )
+}
+
+function findMistake(row: unknown, result: unknown, formerParts: ReadonlySet<unknown>): string | null {
+  if (result === null) return 'null'
+  if (!isObject(row)) return result === undefined ? 'nothing for a row that cannot be changed in place' : null
+  if (result === undefined) return null
+  if (!isObject(result)) return `a ${typeof result} for a row that is an object`
+  if (Array.isArray(result) && !(Symbol.iterator in row)) return 'an array for a row that is an object'
+  return formerParts.has(result) || objectsIn(row).has(result) ? 'a part of the row' : null
+}
+
+function objectsIn(value: unknown): Set<object> {
+  const objects = new Set<object>(isObject(value) ? [value] : [])
+  // The loop also visits the objects that it adds.
+  for (const object of objects) {
+    if (ArrayBuffer.isView(object)) continue
+    for (const part of object instanceof Map || object instanceof Set
+      ? object.values()
+      : Object.values(object))
+      if (isObject(part)) objects.add(part)
+  }
+  return objects
+}

@@ -1,0 +1,122 @@
+/**
+ * The effect of a command, as the log stores it: a JSON array of the format, the outcome and the changes to machines. Rows,
+ * events and results are strings in the encoding of the default codec. A replica stores them without decoding them, so it
+ * needs none of the application's code, and no value can make it fail.
+ *
+ * The array has only the keys of the events. Each event follows on a line of its own, which is cheaper than escaping it.
+ */
+
+import { decodeText } from '../../codec/bytes.ts'
+import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
+import { parseValue, stringifyValue, textToBytes } from '../../common/codecs.ts'
+import { CommandRejectedError, HandlerError, withoutFix } from '../../common/errors.ts'
+import type { EffectResult } from '../../node/state/effects.ts'
+import type { EncodedEvent } from '../watch/history.ts'
+import type { Store, Write } from '../data/store.ts'
+
+/** The version of the format of effects and snapshots. */
+export const format = 3
+const newline = 0x0a
+
+/** The replicated rows of one machine. */
+export interface MachineRows {
+  store: Store
+  /** The copy that a migration in progress converts. Queries do not see it. */
+  staged: Store | null
+}
+
+/**
+ * - `write`: changes the store.
+ * - `stage`: changes the staged copy, which it creates if there is none.
+ * - `publish`: like `stage`, and then replaces the store with the copy.
+ * - `discard`: drops the staged copy, and changes the store.
+ */
+const changeTypes = ['write', 'stage', 'publish', 'discard'] as const
+
+export type Change = readonly [
+  machine: string,
+  type: (typeof changeTypes)[number],
+  writes: readonly Write[],
+  events: readonly EncodedEvent[],
+]
+
+export type Outcome = EffectResult | Failure
+
+interface Failure {
+  readonly reason: HandlerError['reason']
+  readonly problem: string
+}
+
+/** The draft of a leader and the state of every replica change only through this function, so they cannot differ. */
+export function applyChange(rows: MachineRows, [, type, writes]: Change): void {
+  if (!changeTypes.includes(type))
+    throw unsupportedFormatError(`Cannot apply an effect of the unknown type ${describeValue(type)}`)
+  if (type === 'write' || type === 'discard') rows.store.apply(writes)
+  else (rows.staged ??= rows.store.clone()).apply(writes)
+  if (type === 'publish') rows.store = rows.staged as Store
+  if (type === 'publish' || type === 'discard') rows.staged = null
+}
+
+/** @throws UsageError if the default codec cannot encode the result */
+export function toOutcome(result: unknown): Outcome {
+  return result === undefined ? '' : stringifyValue(result)
+}
+
+/** @param rejection - from `copyRejection` */
+export function toRejection({ reason, message, details }: CommandRejectedError): Outcome {
+  return [stringifyValue(details === undefined ? [reason, message] : [reason, message, details])]
+}
+
+export function toFailure(error: HandlerError): Outcome {
+  return { reason: error.reason, problem: withoutFix(error) }
+}
+
+/** @throws HandlerError if that is the outcome */
+export function assertSucceeded(outcome: Outcome): asserts outcome is EffectResult {
+  if (typeof outcome !== 'string' && 'problem' in outcome)
+    throw new HandlerError(outcome.reason, outcome.problem)
+}
+
+/** Decodes a result where there is no node to do so. @throws CommandRejectedError if that is the result */
+export function resultOf(result: EffectResult): unknown {
+  if (typeof result === 'string') return result === '' ? undefined : parseValue(result)
+  const [reason, message, details] = parseValue(result[0]) as [string, string, unknown]
+  throw new CommandRejectedError(reason, { message, details })
+}
+
+export function encodeEffect(outcome: Outcome, changes: readonly Change[]): Uint8Array {
+  const items: unknown[] = [format, outcome]
+  let lines = ''
+  for (const [machine, type, writes, events] of changes) {
+    items.push([machine, type, writes, events.map(({ key }) => key)])
+    for (const { data } of events) lines += `\n${data}`
+  }
+  return textToBytes(JSON.stringify(items) + lines)
+}
+
+export function decodeEffect(bytes: Uint8Array): [outcome: Outcome, ...changes: Change[]] {
+  let end = -1
+  // Each line is decoded separately. A slice of one string would keep the whole effect in memory with its event.
+  const nextLine = (): string => {
+    const start = end + 1
+    end = bytes.indexOf(newline, start)
+    return decodeText(bytes.subarray(start, end < 0 ? bytes.length : end))
+  }
+  const items = JSON.parse(nextLine()) as unknown[]
+  const version = items.shift()
+  // The effects of format 2 start with the outcome.
+  assertFormat('log', typeof version === 'number' ? version : 2)
+  for (let i = 1; i < items.length; i++) {
+    const change = items[i] as unknown[]
+    change[3] = (change[3] as string[]).map((key) => ({ key, data: nextLine() }))
+  }
+  return items as [Outcome, ...Change[]]
+}
+
+export function assertFormat(source: 'log' | 'snapshot', version: number): void {
+  if (version === format) return
+  throw unsupportedFormatError(
+    `Cannot restore the machines: their ${source} has format version ${version}, and this release reads version ${format}`,
+    version > format ? 'later' : 'earlier',
+  )
+}

@@ -1,0 +1,51 @@
+/**
+ * Makes queries wait until the leader has stored the initial values of a machine. If each member used its own, a random
+ * value such as a signing key would differ between linearizable reads.
+ *
+ * During a rollout, the leader's release may lack a field, and the wait would not end. A member therefore asks the leader to
+ * store its values. What is still missing afterwards, that leader lacks, and the member uses its own value for that term.
+ */
+
+import { RefusedError } from '../../common/errors.ts'
+import type { Term } from '../../core/types.ts'
+import type { NodeEnvironment } from '../../node/raft-node.ts'
+import type { MachineHandle } from '../api/call.ts'
+
+export class InitialValues {
+  readonly #node: MachineHandle
+  readonly #environment: NodeEnvironment
+  /** For each machine, the latest term whose leader has responded. */
+  readonly #terms = new Map<string, Term>()
+  readonly #pending = new Set<string>()
+
+  constructor(node: MachineHandle, environment: NodeEnvironment) {
+    this.#node = node
+    this.#environment = environment
+  }
+
+  /**
+   * Call it before a query of a machine whose store lacks initial values.
+   * @throws RefusedError (`migrating`) if the query must wait
+   */
+  assertLeaderLacks(name: string): void {
+    const { term } = this.#environment.applier
+    if (this.#terms.get(name) === term) return
+    if (!this.#pending.has(name)) void this.#ask(name, term)
+    throw new RefusedError('migrating', `The leader has not stored the initial values of ${name} yet`)
+  }
+
+  async #ask(name: string, term: Term): Promise<void> {
+    const { config, reads } = this.#environment
+    this.#pending.add(name)
+    // The node is in the middle of a pass.
+    await new Promise<void>((resolve) => config.clock.defer(resolve))
+    try {
+      await this.#node.propose([name], { priority: 'high' })
+      this.#terms.set(name, term)
+    } catch (error) {
+      if (error instanceof RefusedError && error.reason === 'unknown-command') this.#terms.set(name, term)
+    }
+    this.#pending.delete(name)
+    reads.retryWaiting()
+  }
+}

@@ -1,0 +1,296 @@
+/** One machine on one replica: its applied rows and events, and the queries that read them. */
+
+import { describeCause } from '../../core/errors.ts'
+import { HandlerError } from '../../common/errors.ts'
+import { copyValue } from '../../common/plain-data.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import type { EvaluationLimits } from '../../node/state/effects.ts'
+import type { Signatures } from '../api/client.ts'
+import { WaitingCursors } from '../watch/cursor.ts'
+import { fieldsOf, findChangedField, hasInitialized } from '../releases/declarations.ts'
+import type { QueryContext, ResolvedMachine } from '../api/definition.ts'
+import { applyChange, type Change, type MachineRows } from './effect.ts'
+import { copyRejection, tooSlowError, withoutProperties } from '../api/errors.ts'
+import { History } from '../watch/history.ts'
+import {
+  assertSameMigrations,
+  dataVersion,
+  failureOf,
+  initialStore,
+  nextMigration,
+  storedVersion,
+  visibleVersion,
+  withInitialFields,
+} from '../releases/migrations.ts'
+import { RetryLimiter } from '../leader/retry-limiter.ts'
+import { validateArguments } from '../api/schema.ts'
+import type { StoredMachine } from './snapshot.ts'
+import { Store, type Write } from '../data/store.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import { Transaction } from '../data/transaction.ts'
+
+/** The callbacks through which an instance reaches its node. */
+export interface InstanceOwner {
+  /** Reports that a timer or a migration may have become due, or is no longer due. */
+  dueChanged(): void
+  /** Reports that the applied data has other fields or another version, or that a migration has failed. */
+  shapeChanged(instance: Instance): void
+  activeVersion(): number
+  /** Returns whether any machine of this release has a migration for the version. */
+  hasMigration(version: number): boolean
+  /** Returns the names of the members that prevent the activation of a version. */
+  blockers(): readonly string[]
+  /** Returns false if the message was not logged, as before the node has started. */
+  log(level: 'warn' | 'error', message: string, fields: { machine: string; err?: unknown }): boolean
+  queryLimits(): Pick<EvaluationLimits, 'clock' | 'maxCommandMs'>
+}
+
+const noWrites: readonly Write[] = []
+const maxProblemLength = 500
+
+export class Instance {
+  readonly name: string
+  readonly machine: ResolvedMachine
+  readonly signatures: Signatures
+  /** The result of `state()`. */
+  readonly initial: Store
+  readonly history: History
+  readonly waiting: WaitingCursors = new WaitingCursors()
+  /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
+  failedAtVersion = 0
+  /** Identifies the latest timer or migration that was too slow in this process. */
+  tooSlow: string | null = null
+  readonly retries: RetryLimiter = new RetryLimiter()
+  /** Whether the initial values have been too large for an effect of this process. */
+  cannotInitialize = false
+  readonly #owner: InstanceOwner
+  readonly #initialFields: readonly string[]
+  #rows: MachineRows = { store: new Store(), staged: null }
+  /** What queries read while the store lacks initial fields. */
+  #view: { readonly version: number; readonly store: Store } | null = null
+  #isServable = false
+  #hasWarned = false
+  #queryDeadline = 0
+
+  constructor(name: string, machine: ResolvedMachine, owner: InstanceOwner) {
+    this.name = name
+    this.machine = machine
+    this.signatures = {
+      ...machine,
+      validate: (method, args) => validateArguments(this, method, machine.schemas.get(method), args),
+    }
+    this.history = new History(machine.history.maxBytes)
+    this.#owner = owner
+    this.initial = initialStore(name, machine)
+    this.#initialFields = fieldsOf(this.initial)
+  }
+
+  get store(): Store {
+    return this.#rows.store
+  }
+
+  /** Only {@link Instance.apply} may change them. */
+  get rows(): Readonly<MachineRows> {
+    return this.#rows
+  }
+
+  /** Whether the applied data has all initial values, and this release understands it. No effect of this release ends that. */
+  get isServable(): boolean {
+    return this.#isServable
+  }
+
+  /** The version in effect, as of the applied state. */
+  get activeVersion(): number {
+    return this.#owner.activeVersion()
+  }
+
+  blockers(): readonly string[] {
+    return this.#owner.blockers()
+  }
+
+  /** Returns whether the store has been initialized with every field of `state()`. */
+  isComplete(store: Store): boolean {
+    return storedVersion(store) > 0 && this.#initialFields.every((field) => hasInitialized(store, field))
+  }
+
+  /** Returns whether this release may fire the timers of the rows now. */
+  firesTimers(rows: Readonly<MachineRows>, version: number): boolean {
+    if (this.machine.onTimer === undefined || this.isMigrating(rows, version)) return false
+    return this.#isServable || this.#understands(rows.store)
+  }
+
+  /** Returns whether the leader has yet to bring the rows to `version`, and can. */
+  isBehind({ store, staged }: Readonly<MachineRows>, version: number): boolean {
+    const stored = storedVersion(store)
+    if (stored === 0 || stored >= version) return false
+    if (staged !== null) return true
+    if (this.missingVersion(store) !== null) return false
+    return this.failedAtVersion !== version || failureOf(store) === undefined
+  }
+
+  /**
+   * Returns a version that precedes the next migration of the data, and for which the release has no migration. If that one
+   * was this machine's and has been deleted, the next one would misread the rows.
+   */
+  missingVersion(store: Store): number | null {
+    const next = nextMigration(this.machine, store, Infinity)
+    // The correction of a failed migration may have moved to a later version.
+    if (next === null || failureOf(store)?.name === next[1].name) return null
+    for (let version = Math.max(1, storedVersion(store)) + 1; version < next[0]; version++)
+      if (!this.#owner.hasMigration(version)) return version
+    return null
+  }
+
+  /** Returns whether commands and timers must wait for a migration. */
+  isMigrating(rows: Readonly<MachineRows>, version: number): boolean {
+    if (rows.staged !== null) return true
+    return nextMigration(this.machine, rows.store, version) !== null && this.isBehind(rows, version)
+  }
+
+  /** Returns the store with the initial fields that it lacks, and the writes that add them. */
+  complete(store: Store, version: number): readonly [Store, readonly Write[]] {
+    return this.isComplete(store)
+      ? [store, noWrites]
+      : withInitialFields(this.name, this.machine, this.initial, store, version)
+  }
+
+  /** @throws if the change shows that the data has had other migrations than those of this release */
+  apply(change: Change, { revision, timestamp }: ApplyContext): void {
+    const [, type, writes, events] = change
+    applyChange(this.#rows, change)
+    this.#view = null
+    for (const { key, data } of events) {
+      this.history.append({ key, data, revision, timestamp })
+      this.waiting.emitted(key, this.history.last)
+    }
+    if (!writes.some(([table]) => table === 'timers' || table === 'meta')) return
+    if (type !== 'stage' && writes.some(([table]) => table === 'meta')) this.#shapeChanged()
+    this.#owner.dueChanged()
+  }
+
+  /**
+   * Returns a copy of the result, which does not refer to the tables.
+   * @throws CommandRejectedError if the query throws one, and HandlerError if it fails in any other way
+   */
+  query(method: string, args: readonly unknown[], version: number): unknown {
+    const { clock, maxCommandMs } = this.#owner.queryLimits()
+    this.#queryDeadline = clock.now() + maxCommandMs
+    try {
+      return this.#runQuery(method, args, version)
+    } catch (error) {
+      const label = `The query ${this.name}.${method}`
+      if (clock.now() > this.#queryDeadline) throw tooSlowError(label, maxCommandMs)
+      throw copyRejection(error) ?? this.reportException(label, error)
+    }
+  }
+
+  #runQuery(method: string, args: readonly unknown[], version: number): unknown {
+    const query = this.machine.queries.get(method) as (...args: unknown[]) => unknown
+    const store = this.view(version)
+    const transaction = this.begin(store, this.#assertQueryInTime)
+    const context = new LazyQueryContext(
+      transaction.state,
+      visibleVersion(this.machine, store, version),
+      this.history,
+    )
+    try {
+      const result = copyValue(refusePromise(query(context, ...args)))
+      // The application may have caught the exception of a table.
+      this.#assertQueryInTime()
+      return result
+    } finally {
+      transaction.close()
+    }
+  }
+
+  readonly #assertQueryInTime = (): void => {
+    const { clock, maxCommandMs } = this.#owner.queryLimits()
+    if (clock.now() > this.#queryDeadline) throw tooSlowError('The query', maxCommandMs)
+  }
+
+  /** Returns the store as queries see it. For an initial field that is not stored, they see this member's value. */
+  view(version: number): Store {
+    if (this.#isServable || this.isComplete(this.store)) return this.store
+    if (this.#view?.version !== version)
+      this.#view = { version, store: this.complete(this.store, version)[0] }
+    return this.#view.store
+  }
+
+  /** Returns a transaction, which is valid until the store changes. */
+  begin(store: Store, onAccess?: () => void): Transaction {
+    return new Transaction(store, { onAccess, onLargeField: this.#warnOfLargeField })
+  }
+
+  /** Later changes do not affect the result. */
+  capture(): StoredMachine {
+    const { history } = this
+    const { store, staged } = this.#rows
+    return {
+      store: store.clone(),
+      staged: staged?.clone() ?? null,
+      events: history.retained(),
+      lastEvent: history.last,
+    }
+  }
+
+  /**
+   * @param stored - `undefined` if the snapshot is from before the first write to the machine
+   * @throws if the data has had other migrations than those of this release
+   */
+  restore(stored: StoredMachine | undefined): void {
+    const next = this.history.last + 1
+    this.#rows = { store: stored?.store ?? new Store(), staged: stored?.staged ?? null }
+    this.#view = null
+    this.#shapeChanged()
+    this.history.restore(stored?.lastEvent ?? 0, stored?.events ?? [])
+    this.waiting.restored(next)
+  }
+
+  /** Logs an unexpected exception of the application's code with its stack trace, and returns the error for the caller. */
+  reportException(label: string, error: unknown): HandlerError {
+    const problem = `${label} threw: ${describeCause(error).slice(0, maxProblemLength)}`
+    this.logError(problem, error)
+    return new HandlerError('exception', problem)
+  }
+
+  logError(message: string, err: unknown): void {
+    this.#owner.log('error', message, { machine: this.name, err: withoutProperties(err) })
+  }
+
+  #understands(store: Store): boolean {
+    const version = dataVersion(store)
+    const isInRange = version >= this.machine.minVersion && version <= this.machine.version
+    return isInRange && findChangedField(this.initial, store) === undefined
+  }
+
+  #shapeChanged(): void {
+    assertSameMigrations(this.name, this.machine, this.store)
+    this.#isServable = this.isComplete(this.store) && this.#understands(this.store)
+    this.#owner.shapeChanged(this)
+  }
+
+  readonly #warnOfLargeField = (field: string): void => {
+    if (this.#hasWarned) return
+    const message =
+      `The field ${field} of ${this.name} is large, and each command that changes it writes all of it to the log. ` +
+      'Keep a large collection in a table()'
+    this.#hasWarned = this.#owner.log('warn', message, { machine: this.name })
+  }
+}
+
+/** Computes the position only for the queries that use it. */
+class LazyQueryContext implements QueryContext<unknown> {
+  readonly state: unknown
+  readonly version: number
+  readonly #history: History
+
+  constructor(state: unknown, version: number, history: History) {
+    this.state = state
+    this.version = version
+    this.#history = history
+  }
+
+  get position(): string {
+    return this.#history.positionOf(this.#history.last)
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * The snapshot of a set of machines: a sequence of records, each of which is a JSON array preceded by its length as a uint32.
+ * The `rows`, `staged` and `events` records belong to the `machine` record before them.
+ */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
+import { assertFormat, format, type MachineRows } from './effect.ts'
+import type { StoredEvent } from '../watch/history.ts'
+import { Store } from '../data/store.ts'
+import type { TimeSlice } from '../../common/time-slice.ts'
+
+export interface StoredMachine extends MachineRows {
+  /** The retained events, the last of which has the sequence number `lastEvent`. */
+  readonly events: StoredEvent[]
+  readonly lastEvent: number
+}
+
+type SnapshotRecord =
+  | readonly ['format', format: number]
+  | readonly ['machine', name: string, lastEvent: number]
+  | readonly ['rows' | 'staged', table: string, rows: [key: string, text: string][]]
+  | readonly ['events', events: StoredEvent[]]
+  | readonly ['end']
+
+/** The approximate size of a record, which takes about a millisecond to write. */
+const recordBytes = 64 * 1024
+const itemBytes = 32
+
+export async function* writeSnapshot(
+  machines: ReadonlyMap<string, StoredMachine>,
+  slice: TimeSlice,
+): AsyncGenerator<Uint8Array> {
+  for (const record of recordsOf(machines)) {
+    const bytes = encodeText(JSON.stringify(record))
+    yield encodeUint32(bytes.length)
+    yield bytes
+    while (slice.isOver()) await slice.next()
+  }
+}
+
+function* recordsOf(machines: ReadonlyMap<string, StoredMachine>): Generator<SnapshotRecord> {
+  yield ['format', format]
+  for (const [name, { store, staged, events, lastEvent }] of machines) {
+    yield ['machine', name, lastEvent]
+    yield* rowsOf('rows', store)
+    if (staged !== null) yield* rowsOf('staged', staged)
+    for (const batch of batches(events, ({ key, data }) => key.length + data.length)) yield ['events', batch]
+  }
+  yield ['end']
+}
+
+function* rowsOf(type: 'rows' | 'staged', store: Store): Generator<SnapshotRecord> {
+  for (const table of store.tables)
+    for (const rows of batches(store.rows(table).entries(), ([key, text]) => key.length + text.length))
+      yield [type, table, rows]
+}
+
+function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator<T[]> {
+  let batch: T[] = []
+  let bytes = 0
+  for (const item of items) {
+    batch.push(item)
+    bytes += itemBytes + sizeOf(item)
+    if (bytes < recordBytes) continue
+    yield batch
+    batch = []
+    bytes = 0
+  }
+  if (batch.length > 0) yield batch
+}
+
+/** Reads the output of {@link writeSnapshot}, which may be split at any byte. */
+export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Map<string, StoredMachine>> {
+  const reader = new ChunkReader(chunks)
+  const machines = new Map<string, StoredMachine>()
+  let machine: StoredMachine | undefined
+  for (let isFirst = true; ; isFirst = false) {
+    const length = await reader.readUint32()
+    const bytes = length === null ? null : await reader.read(length)
+    if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
+    const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
+    if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
+    if (record[0] === 'format') assertFormat('snapshot', record[1])
+    if (record[0] === 'end') return machines
+    if (record[0] === 'machine') {
+      machine = { store: new Store(), staged: null, events: [], lastEvent: record[2] }
+      machines.set(record[1], machine)
+    } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {
+      const store = record[0] === 'rows' ? machine.store : (machine.staged ??= new Store())
+      store.apply(record[2].map(([key, text]) => [record[1], key, text]))
+    } else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
+    else if (!isFirst)
+      throw unsupportedFormatError(
+        `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
+      )
+    while (slice.isOver()) await slice.next()
+  }
+}

@@ -1,0 +1,99 @@
+/** What `quorate status` and the log report about a machine. */
+
+import { type RefusedError, withoutFix } from '../../common/errors.ts'
+import { dataRefusal } from '../releases/compatibility.ts'
+import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
+import type { Instance } from './instance.ts'
+import { dataVersion, failureOf, nextMigration, progressOf, storedVersion } from '../releases/migrations.ts'
+import { type FailingTimers, failingTimers } from '../data/timers.ts'
+
+/** The state of one machine, as far as a member has applied it. */
+export interface MachineStatus {
+  readonly name: string
+  /** The migration that is due, is running or has failed. */
+  readonly migration: MigrationStatus | null
+  /** Why the member's release does not run the machine, unless that is only a migration in progress. */
+  readonly pause: { readonly problem: string; readonly fix: string } | null
+  /** Describes the differences between the release and the data that do not keep the machine from running. */
+  readonly warnings: readonly string[]
+  readonly failingTimers: FailingTimers | null
+}
+
+interface MigrationStatus {
+  readonly version: number
+  readonly name: string
+  /** Describes the failure, unless the migration is due or running. */
+  readonly failure: string | null
+}
+
+/**
+ * @param version - the version in effect
+ * @param isDeclared - whether the member's release has the machine
+ */
+export function statusOf(instance: Instance, version: number, isDeclared: boolean): MachineStatus {
+  const refusal = isDeclared ? refusalOf(instance, version) : null
+  const pause =
+    refusal === null || refusal.reason === 'migrating'
+      ? null
+      : { problem: `${withoutFix(refusal)}.`, fix: `${refusal.fix}.` }
+  const warnings = differencesOf(instance, isDeclared)
+  return {
+    name: instance.name,
+    pause,
+    warnings,
+    migration: migrationOf(instance, version),
+    failingTimers: failingTimers(instance.store),
+  }
+}
+
+/** Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed migration. */
+export function warningsOf(instance: Instance, version: number, isDeclared: boolean): string[] {
+  const refusal = isDeclared && failureOf(instance.store) === undefined ? refusalOf(instance, version) : null
+  return refusal?.reason === 'incompatible-data' ? [refusal.message] : differencesOf(instance, isDeclared)
+}
+
+/** A member that has yet to apply the data has nothing to report. It would also run all migrations on the initial state. */
+function refusalOf(instance: Instance, version: number): RefusedError | null {
+  return storedVersion(instance.store) > 0 ? dataRefusal(instance, instance.rows, version) : null
+}
+
+function differencesOf({ name, machine, initial, store }: Instance, isDeclared: boolean): string[] {
+  const undeclared = undeclaredFields(initial, store).join(', ')
+  if (!isDeclared)
+    return undeclared === ''
+      ? []
+      : [
+          `The machine ${name} has stored data, but this release does not declare it. If it was renamed, restore its name`,
+        ]
+  // A migration that has yet to run may remove the differences.
+  if (dataVersion(store) < machine.version) return []
+  const missing = missingProperties(initial, store).slice(0, 10).join(', ')
+  const redeclared = redeclaredFields(initial, store, machine.migrations).join(', ')
+  const warnings: string[] = []
+  if (redeclared !== '')
+    warnings.push(
+      `The stored data of ${name} lacks fields of state() that an earlier migration has deleted: ${redeclared}. Add a migration that assigns them`,
+    )
+  if (missing !== '')
+    warnings.push(
+      `The stored data of ${name} lacks properties that state() has added inside its fields: ${missing}. Add a migration that sets them`,
+    )
+  if (undeclared !== '')
+    warnings.push(
+      `The machine ${name} has stored fields that state() does not declare: ${undeclared}. Add a migration that moves or deletes them`,
+    )
+  return warnings
+}
+
+function migrationOf(instance: Instance, version: number): MigrationStatus | null {
+  const { name, machine, rows } = instance
+  const progress = rows.staged === null ? undefined : progressOf(rows.staged)
+  if (progress !== undefined) return { version: progress.version, name: progress.name, failure: null }
+  const failure = failureOf(rows.store)
+  if (failure !== undefined) return { version: failure.version, name: failure.name, failure: failure.message }
+  const next = storedVersion(rows.store) > 0 ? nextMigration(machine, rows.store, version) : null
+  if (next === null) return null
+  const missing = instance.missingVersion(rows.store)
+  const problem = `The migration of ${name} to version ${next[0]} cannot start, because the release has none for version ${missing}`
+  return { version: next[0], name: next[1].name, failure: missing === null ? null : problem }
+}

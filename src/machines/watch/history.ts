@@ -1,0 +1,146 @@
+/**
+ * The recent events of one machine. Every replica gives an event the same sequence number, and snapshots include the history,
+ * so a watcher can resume on any member.
+ */
+
+import { encodeText } from '../../codec/bytes.ts'
+import { crc32 } from '../../codec/crc32.ts'
+import { parseValue, stringifyValue } from '../../common/codecs.ts'
+import { valueLimits } from '../../common/plain-data.ts'
+
+/** The limit of a machine's history. The latest event is always retained. Members may have different limits. */
+export interface HistoryOptions {
+  /**
+   * The approximate maximum size of the events: one byte per character of each event and its key, and 200 bytes for each event.
+   * @defaultValue 16 MiB
+   */
+  readonly maxBytes?: number | undefined
+}
+
+/**
+ * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
+ * so a client's next command need not wait for it.
+ */
+export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')
+
+/** An event of a command that has yet to commit. */
+export interface EncodedEvent {
+  readonly key: string
+  /** The event in the encoding of the default codec. Only a watcher decodes it. */
+  readonly data: string
+}
+
+export interface StoredEvent extends EncodedEvent {
+  /** The revision and the timestamp of the command that emitted it. */
+  readonly revision: number
+  readonly timestamp: number
+}
+
+/** The memory of a retained event without its characters, approximately. */
+const eventOverhead = 200
+
+export class History {
+  readonly #maxBytes: number
+  /** The retained events start at `#start`. The slots before it are empty. */
+  #events: (StoredEvent | undefined)[] = []
+  #start = 0
+  #bytes = 0
+  #last = 0
+  /** No event that has left the history has a later revision. */
+  #droppedRevision = 0
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
+  }
+
+  /** The sequence number of the latest event. The first event has number 1. */
+  get last(): number {
+    return this.#last
+  }
+
+  /** The sequence number of the oldest retained event. */
+  get first(): number {
+    return this.#last + 1 - (this.#events.length - this.#start)
+  }
+
+  /** Returns the retained events, in a new array. */
+  retained(): StoredEvent[] {
+    return this.#events.slice(this.#start) as StoredEvent[]
+  }
+
+  /** Returns an event, if it is retained. */
+  at(sequence: number): StoredEvent | undefined {
+    return sequence < this.first ? undefined : this.#events[this.#start + sequence - this.first]
+  }
+
+  /**
+   * Returns the sequence number of the first event of a later command than `revision`, or that of the next event. If such an
+   * event may have left the history, it returns a number that is not retained.
+   */
+  firstAfter(revision: number): number {
+    if (this.#droppedRevision > revision) return this.first - 1
+    let sequence = this.#last
+    while ((this.at(sequence)?.revision ?? 0) > revision) sequence--
+    return sequence + 1
+  }
+
+  append(event: StoredEvent): void {
+    const events = this.#events
+    events.push(event)
+    this.#last++
+    this.#bytes += sizeOf(event)
+    while (this.#bytes > this.#maxBytes && this.#start < events.length - 1) {
+      const dropped = events[this.#start] as StoredEvent
+      this.#bytes -= sizeOf(dropped)
+      this.#droppedRevision = dropped.revision
+      events[this.#start++] = undefined
+    }
+    if (2 * this.#start < events.length) return
+    this.#events = events.slice(this.#start)
+    this.#start = 0
+  }
+
+  /** Replaces the history with events that end at the sequence number `last`. */
+  restore(last: number, events: readonly StoredEvent[]): void {
+    this.#events = []
+    this.#start = 0
+    this.#bytes = 0
+    this.#last = last - events.length
+    this.#droppedRevision = this.#last === 0 ? 0 : (events[0]?.revision ?? 0)
+    for (const event of events) this.append(event)
+  }
+
+  /**
+   * Returns the position after a retained event, or before the first one for 0.
+   *
+   * The sequence number alone is not enough. A cluster that is restored from a backup gives the numbers of the lost events to
+   * new ones, and a watcher that had seen the lost events would silently skip the new ones. The revision and the checksum
+   * identify the event itself, so they also reveal a position from another cluster or machine.
+   */
+  positionOf(sequence: number): string {
+    if (sequence === 0) return '0'
+    const { revision, timestamp, data } = this.at(sequence) as StoredEvent
+    const checksum = crc32(encodeText(`${timestamp} ${data.slice(0, 256)}`))
+    return `${sequence}-${revision}-${checksum.toString(36)}`
+  }
+}
+
+function sizeOf({ key, data }: EncodedEvent): number {
+  return eventOverhead + key.length + data.length
+}
+
+/** @throws UsageError if the default codec cannot encode the event */
+export function encodeEvent(key: string, event: unknown): EncodedEvent {
+  return { key, data: stringifyValue(event, valueLimits.event) }
+}
+
+/** Returns a new copy of the event. */
+export function eventOf({ data }: EncodedEvent): unknown {
+  return parseValue(data)
+}
+
+/** Returns the sequence number in a position, or `null` if the position is malformed. */
+export function sequenceOf(position: unknown): number | null {
+  const isValid = typeof position === 'string' && /^(?:0|[1-9]\d{0,14}-\d+-\w+)$/.test(position)
+  return isValid ? Number.parseInt(position, 10) : null
+}
