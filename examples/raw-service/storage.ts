@@ -23,7 +23,8 @@ export async function initStorage(id: NodeId, directory: string, addresses: stri
     if (storage.metadata() !== null) throw new Error(`${directory} is already initialized`)
     if (id <= addresses.length && storage.lastIndex() === 0) {
       const machine = new Machine()
-      for (const [i, address] of addresses.entries()) machine.apply({ member: i + 1, address })
+      for (const [i, address] of addresses.entries())
+        machine.apply({ type: 'member', member: i + 1, address })
       const batch = bootstrapBatch({ voters: [...machine.addresses.keys()] })
       const snapshot = { ...batch.snapshot, data: machine.snapshot() }
       await storage.write({ ...batch, snapshot })
