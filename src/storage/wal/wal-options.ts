@@ -25,7 +25,7 @@ export interface WalOptions {
   /**
    * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. Half holds
    * the newest entries, and half those last read from disk. Entries that are not written yet and the result of the latest
-   * read are always kept. Committed entries are evicted early, so a lagging follower is served from disk.
+   * read are always kept.
    * @defaultValue 32 MiB
    */
   readonly cacheSize?: ByteCount | undefined

@@ -103,26 +103,6 @@ describe('cache', () => {
     expect(calls).toEqual([])
   })
 
-  test('evicts committed entries before it is full, except for the newest', async () => {
-    const disk = new SimulatedFileSystem()
-    const storage = await openOn(disk, { segmentSize: 4 * mebibyte, cacheSize: 2 * mebibyte })
-    const commit = (index: number) =>
-      storage.write(batchOf({ hardState: { term: 1, vote: null, commit: index } }))
-    const calls = recordCalls(disk)
-    const isCached = (index: number): boolean => {
-      calls.length = 0
-      expect(storage.entries(index, index + 1, 0)).toEqual([entryOf(index, 1, 1000)])
-      return calls.length === 0
-    }
-    await appendEach(storage, 500, 1000)
-    expect(isCached(1)).toBe(true)
-
-    await commit(200)
-    expect([201, 1].map(isCached)).toEqual([true, false])
-    await commit(500)
-    expect([500, 400].map(isCached)).toEqual([true, false])
-  })
-
   test('does not copy entries that together fill their buffer', async () => {
     const storage = await openOn(new SimulatedFileSystem())
     const { buffer } = new Uint8Array(mebibyte)
