@@ -8,7 +8,7 @@ import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '.
 import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
 import type { EffectResult, Effects, HasEffects } from '../node/state/effects.ts'
 import { systemClock } from '../common/clock.ts'
-import { exposeInstances, findMigration, listJobs } from './admin.ts'
+import { findMigration, MachineAccess } from './access.ts'
 import type { MachineCall, MachineHandle } from './api/call.ts'
 import { createClient } from './api/client.ts'
 import { dataRefusal } from './releases/compatibility.ts'
@@ -44,6 +44,8 @@ export class MachineSet
     migration: () => findMigration(this.instances),
     checkHoldVersion: (holdVersion) => this.#checkHoldVersion(holdVersion),
   }
+  /** `null` until the node has started. */
+  access: MachineAccess | null = null
   /** The machines of this release, in the order of their names. */
   protected readonly instances: Map<string, Instance> = new Map()
   /**
@@ -113,15 +115,21 @@ export class MachineSet
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
     Object.assign(node, { machines: clients })
-    exposeInstances(node, this.instances, this.#slice, () =>
+    this.access = new MachineAccess(node, this.instances, this.#slice, () =>
       Array.from(this.allInstances, ([name, one]) =>
         statusOf(one, this.activeVersion, this.instances.has(name)),
       ),
     )
   }
 
+  /** Returns the jobs of all schedulers, by this member's state. */
   'quorate:jobs'(now: number): JobMetrics[] {
-    return listJobs(this.instances.values(), now, this.activeVersion)
+    return [...this.instances.values()].flatMap((instance) => {
+      const { name, machine } = instance
+      if (machine.kind !== 'scheduler' || !machine.queries.has('metrics')) return []
+      const jobs = instance.query('metrics', [now], this.activeVersion) as JobMetrics[]
+      return jobs.map((job) => Object.assign(job, { machine: name }))
+    })
   }
 
   /** Only validates the call. The leader compares versions, because it knows the data on which a command would run. */
@@ -237,6 +245,13 @@ export class MachineSet
         : `Unknown method ${describeValue(method)}; the ${kind} of ${instance.name} on this member are`
     throw argumentError(`${summary} ${[...known].join(', ')}`, '', call)
   }
+}
+
+/** Returns the machines of a started node. There are none if the application has its own `stateMachine`. */
+export function accessMachines(node: object, stateMachine: object): MachineAccess {
+  // `instanceof` would fail if the node and the machines come from two copies of the package.
+  const access = 'quorate:attach' in stateMachine ? (stateMachine as MachineSet).access : null
+  return access ?? new MachineAccess(node as MachineHandle, new Map(), new TimeSlice(), () => [])
 }
 
 function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {

@@ -2,16 +2,7 @@
 
 import { argumentError, describeCause, describeValue } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
-import {
-  assertDefined,
-  assertServes,
-  callMachine,
-  findInstance,
-  findMigration,
-  instancesOf,
-  timeSliceOf,
-} from '../machines/admin.ts'
-import type { MachineHandle } from '../machines/api/call.ts'
+import { findMigration, type MachineAccess } from '../machines/access.ts'
 import type { WatchOptions } from '../machines/watch/watchers.ts'
 import { parseValue, stringifyValue } from '../common/codecs.ts'
 import { overloadedError, withoutFix } from '../common/errors.ts'
@@ -37,8 +28,7 @@ import {
 import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {
-  /** The node to which the machines are attached. */
-  readonly machines: MachineHandle
+  readonly machines: MachineAccess
   readonly node: Pick<RaftNode<never, unknown>, 'name' | 'health' | 'members' | 'status' | 'sessions'>
   readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
   /** Has each connection while it is open. */
@@ -77,7 +67,7 @@ export class ClientConnection implements ChannelListener {
     this.#member = member
     this.#channel = channel
     this.#caller = caller
-    this.#events = new EventPublisher(channel, timeSliceOf(member.machines))
+    this.#events = new EventPublisher(channel, member.machines.slice)
   }
 
   onMessage(message: string): void {
@@ -143,7 +133,7 @@ export class ClientConnection implements ChannelListener {
     try {
       const call = this.#parse(value) as readonly unknown[]
       this.#checkCall(request, call)
-      this.#events.add(id, findInstance(this.#member.machines, call[0]), call[1] as WatchOptions)
+      this.#events.add(id, this.#member.machines.find(call[0]), call[1] as WatchOptions)
     } catch (error) {
       this.#respond(id, 'error', encodeError(error))
     }
@@ -199,14 +189,14 @@ export class ClientConnection implements ChannelListener {
         return node.sessions.close(argument as number, { signal, timeoutMs })
       case 'position': {
         this.#checkCall(request, call)
-        const { history } = findInstance(machines, call[0])
-        return machines.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
+        const { history } = machines.find(call[0])
+        return machines.node.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
       }
       // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
       case 'query': {
         this.#checkCall(request, call)
         const options = { signal, timeoutMs, consistency, [failIfMigrating]: true }
-        return callMachine(machines, 'queries', call, options)
+        return machines.call('queries', call, options)
       }
       case 'command': {
         const options = {
@@ -218,7 +208,7 @@ export class ClientConnection implements ChannelListener {
           [failIfMigrating]: true,
           [callerVersions]: this.#checkCall(request, call),
         }
-        return callMachine(machines, 'commands', call, options)
+        return machines.call('commands', call, options)
       }
       case 'open':
       case 'watch':
@@ -242,11 +232,11 @@ export class ClientConnection implements ChannelListener {
     const { machines, node } = this.#member
     if (!Array.isArray(call) || call.length > maxArguments + 2)
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', call)
-    assertDefined(machines, node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
+    machines.assertDefined(node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
     assertInteger('minVersion', minVersion, 1)
     assertInteger('version', version, minVersion)
     const versions = { minVersion, version }
-    assertServes(machines, call[0], versions)
+    machines.assertServes(call[0], versions)
     return versions
   }
 
@@ -259,7 +249,7 @@ export class ClientConnection implements ChannelListener {
     this.#state = 'opening'
     this.#pushStatus()
     for (;;) {
-      await machines.barrier({ signal, timeoutMs: Infinity })
+      await machines.node.barrier({ signal, timeoutMs: Infinity })
       if (node.health() === 'ready') break
       await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
     }
@@ -289,11 +279,11 @@ export class ClientConnection implements ChannelListener {
       name: node.name,
       clusterId: node.status().clusterId,
       health: node.health(),
-      time: machines.time(),
+      time: machines.node.time(),
       addresses: node.members().flatMap(({ address }) => address ?? []),
       maxRequestLength: this.#maxRequestLength,
       sessionWindow: config.limits.maxResultsPerSession,
-      migration: findMigration(instancesOf(machines)),
+      migration: findMigration(machines.instances),
     }
   }
 }

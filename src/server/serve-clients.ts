@@ -1,8 +1,7 @@
 /** Connects the clients that the TCP transport accepts to the machines of a node. */
 
 import { ClientConnection } from './client-service.ts'
-import { listMachines } from '../machines/admin.ts'
-import type { MachineHandle } from '../machines/api/call.ts'
+import { accessMachines } from '../machines/machine-set.ts'
 import type { ClientHandler } from '../transport/tcp/client-handler.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
 import type { AdminService } from './admin-service.ts'
@@ -11,13 +10,9 @@ export function serveClients(admin: Pick<AdminService, 'member' | 'node'>): Clie
   return () => {
     const { member, node } = admin
     if (member === null || node === null) return 'starting'
-    if (listMachines(member).length === 0) return 'unsupported'
-    const serving = {
-      machines: member as MachineHandle,
-      node: member,
-      config: node.config,
-      clients: node.monitor.clients,
-    }
+    const machines = accessMachines(member, node.config.stateMachine)
+    if (machines.instances.size === 0) return 'unsupported'
+    const serving = { machines, node: member, config: node.config, clients: node.monitor.clients }
     return (channel, name, names) =>
       new ClientConnection(serving, channel, {
         name,

@@ -3,8 +3,9 @@ import { argumentError, describeValue, OptionsError, RaftError } from '../core/e
 import { seededRandom } from '../core/random.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
-import type { MachineCall, MachineHandle } from '../machines/api/call.ts'
+import type { MachineCall } from '../machines/api/call.ts'
 import type { Machines } from '../machines/api/definition.ts'
+import { accessMachines } from '../machines/machine-set.ts'
 import { combineMachines, expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
 import { type Clock, systemClock, systemRandom } from '../common/clock.ts'
 import { RefusedError } from '../common/errors.ts'
@@ -247,7 +248,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     slot.lifecycle = lifecycle
     slot.serving = {
       node,
-      machines: node as unknown as MachineHandle,
+      machines: accessMachines(node, machine),
       config,
       clients: monitor.clients,
       stopped: node.stopped,

@@ -5,6 +5,7 @@ import type { MachineNode, Machines } from 'quorate/machines'
 import { startClient } from '../../src/client/client.ts'
 import { defaultLimits } from '../../src/node/api/internals.ts'
 import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client-network.ts'
+import { accessOf } from '../machines/cluster.ts'
 import type { TestCluster } from '../support/driver-cluster.ts'
 
 export function serverOf(cluster: TestCluster, id: number, version = 1): Server {
@@ -13,7 +14,7 @@ export function serverOf(cluster: TestCluster, id: number, version = 1): Server 
   const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>
     logs.push({ level, message, fields }) > 0
   const config = { clock, log, version, maxCommandBytes: 2 ** 20, limits: defaultLimits }
-  return { clock, member: { machines: node, node, config } }
+  return { clock, member: { machines: accessOf(cluster, id), node, config } }
 }
 
 /** Connects a client to the first of `ids`. It can reach the others afterwards. */

@@ -1,9 +1,8 @@
 /** Reads what each released version wrote to disk and to the network (docs/reference/compatibility.md). */
 
-import { cpSync, createReadStream, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { crc32 } from 'node:zlib'
 
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate/node'
@@ -23,10 +22,10 @@ import {
 import { take } from '../machines/cluster.ts'
 import { quorate } from '../support/command.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { entriesFrom } from '../support/wal.ts'
 import { commonOptions, type Connection, list, machines } from './application.ts'
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
+const versions = readdirSync(fixtures).filter((name) => name !== 'unsupported')
 const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
 
 /** Decodes one direction of a connection, and encodes the result again. */
@@ -64,153 +63,108 @@ function filesIn(directory: string): string[][] {
     .map((name) => [name, readFileSync(join(directory, name), 'base64')])
 }
 
-describe('an earlier format is refused', () => {
-  const refusal = {
-    code: 'ERR_UNSUPPORTED_FORMAT',
-    message: expect.stringContaining('with the version that wrote it') as string,
-  }
+const code = 'ERR_UNSUPPORTED_FORMAT'
+const message = expect.stringMatching(/format version.*was not changed/) as string
 
-  test('in a directory, which is left intact', async () => {
-    const directory = copyFixture('1.0.0-rc.3', 'node')
-    const file = join(directory, 'raft', 'MANIFEST')
-    const manifest = readFileSync(file)
-    manifest.writeUInt32LE(1, 'QRTE-MAN'.length)
-    manifest.writeUInt32LE(crc32(manifest.subarray(0, -4)), manifest.length - 4)
-    writeFileSync(file, manifest)
-    const before = filesIn(directory)
-    await expect(
-      openNode({ ...commonOptions, name: 'a', directory, stateMachine: list() }),
-    ).rejects.toMatchObject(refusal)
-    expect(filesIn(directory)).toEqual(before)
-  })
-
-  test.each([
-    ['node', { stateMachine: list() }, 'a value in the encoding of quorate 1.0.0-rc.3'],
-    ['machines', { machines }, 'format version 2'],
-  ])('in the %s directory of 1.0.0-rc.3, whose values have another encoding', async (name, options, text) => {
-    const directory = copyFixture('1.0.0-rc.3', name)
-    const read = async (): Promise<void> => {
-      await using node = await openNode({ ...commonOptions, name: 'a', directory, ...options } as never)
-      await node.stopped
-    }
-    const snapshots = filesIn(join(directory, 'raft', 'snapshots'))
-    for (const expected of [refusal, { message: expect.stringContaining(text) as string }])
-      await expect(read()).rejects.toMatchObject(expected)
-    expect(filesIn(join(directory, 'raft', 'snapshots'))).toEqual(snapshots)
-  })
-
-  test('in a backup', async () => {
-    const backup = readFileSync(join(fixtures, '1.0.0-rc.3', 'node.backup'))
-    // The version is the first byte that is not part of the text at the start.
-    backup[backup.findIndex((byte) => byte < 32)] = 0
-    await expect(
-      restoreBackup({ name: 'a', directory: temporaryDirectory(), backup: [backup] }),
-    ).rejects.toMatchObject(refusal)
-  })
+test('a backup of an unpublished format is refused', async () => {
+  const directory = temporaryDirectory()
+  const backup = createReadStream(join(fixtures, 'unsupported', 'node.backup'))
+  await expect(restoreBackup({ name: 'a', directory, backup })).rejects.toMatchObject({ code, message })
 })
 
-describe('the directory of a host of 1.0.0-rc.3 is refused, and left intact', () => {
-  const code = 'ERR_UNSUPPORTED_FORMAT'
-  const message = expect.stringMatching(/found the logs of a host.*was not changed/) as string
-  const backup = join(fixtures, '1.0.0-rc.3', 'node.backup')
+describe.each(['node', 'host'])(
+  'a %s directory of an unpublished format is refused, and left intact',
+  (kind) => {
+    const backup = join(fixtures, versions[0]!, 'node.backup')
 
-  test.each<[string, (directory: string) => Promise<unknown>]>([
-    ['openNode', (directory) => openNode({ ...commonOptions, name: 'a', directory, stateMachine: list() })],
-    [
-      'WalStorage',
-      (directory) => WalStorage.open({ directory: join(directory, 'raft'), cluster: 'quorate', node: 'a' }),
-    ],
-    ['inspectLog', (directory) => inspectLog({ name: 'a', directory })],
-    ['recoverCluster', (directory) => recoverCluster({ name: 'a', directory, acceptDataLoss: true })],
-    ['restoreBackup', (directory) => restoreBackup({ name: 'a', directory, backup: [readFileSync(backup)] })],
-  ])('by %s', async (_, open) => {
-    const directory = copyFixture('1.0.0-rc.3', 'host')
-    const before = filesIn(directory)
-    await expect(open(directory)).rejects.toMatchObject({ code, message })
-    expect(filesIn(directory)).toEqual(before)
-  })
-
-  test.each([
-    ['inspect', [], { code, message }],
-    ['recover', [], { code, message }],
-    ['restore', [backup, '--name', 'a'], { message: expect.stringContaining('already has a log') as string }],
-  ])('by `quorate %s`', async (command, args, error) => {
-    const directory = copyFixture('1.0.0-rc.3', 'host')
-    const before = filesIn(directory)
-    const { code: exitCode, out } = await quorate(command, ...args, directory, '--yes', '--json')
-    expect([exitCode, JSON.parse(out)]).toMatchObject([2, { error }])
-    expect(filesIn(directory)).toEqual(before)
-  })
-})
-
-test('a log in which 1.0.0-rc.3 has copied entries to a later segment keeps them', async () => {
-  const directory = copyFixture('1.0.0-rc.3', 'copied-entries')
-  expect((await quorate('inspect', directory, '--records')).out).toContain('copy of entries')
-  // The first open rewrites the last records, which the second one reads.
-  for (let i = 0; i < 2; i++) {
-    const storage = await WalStorage.open({ directory, cluster: 'test', node: 1 })
-    expect(storage.entries(1, storage.lastIndex() + 1, Infinity)).toEqual(entriesFrom(1, 6, 1))
-    await storage.close()
-  }
-})
-
-// The directories of 1.0.0-rc.3 have values in an encoding that is refused, as tested above.
-describe.each(readdirSync(fixtures).filter((name) => name !== '1.0.0-rc.3'))(
-  'the data of version %s',
-  (version) => {
-    const copy = (name: string): string => copyFixture(version, name)
-
-    test("a node's directory keeps its state, members and idempotency keys", async () => {
-      // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
-      const clock = { ...systemClock, wallTime: () => 0 }
-      await using node = await openNode({
-        ...commonOptions,
-        name: 'a',
-        directory: copy('node'),
-        stateMachine: list(),
-        clock,
-      })
-      expect(await node.read()).toEqual(items)
-      expect(node.members().map(({ name }) => name)).toEqual(['a'])
-      expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
-      expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
-      expect((await node.propose('new')).result).toBe(items.length + 1)
+    test.each<[string, (directory: string) => Promise<unknown>]>([
+      ['openNode', (directory) => openNode({ ...commonOptions, name: 'a', directory, stateMachine: list() })],
+      [
+        'WalStorage',
+        (directory) => WalStorage.open({ directory: join(directory, 'raft'), cluster: 'quorate', node: 'a' }),
+      ],
+      ['inspectLog', (directory) => inspectLog({ name: 'a', directory })],
+      ['recoverCluster', (directory) => recoverCluster({ name: 'a', directory, acceptDataLoss: true })],
+      [
+        'restoreBackup',
+        (directory) => restoreBackup({ name: 'a', directory, backup: [readFileSync(backup)] }),
+      ],
+    ])('by %s', async (_, open) => {
+      const directory = copyFixture('unsupported', kind)
+      const before = filesIn(directory)
+      await expect(open(directory)).rejects.toMatchObject({ code, message })
+      expect(filesIn(directory)).toEqual(before)
     })
 
-    test('machines keep their fields, rows, events and timers', async () => {
-      await using node = await openNode({
-        ...commonOptions,
-        name: 'a',
-        directory: copy('machines'),
-        machines,
-      })
-      const { notes, values } = node.machines
-      expect(await notes.all()).toEqual([2, ['in the log', new Date(2)], ['in the snapshot', new Date(1)]])
-      expect(await take(values.watch({ after: '0' }), 3)).toMatchObject([
-        { event: { type: 'set', key: 'kept' } },
-        { event: { type: 'set', key: 'expiring' } },
-        { event: { type: 'expire', key: 'expiring' } },
-      ])
-      expect((await values.list()).entries).toEqual([['kept', 1]])
-    })
-
-    test('a backup of machines keeps their rows, locks and jobs', async () => {
-      const member = { name: 'restored', directory: temporaryDirectory() }
-      await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'machines.backup')) })
-      await using node = await openNode({ ...commonOptions, ...member, machines })
-      expect(await node.machines.values.get('kept')).toBe(1)
-      expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
-      expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
-
-      const { jobs } = node.machines
-      const run = new Promise((resolve) => jobs.schedule('paused', { everyMs: 86_400_000 }, resolve))
-      await jobs.trigger('paused')
-      expect(await run).toMatchObject({ attempt: 1 })
+    test.each([
+      ['inspect', [], { code, message }],
+      ['recover', [], { code, message }],
+      [
+        'restore',
+        [backup, '--name', 'a'],
+        { message: expect.stringContaining('already has a log') as string },
+      ],
+    ])('by `quorate %s`', async (command, args, error) => {
+      const directory = copyFixture('unsupported', kind)
+      const before = filesIn(directory)
+      const { code: exitCode, out } = await quorate(command, ...args, directory, '--yes', '--json')
+      expect([exitCode, JSON.parse(out)]).toMatchObject([2, { error }])
+      expect(filesIn(directory)).toEqual(before)
     })
   },
 )
 
-describe.each(readdirSync(fixtures))('version %s', (version) => {
+describe.each(versions)('version %s', (version) => {
+  const copy = (name: string): string => copyFixture(version, name)
+
+  test("a node's directory keeps its state, members and idempotency keys", async () => {
+    // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
+    const clock = { ...systemClock, wallTime: () => 0 }
+    await using node = await openNode({
+      ...commonOptions,
+      name: 'a',
+      directory: copy('node'),
+      stateMachine: list(),
+      clock,
+    })
+    expect(await node.read()).toEqual(items)
+    expect(node.members().map(({ name }) => name)).toEqual(['a'])
+    expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
+    expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
+    expect((await node.propose('new')).result).toBe(items.length + 1)
+  })
+
+  test('machines keep their fields, rows, events and timers', async () => {
+    await using node = await openNode({
+      ...commonOptions,
+      name: 'a',
+      directory: copy('machines'),
+      machines,
+    })
+    const { notes, values } = node.machines
+    expect(await notes.all()).toEqual([2, ['in the log', new Date(2)], ['in the snapshot', new Date(1)]])
+    expect(await take(values.watch({ after: '0' }), 3)).toMatchObject([
+      { event: { type: 'set', key: 'kept' } },
+      { event: { type: 'set', key: 'expiring' } },
+      { event: { type: 'expire', key: 'expiring' } },
+    ])
+    expect((await values.list()).entries).toEqual([['kept', 1]])
+  })
+
+  test('a backup of machines keeps their rows, locks and jobs', async () => {
+    const member = { name: 'restored', directory: temporaryDirectory() }
+    await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'machines.backup')) })
+    await using node = await openNode({ ...commonOptions, ...member, machines })
+    expect(await node.machines.values.get('kept')).toBe(1)
+    expect(await node.machines.locks.query()).toMatchObject({ held: [{ name: 'held', member: 'a' }] })
+    expect(await node.machines.jobs.list()).toMatchObject([{ name: 'paused', isPaused: true }])
+
+    const { jobs } = node.machines
+    const run = new Promise((resolve) => jobs.schedule('paused', { everyMs: 86_400_000 }, resolve))
+    await jobs.trigger('paused')
+    expect(await run).toMatchObject({ attempt: 1 })
+  })
+
   test('a backup is restored', async () => {
     const member = { name: 'restored', directory: temporaryDirectory() }
     await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })

@@ -5,6 +5,8 @@ import {
   type MapClient,
   type MapUpdate,
 } from 'quorate/machines'
+import type { MachineAccess } from '../../src/machines/access.ts'
+import { accessMachines } from '../../src/machines/machine-set.ts'
 import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
 
 const defaultTiming = { electionTimeoutMs: undefined, heartbeatIntervalMs: undefined }
@@ -25,6 +27,10 @@ export const shortTimeouts = { electionTimeoutMs: 150, heartbeatIntervalMs: 50 }
 export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
   await cluster.bootstrap(3, running(machines, { ...defaultTiming, ...options }))
   return (id: number) => (cluster.node(id) as MachineNode<M>).machines
+}
+
+export function accessOf(cluster: TestCluster, id: number): MachineAccess {
+  return accessMachines(cluster.node(id), cluster.host(id).machine)
 }
 
 /** Makes any number of changes, in batches of the largest size that `update` accepts. */

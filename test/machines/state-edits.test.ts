@@ -2,10 +2,9 @@
 
 import { defineMachine, type Machines, map, type Migration, type Table, table } from 'quorate/machines'
 import { expect } from 'vitest'
-import { findInstance, machineStatuses } from '../../src/machines/admin.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start } from './cluster.ts'
+import { accessOf, running, start } from './cluster.ts'
 
 type State = Record<string, unknown>
 
@@ -31,7 +30,9 @@ async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.id
 }
 
 const reported = (cluster: TestCluster) =>
-  machineStatuses(cluster.node(2)).flatMap(({ warnings }) => warnings)
+  accessOf(cluster, 2)
+    .statuses()
+    .flatMap(({ warnings }) => warnings)
 const logged = (cluster: TestCluster) => cluster.host(2).warnings.filter((message) => /\bapp\b/.test(message))
 
 clusterTest('all members read one initial value, although no command has run', async (cluster) => {
@@ -74,7 +75,7 @@ clusterTest('a leader stores initial values without a call', async (cluster) => 
     release(() => ({ key: 7 })),
   )
   await cluster.sleep(100)
-  expect(findInstance(cluster.node(2), 'app').store.rows('fields').get('key')).toBe('7')
+  expect(accessOf(cluster, 2).find('app').store.rows('fields').get('key')).toBe('7')
 })
 
 clusterTest('initial values that exceed the limit of an effect are reported once', async (cluster) => {

@@ -1,9 +1,8 @@
 import fc from 'fast-check'
 import { combineMachines, defineMachine, table, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
-import { machineStatuses } from '../../src/machines/admin.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start, take } from './cluster.ts'
+import { accessOf, running, start, take } from './cluster.ts'
 import { overload, startSlow } from './overload.ts'
 
 const alarms = defineMachine({
@@ -120,7 +119,7 @@ function fail(): never {
   throw new Error('no such table')
 }
 
-const failing = (cluster: TestCluster, id: number) => machineStatuses(cluster.node(id))[0]?.failingTimers
+const failing = (cluster: TestCluster, id: number) => accessOf(cluster, id).statuses()[0]?.failingTimers
 
 clusterTest('timers whose handler fails are reported, and fire after a correction', async (cluster) => {
   const on = await start(cluster, holds(fail))

@@ -2,10 +2,9 @@
 
 import { defineMachine, type MachineNode, type Machines, map, table } from 'quorate/machines'
 import { expect } from 'vitest'
-import { machineStatuses } from '../../src/machines/admin.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start } from './cluster.ts'
+import { accessOf, running, start } from './cluster.ts'
 
 type Account = { euros?: number; cents?: number }
 
@@ -57,7 +56,7 @@ for (const leader of [1, 3])
         await expect(on(id).bank.load()).rejects.toMatchObject(blocked)
         await on(id).other.set('a', id)
         expect(cluster.node(id).health()).toBe('ready')
-        expect(machineStatuses(cluster.node(id))[0]?.pause?.problem).toEqual(blocked.message)
+        expect(accessOf(cluster, id).statuses()[0]?.pause?.problem).toEqual(blocked.message)
       }
       // The command of the earlier release would run the code of the leader.
       if (leader === 1) await expect(on(3).bank.deposit(1)).rejects.toMatchObject(blocked)
@@ -66,7 +65,7 @@ for (const leader of [1, 3])
       await cluster.sleep(2000)
       await on(3).bank.deposit(1)
       expect(await on(1).bank.load()).toEqual({ cents: 600 })
-      expect(machineStatuses(cluster.node(1))[0]?.pause).toBeNull()
+      expect(accessOf(cluster, 1).statuses()[0]?.pause).toBeNull()
     },
   )
 
@@ -230,7 +229,7 @@ clusterTest('a migration does not start while the release lacks the one before i
   await expect(on(1).bank.load()).rejects.toMatchObject(
     refused('incompatible-data', 'the release has no migration for version 2'),
   )
-  expect(machineStatuses(cluster.node(1))[0]?.migration?.failure).toContain('has none for version 2')
+  expect(accessOf(cluster, 1).statuses()[0]?.migration?.failure).toContain('has none for version 2')
   await deploy(cluster, withCurrency({ 2: { name: 'cents', rows: { accounts: toCents } } }))
   expect(await on(1).bank.load()).toEqual({ cents: 500, currency: 'EUR' })
 })
@@ -244,7 +243,7 @@ clusterTest('a migration that never ends on the initial state pauses only its ma
   const on = await start(cluster, { endless, other: map<number>() })
   await on(2).other.set('a', 1)
   await cluster.sleep(100)
-  expect(machineStatuses(cluster.node(1))[0]?.migration).toMatchObject({ name: 'pages', failure: null })
+  expect(accessOf(cluster, 1).statuses()[0]?.migration).toMatchObject({ name: 'pages', failure: null })
 })
 
 clusterTest('a `holdVersion` that would pause a machine is refused at the start', async (cluster) => {

@@ -27,6 +27,7 @@ import {
   type Lineage,
   outranks,
 } from './incarnation.ts'
+import type { Liveness } from './liveness.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
@@ -41,7 +42,8 @@ interface Parts {
     Identity,
     'incarnation' | 'lineage' | 'peerIncarnations' | 'shutOutFor' | 'setIncarnations'
   >
-  readonly peers: Pick<Peers, 'activeLeader' | 'nameOf'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly liveness: Liveness
   readonly reports: Reports
 }
 
@@ -102,21 +104,23 @@ export class Incarnations {
 
   /** The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted it. */
   get leader(): NodeId | null {
-    return this.#isAccepted ? this.#parts.peers.activeLeader : null
+    return this.#isAccepted ? this.#parts.liveness.activeLeader : null
   }
 
   /** Whether the other members are in contact with a process that this node does not accept. */
   get isInDoubt(): boolean {
-    const { reports } = this.#parts
+    const { reports, liveness } = this.#parts
     return [...this.#accepted.keys()].some(
-      (id) => reports.isAlive(id) && !this.accepts(id, reports.latest(id)?.incarnation.token),
+      (id) => liveness.isAlive(id) && !this.accepts(id, reports.latest(id)?.incarnation.token),
     )
   }
 
   /** Returns whether the running process of a member lacks data that this node has seen of that member. */
   isRolledBack(id: NodeId): boolean {
-    const { reports } = this.#parts
-    return reports.isAlive(id) && reports.latest(id)?.incarnation.token === this.#accepted.get(id)?.rolledBack
+    const { reports, liveness } = this.#parts
+    return (
+      liveness.isAlive(id) && reports.latest(id)?.incarnation.token === this.#accepted.get(id)?.rolledBack
+    )
   }
 
   /** Returns this node's part of a hello for a peer. */

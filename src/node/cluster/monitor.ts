@@ -8,7 +8,8 @@ import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { type Membership, membersOf } from '../state/membership.ts'
-import { noQuorumTimeouts, type Peers } from './peers.ts'
+import { type Liveness, noQuorumTimeouts } from './liveness.ts'
+import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
@@ -19,6 +20,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly applier: Pick<Applier, 'membership'>
   readonly peers: Peers
+  readonly liveness: Liveness
   readonly reports: Pick<Reports, 'hasStopped'>
 }
 
@@ -96,7 +98,7 @@ export class Monitor {
   /** Reports a lost or restored quorum. */
   #reportQuorum(): void {
     const { log, electionTimeoutMs } = this.#options
-    const { activeLeader: leader, hasNoQuorum } = this.#parts.peers
+    const { activeLeader: leader, hasNoQuorum } = this.#parts.liveness
     if (hasNoQuorum === this.#hasReportedNoQuorum) return
     this.#hasReportedNoQuorum = hasNoQuorum
     const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
@@ -107,12 +109,12 @@ export class Monitor {
   /** On a leader, reports lost and regained peers. */
   #reportLostPeers(): void {
     const { id, clock, log, electionTimeoutMs } = this.#options
-    const { applier, peers, reports } = this.#parts
-    if (peers.activeLeader !== id) return
+    const { applier, peers, reports, liveness } = this.#parts
+    if (liveness.activeLeader !== id) return
     if (clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
     const { membership } = applier
     for (const peer of memberIds(membership.confState)) {
-      const isLost = peer !== id && !peers.isActive(peer)
+      const isLost = peer !== id && !liveness.isActive(peer)
       // A member that was added just now has not had the time to respond.
       if (isLost === this.#lost.has(peer) || (isLost && peers.isNew(peer))) continue
       const fields = { peer: peers.nameOf(peer), address: membership.addresses.get(peer) }

@@ -10,32 +10,29 @@
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Member } from '../api/members.ts'
-import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { membersOf } from '../state/membership.ts'
-import { noQuorumTimeouts, type Peers } from './peers.ts'
+import type { Liveness } from './liveness.ts'
+import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
-
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly core: Pick<CoreHandle, 'leader'>
   readonly applier: Pick<Applier, 'membership'>
   readonly peers: Peers
+  readonly liveness: Liveness
   readonly reports: Pick<Reports, 'provide' | 'onReceived'>
 }
 
 export class Strangers {
-  readonly #options: Options
   readonly #parts: Parts
   /** The strangers that a member has reported as voters. */
   #confirmed: readonly NodeId[] = []
 
-  constructor(options: Options, parts: Parts) {
-    this.#options = options
+  constructor(parts: Parts) {
     this.#parts = parts
     const { applier, reports } = parts
     reports.provide('voters', () => membersOf(applier.membership).filter(({ role }) => role === 'voter'))
@@ -44,7 +41,7 @@ export class Strangers {
 
   /** Returns whether the peer may act as a leader or a candidate toward this node. */
   accepts(peer: NodeId): boolean {
-    const { lifecycle, core, applier, peers } = this.#parts
+    const { lifecycle, core, applier, liveness } = this.#parts
     const { confState, removed } = applier.membership
     if (isMember(confState, peer)) return true
     if (removed.has(peer)) return false
@@ -52,9 +49,8 @@ export class Strangers {
     // A node that has just been added knows no members until its first snapshot.
     if (confState.voters.length === 0) return true
     // All members that this node knows may have been replaced, so that none is left to confirm the leader.
-    return (
-      lifecycle.isRemoved || (peers.activeLeader === null && peers.hasNoQuorum) || this.#leadsWithoutQuorum()
-    )
+    const isLeaderless = liveness.activeLeader === null && liveness.hasNoQuorum
+    return lifecycle.isRemoved || isLeaderless || liveness.leadsWithoutQuorum
   }
 
   #confirm(voters: readonly Member[]): void {
@@ -65,15 +61,5 @@ export class Strangers {
     // This binds each id to its name, so that a peer with another certificate cannot use it.
     peers.introduce(added)
     this.#confirmed = [...this.#confirmed.filter(isUnknown), ...added.map(({ id }) => id)]
-  }
-
-  /** Without `checkQuorum`, a leader that has been cut off keeps its role until it hears from its successor. */
-  #leadsWithoutQuorum(): boolean {
-    const { id: self, clock, electionTimeoutMs } = this.#options
-    const { core, applier, peers } = this.#parts
-    const { voters } = applier.membership.confState
-    const since = clock.now() - noQuorumTimeouts * electionTimeoutMs
-    const active = voters.filter((id) => id === self || peers.lastSeen(id) > since)
-    return core.leader === self && 2 * active.length <= voters.length
   }
 }

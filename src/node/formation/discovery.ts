@@ -8,7 +8,7 @@ import { JoinError, withoutFix } from '../../common/errors.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
 import { type Cluster, initialMemberOf, isCluster, isInitialMembers } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'
-import type { Peers } from '../cluster/peers.ts'
+import type { Liveness } from '../cluster/liveness.ts'
 import { decodeResponse, encodeResponse } from '../cluster/request-envelope.ts'
 import type { Fields } from '../../common/fields.ts'
 import type { Config } from '../runtime/config.ts'
@@ -21,7 +21,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly applier: Pick<Applier, 'membership'>
   readonly identity: Pick<Identity, 'id' | 'cluster' | 'initialMembers'>
-  readonly peers: Pick<Peers, 'activeLeader'>
+  readonly liveness: Pick<Liveness, 'activeLeader'>
   readonly formation: { readonly inviter: string | null }
 }
 
@@ -73,7 +73,7 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
     lifecycle,
     applier: { membership },
     identity: { id, cluster, initialMembers },
-    peers,
+    liveness,
   } = parts
   const addresses = new Map(membership.addresses)
   // The node records its address only after it has started.
@@ -85,9 +85,9 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
     isRunning && cluster !== null && members.length > 0
       ? {
           id,
-          leader: peers.activeLeader,
+          leader: liveness.activeLeader,
           cluster,
-          members: listMembers(id, members, cluster, peers),
+          members: listMembers(id, members, cluster, liveness.activeLeader),
         }
       : {
           advertised: transport.advertisedAddress ?? null,
@@ -106,10 +106,10 @@ function listMembers(
   self: NodeId,
   members: readonly Member[],
   cluster: Cluster,
-  peers: Parts['peers'],
+  leader: NodeId | null,
 ): readonly Member[] {
   const rank = ({ id, role }: Member): number => {
-    if (id === self || id === peers.activeLeader) return 0
+    if (id === self || id === leader) return 0
     if (initialMemberOf(cluster, id) !== undefined) return 1
     return role === 'voter' ? 2 : 3
   }

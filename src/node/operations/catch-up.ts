@@ -7,7 +7,7 @@ import { awaitClearance, type MemberParts } from './clearance.ts'
 
 /** Retries until the node has started or no longer serves. */
 export async function catchUp(parts: MemberParts): Promise<void> {
-  const { config, lifecycle, tasks, peers } = parts
+  const { config, lifecycle, tasks, liveness } = parts
   while (lifecycle.isServing) {
     try {
       await attempt(parts)
@@ -15,7 +15,7 @@ export async function catchUp(parts: MemberParts): Promise<void> {
     } catch (error) {
       if (error instanceof InvariantError) return lifecycle.fail(error)
       if (!(lifecycle.isServing as boolean)) return
-      if (peers.activeLeader !== null) {
+      if (liveness.activeLeader !== null) {
         const isPersistent =
           error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
         config.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)

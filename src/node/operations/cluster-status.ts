@@ -71,13 +71,13 @@ export interface ClusterStatus {
 const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing'])
 
 export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
-  const { config, core, applier, identity, peers, reports, versions } = parts
+  const { config, core, applier, identity, peers, reports, liveness, versions } = parts
   const { membership } = applier
   const { commit, term } = core.status()
   const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
     const report = reports.latest(id)
     const silenceMs = Math.round(reports.silenceMs(id))
-    const isAlive = reports.isAlive(id)
+    const isAlive = liveness.isAlive(id)
     // A live member's own figure is used, because its applied index is older than this node's commit index.
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
     const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
@@ -103,7 +103,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
   // If nobody has a leader, those that are alive lack a quorum however many they are.
   const isLeaderless =
-    peers.activeLeader === null &&
+    liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&
     !members.some(({ health }) => health === 'ready')
   const works = ({ health }: MemberStatus): boolean =>
@@ -121,7 +121,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       toleranceOf(votersOutgoing.length > 0 ? votersOutgoing : voters, survivors),
     )
   const zones = [...new Set(members.map(({ zone }) => zone))]
-  const leader = peers.activeLeader
+  const leader = liveness.activeLeader
   return {
     clusterId: identity.clusterId,
     createdAt: identity.createdAt,

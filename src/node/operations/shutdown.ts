@@ -8,7 +8,7 @@ import { detached } from '../../common/async-context.ts'
 import { deferred, settlesWithin } from '../../common/async.ts'
 
 type Options = Config<'id' | 'name' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs'>
-type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers' | 'reports'>
+type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers' | 'reports' | 'liveness'>
 
 export const defaultWriteTimeoutMs = 10_000
 
@@ -39,11 +39,11 @@ export class Shutdown {
    */
   async stop(timeoutMs: number, writeTimeoutMs: number): Promise<void> {
     const { clock, heartbeatIntervalMs } = this.#options
-    const { lifecycle, tasks, reports } = this.#parts
+    const { lifecycle, tasks, reports, liveness } = this.#parts
     const deadline = clock.now() + timeoutMs
     lifecycle.beginStop()
     if (timeoutMs > 0)
-      await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop())
+      await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop(liveness))
     await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })

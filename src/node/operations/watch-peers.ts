@@ -39,13 +39,13 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
 }
 
 function addressesToAsk(
-  { config, core, applier, identity, peers, health }: MemberParts,
+  { config, core, applier, identity, liveness, health }: MemberParts,
   isFirst: boolean,
 ): readonly string[] {
-  const isLeaderless = peers.activeLeader === null
+  const isLeaderless = liveness.activeLeader === null
   // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
-  const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !peers.isActive(id)))
+  const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !liveness.isActive(id)))
   const isAlone = watched.length === 1
   // An old member that has not joined a restored cluster may start at any time.
   const addresses = new Set(applier.membership.addresses.values())
@@ -81,7 +81,7 @@ function checkBootstrap(
 
 /** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */
 function locateMembers(
-  { config, applier, peers, formation }: MemberParts,
+  { config, applier, peers, liveness, formation }: MemberParts,
   cluster: Cluster,
   { responses, nonMembers }: Discovery,
 ): void {
@@ -100,7 +100,7 @@ function locateMembers(
     }
     // A member that responds at its recorded address has not moved, so any other process with its id is a copy.
     if (!unmoved.includes(response) && unmoved.some((one) => one.id === id)) continue
-    if (peers.activeLeader === null) {
+    if (liveness.activeLeader === null) {
       // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones.
       peers.introduce(members.filter((member) => member.id === id))
       // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that it does not know.
@@ -108,11 +108,11 @@ function locateMembers(
       if (!responses.some((one) => one.id === leader))
         peers.introduce(members.filter((member) => member.id === leader))
       formation.greet(leader)
-    } else if (peers.activeLeader === config.id && !peers.isActive(id))
+    } else if (liveness.activeLeader === config.id && !liveness.isActive(id))
       peers.introduce(members.filter((member) => member.id === id))
   }
-  if (peers.activeLeader !== config.id) return
-  for (const member of membersOf(applier.membership).filter(({ id }) => !peers.isActive(id))) {
+  if (liveness.activeLeader !== config.id) return
+  for (const member of membersOf(applier.membership).filter(({ id }) => !liveness.isActive(id))) {
     // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])

@@ -33,7 +33,7 @@ export interface BackupInfo {
 }
 
 const magic = 'QRTB'
-const version = 2
+const version = 3
 const maxFrameBytes = 256 * 1024
 
 export async function* encodeBackup(

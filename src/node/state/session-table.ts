@@ -15,8 +15,8 @@ interface SessionState {
   /** No two sessions have the same value, so a node that loads the records evicts in the same order as the others. */
   lastUsed: Revision
   acknowledged: number
-  /** The elapsed time after which the session is closed, or `null` if it was opened by an entry without a time. */
-  expiresAt: number | null
+  /** The elapsed time after which the session is closed. */
+  expiresAt: number
   /** Unacknowledged results by sequence number. */
   readonly results: Map<number, CachedResult>
 }
@@ -53,14 +53,8 @@ export class SessionTable {
     this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
       const reader = new ByteReader(value, RangeError)
-      const [lastUsed, acknowledged] = [reader.uvarint(), reader.uvarint()]
-      return {
-        id,
-        lastUsed,
-        acknowledged,
-        expiresAt: reader.isAtEnd ? null : reader.uvarint(),
-        results: new Map(),
-      }
+      const [lastUsed, acknowledged, expiresAt] = [reader.uvarint(), reader.uvarint(), reader.uvarint()]
+      return { id, lastUsed, acknowledged, expiresAt, results: new Map() }
     })
     for (const session of sessions.sort((a, b) => a.lastUsed - b.lastUsed))
       this.#sessions.set(session.id, session)
@@ -84,10 +78,10 @@ export class SessionTable {
    * could reopen a session that has been closed.
    * @param nonce - is drawn for each session, so that a client cannot derive another's id from its own
    */
-  open(revision: Revision, nonce: number, elapsed: number | null): SessionId {
+  open(revision: Revision, nonce: number, elapsed: number): SessionId {
     let id = 1 + Number((BigInt(nonce) + BigInt(revision) * idStride) % BigInt(idRange))
     while (this.#sessions.has(id)) id++
-    const expiresAt = elapsed === null ? null : elapsed + this.#limits.sessionIdleMs
+    const expiresAt = elapsed + this.#limits.sessionIdleMs
     this.#touch({ id, lastUsed: revision, acknowledged: 0, expiresAt, results: new Map() })
     const [oldest = 0] = this.#sessions.keys()
     if (this.#sessions.size > this.#limits.maxSessions) this.close(oldest)
@@ -99,7 +93,6 @@ export class SessionTable {
     if (elapsed <= this.#nextExpiry) return
     this.#nextExpiry = elapsed + this.#limits.sessionIdleMs
     for (const { id, expiresAt } of this.#sessions.values()) {
-      if (expiresAt === null) continue
       if (expiresAt >= elapsed) {
         this.#nextExpiry = expiresAt
         return
@@ -135,7 +128,7 @@ export class SessionTable {
     const session = this.#sessions.get(id)
     if (session === undefined) return 'session-expired'
     session.lastUsed = revision
-    if (session.expiresAt !== null) session.expiresAt = elapsed + this.#limits.sessionIdleMs
+    session.expiresAt = elapsed + this.#limits.sessionIdleMs
     this.#acknowledge(session, acknowledged)
     this.#touch(session)
     const cached = session.results.get(sequence)?.bytes
@@ -195,6 +188,5 @@ export class SessionTable {
 }
 
 function encodeSession({ lastUsed, acknowledged, expiresAt }: SessionState): Uint8Array {
-  const writer = new ByteWriter(24).uvarint(lastUsed).uvarint(acknowledged)
-  return (expiresAt === null ? writer : writer.uvarint(expiresAt)).view()
+  return new ByteWriter(24).uvarint(lastUsed).uvarint(acknowledged).uvarint(expiresAt).view()
 }

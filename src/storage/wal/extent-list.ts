@@ -73,10 +73,10 @@ export class ExtentList {
     return this.#view.getFloat64(this.find(index) * extentSize + field.term, true)
   }
 
-  /** Adds an extent in place of those that start within it. One that starts earlier is shortened. */
-  insert(extent: Extent): void {
+  /** Adds an extent in place of the entries from its first index on. */
+  append(extent: Extent): void {
     const position = this.#cutAt(extent.first)
-    this.#splice(position, this.find(extent.first + extent.count - 1) + 1, 1)
+    this.#splice(position, this.#length, 1)
     const view = this.#view
     const start = position * extentSize
     this.#setRange(position, extent.first, extent.count)

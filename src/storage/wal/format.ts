@@ -196,7 +196,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   return payload
 }
 
-const formatVersion = 2
+const formatVersion = 3
 export const segmentHeaderSize = 512
 
 const segmentMagic = 'QRTE-WAL'
@@ -369,16 +369,9 @@ function encodeManifest({ identity, segments }: Manifest): Uint8Array {
 
 /** @throws WalError if the manifest is damaged or its version is unsupported */
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
-  // The hosts of 1.0.0-rc.3 stored the manifest twice. If that counted as damage, a repair would replace their directory.
-  if (isIntact(bytes.subarray(0, bytes.length >> 1), manifestMagic))
-    throw new WalError(
-      'ERR_UNSUPPORTED_FORMAT',
-      'Expected the log of a node, found the logs of a host, which this version does not support',
-      { file },
-      undefined,
-      unsupportedFormatFixes.earlier,
-    )
-  return readHeader(bytes, manifestMagic, file, (reader) => {
+  // Version 2 could store the manifest twice. If that counted as damage, a repair would replace the directory.
+  const firstHalf = bytes.subarray(0, bytes.length >> 1)
+  return readHeader(isIntact(firstHalf, manifestMagic) ? firstHalf : bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)
     reader.byte()
     const segments: ListedSegment[] = []

@@ -116,10 +116,9 @@ function describeOperation(operation: WalOperation): string {
       const { term, vote, commit } = operation.hardState
       return `term ${term}, vote ${vote ?? 'none'}, commit ${commit}`
     }
-    case 'entries':
-    case 'copy': {
-      const { type, first, count, term } = operation
-      return `${type === 'copy' ? 'copy of ' : ''}entries ${first} to ${first + count - 1} of term ${term}`
+    case 'entries': {
+      const { first, count, term } = operation
+      return `entries ${first} to ${first + count - 1} of term ${term}`
     }
     case 'drop':
       return `dropped ${segmentFileName(operation.sequence)}`

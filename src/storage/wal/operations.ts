@@ -26,13 +26,9 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** Consecutive entries of one term. */
+/** Consecutive entries of one term, which replace the log from `first` on. */
 export interface EntryRun {
-  /**
-   * `entries` replaces the log from `first` on. `copy` repeats entries of an older segment, and leaves the log unchanged. Only
-   * 1.0.0-rc.3 wrote copies.
-   */
-  readonly type: 'entries' | 'copy'
+  readonly type: 'entries'
   readonly first: LogIndex
   readonly count: number
   readonly term: Term
@@ -73,13 +69,8 @@ const opcodes = {
   confState: 6,
   compact: 7,
   metadata: 8,
-  copy: 9,
   drop: 11,
 } as const
-
-function isEntryRun(operation: WalOperation): operation is EntryRun {
-  return operation.type === 'entries' || operation.type === 'copy'
-}
 
 /** A run is read and freed as a whole, so only a run of one entry may be larger. */
 const maxRunSize = 64 * 1024
@@ -116,7 +107,7 @@ export function writeOperation(
   // The second byte is part of the format, but has no meaning.
   writer.byte(opcodes[operation.type]).byte(operation.type === 'drop' ? 0 : 1)
   writeFields(writer, operation)
-  const checksum = isEntryRun(operation) ? crc32(writer.view(start)) : 0
+  const checksum = operation.type === 'entries' ? crc32(writer.view(start)) : 0
   return { operation, offset: start - payloadStart, length: writer.length - start, checksum }
 }
 
@@ -129,7 +120,6 @@ function writeFields(writer: ByteWriter, operation: WalOperation): void {
       writeHardState(writer, operation.hardState)
       return
     case 'entries':
-    case 'copy':
       writer.uvarint(operation.first).uvarint(operation.count).uvarint(operation.term)
       for (const entry of operation.entries) writeContent(writer, entry)
       return
@@ -160,7 +150,7 @@ export function readOperations(payload: Uint8Array): PlacedOperation[] {
     const code = reader.byte()
     reader.byte()
     const operation = readFields(reader, code)
-    const checksum = isEntryRun(operation) ? crc32(payload.subarray(offset, reader.offset)) : 0
+    const checksum = operation.type === 'entries' ? crc32(payload.subarray(offset, reader.offset)) : 0
     operations.push({ operation, offset, length: reader.offset - offset, checksum })
   }
   return operations
@@ -185,12 +175,10 @@ function readFields(reader: ByteReader, code: number): WalOperation {
       return { type: 'state', state: readState(reader) }
     case opcodes.hardState:
       return { type: 'hardState', hardState: readHardState(reader) }
-    case opcodes.entries:
-    case opcodes.copy: {
-      const type = code === opcodes.copy ? 'copy' : 'entries'
+    case opcodes.entries: {
       const [first, count, term] = [reader.uvarint(), reader.uvarint(), reader.uvarint()]
       for (let i = 0; i < count; i++) skipEntry(reader)
-      return { type, first, count, term, entries: noEntries }
+      return { type: 'entries', first, count, term, entries: noEntries }
     }
     case opcodes.install:
       return { type: 'install', snapshot: readSnapshot(reader) }
@@ -450,7 +438,6 @@ export function stateAfter(state: LogState, operation: WalOperation): LogState {
     case 'metadata':
       metadata = operation.data
       break
-    case 'copy':
     case 'drop':
       return state
   }
@@ -460,5 +447,5 @@ export function stateAfter(state: LogState, operation: WalOperation): LogState {
 /** Returns whether a segment with this operation must also have a `state` operation. */
 export function changesState({ type }: WalOperation): boolean {
   // A snapshot is not part of that state, because it may be larger than a segment.
-  return type !== 'snapshot' && type !== 'copy' && type !== 'drop'
+  return type !== 'snapshot' && type !== 'drop'
 }

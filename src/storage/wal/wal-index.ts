@@ -97,7 +97,6 @@ export class WalIndex {
         this.extents.dropFrom(this.state.lastIndex + 1)
         return
       case 'entries':
-      case 'copy':
         this.#addExtent(operation, record, placed)
         return
       case 'install':
@@ -129,8 +128,7 @@ export class WalIndex {
     const { length, checksum } = placed
     const offset = record.offset + recordHeaderSize + placed.offset
     const mask = maskAt(record.mask, placed.offset)
-    if (run.type === 'entries') this.extents.dropFrom(first)
-    this.extents.insert({
+    this.extents.append({
       first,
       count,
       term: run.term,

@@ -366,17 +366,17 @@ test.each(['MANIFEST', '.wal'])(
     await storage.writeSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
     await storage.close()
     const name = readdirSync(directory).find((one) => one.endsWith(kind))!
-    setVersion(join(directory, name), 3)
+    setVersion(join(directory, name), 4)
     const before = filesIn(directory)
 
     const opened = WalStorage.open(options)
     await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
-    await expect(opened).rejects.toThrow(/version 2, got 3 .*Upgrade quorate/)
+    await expect(opened).rejects.toThrow(/version 3, got 4 .*Upgrade quorate/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)
 
     // The failed open must have released the lock.
-    setVersion(join(directory, name), 2)
+    setVersion(join(directory, name), 3)
     const reopened = await WalStorage.open(options)
     expect(contentsOf(reopened)).toBe(contentsOf(storage))
     await reopened.close()

@@ -390,7 +390,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N47',
     invariant: 'ConfigAgreement',
     description: 'a joining node displaces a running member with the same name',
-    find: 'peers.lastSeen(namesake.id) > since',
+    find: 'this.lastSeen(member) > since',
     replace: 'false',
     faults: ['restart'],
     needs: ({ isNamed }) => isNamed,

@@ -326,7 +326,7 @@ export class Operator {
     }
     if (senders.length === 0) return
     const [sender, from, name] = rng.pick(senders)
-    const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'openSession' } })
+    const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'openSession', nonce: 0 } })
     const header = { from, to, term: term + 1 }
     const forged = rng.pick<PeerMessage | RpcRequest>([
       { type: 'MsgProp', from, to, entries: [{ type: 'EntryNormal', data }] },

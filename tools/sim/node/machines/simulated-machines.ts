@@ -216,7 +216,7 @@ export class SimulatedMachines extends MachineSet {
       random: rng.fork('member'),
     }
     // The simulator's node is a whole RaftNode, with the whole configuration.
-    const serving = { machines: handle, node, config } as unknown as ServingMember
+    const serving = { machines: this.access, node, config } as unknown as ServingMember
     world.spawn(
       promiseTry(() => this.#onNodeStarted?.(member, { ...process, stall, serving })).catch(
         (error: unknown) => {

@@ -1,0 +1,100 @@
+/** Gives the `quorate` command and clients access to the machines of a member, by their names and without their types. */
+
+import { argumentError, describeValue } from '../core/errors.ts'
+import { RefusedError } from '../common/errors.ts'
+import type { VersionRange } from '../common/version-range.ts'
+import type { MachineHandle } from './api/call.ts'
+import { callMethod, type MachineCallOptions } from './api/client.ts'
+import { assertCaller, dataRefusal } from './releases/compatibility.ts'
+import type { Instance } from './replica/instance.ts'
+import type { MachineStatus } from './replica/status.ts'
+import type { TimeSlice } from '../common/time-slice.ts'
+
+export interface MachineInfo {
+  readonly name: string
+  /** The `kind` of its definition. */
+  readonly kind: string | null
+}
+
+type Instances = ReadonlyMap<string, Instance>
+
+export class MachineAccess {
+  /** The node to which the machines are attached. */
+  readonly node: MachineHandle
+  /** The time slice that all watchers of the member share. */
+  readonly slice: TimeSlice
+  /** Includes the machines that have data, but that the member's release lacks. */
+  readonly statuses: () => MachineStatus[]
+  readonly instances: Instances
+
+  constructor(node: MachineHandle, instances: Instances, slice: TimeSlice, statuses: () => MachineStatus[]) {
+    this.node = node
+    this.instances = instances
+    this.slice = slice
+    this.statuses = statuses
+  }
+
+  list(): MachineInfo[] {
+    return Array.from(this.instances.values(), ({ name, machine }) => ({ name, kind: machine.kind ?? null }))
+  }
+
+  /**
+   * Runs a command or a query as the application would, so the schemas validate its arguments. It bypasses the machine's `client`.
+   * @throws UsageError if there is no such machine, or if it has no such method of the given type
+   */
+  call(
+    type: 'commands' | 'queries',
+    [name, method, ...args]: readonly unknown[],
+    options: MachineCallOptions,
+  ): Promise<unknown> {
+    const instance = this.find(name)
+    const { machine } = instance
+    if (!machine[type].has(method as string)) {
+      const known = [...machine[type].keys()].join(', ') || 'none'
+      const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
+      throw argumentError(summary, '', method)
+    }
+    return callMethod(instance, this.node, method as string, args, options)
+  }
+
+  /**
+   * A client may run a later release than its member, so a call that the member does not know can succeed after the rollout.
+   * @throws RefusedError unless the member has the machine, and the command or query if one is given
+   */
+  assertDefined(member: string, name: unknown, method: unknown): void {
+    const machine = this.instances.get(name as string)?.machine
+    const has = (type: 'commands' | 'queries'): boolean => machine?.[type].has(method as string) === true
+    if (method === undefined ? machine !== undefined : has('commands') || has('queries')) return
+    const what =
+      machine === undefined
+        ? `machine ${describeValue(name)}`
+        : `method ${describeValue(method)} in ${name as string}`
+    throw new RefusedError('unknown-command', `The release of node ${member} has no ${what}`)
+  }
+
+  /**
+   * Compares a client's definition of a machine with this member's, whose schemas, queries and events the client would use.
+   * @throws RefusedError if this release no longer handles the client, or if the data is too old for the client
+   */
+  assertServes(name: unknown, client: VersionRange): void {
+    const instance = this.find(name)
+    assertCaller(instance, client)
+    if (client.minVersion <= instance.machine.minVersion) return
+    const refusal = dataRefusal(instance, instance.rows, instance.activeVersion, client.minVersion)
+    if (refusal !== null) throw refusal
+  }
+
+  /** @throws UsageError if there is no such machine */
+  find(name: unknown): Instance {
+    const { instances } = this
+    const instance = instances.get(name as string)
+    if (instance !== undefined) return instance
+    const known = [...instances.keys()].join(', ') || 'none'
+    throw argumentError(`No machine is named ${JSON.stringify(name)}; the machines are ${known}`, '', name)
+  }
+}
+
+/** Returns the name of the machine whose migration is in progress, as of the applied state. */
+export function findMigration(instances: Instances): string | null {
+  return [...instances.values()].find(({ rows }) => rows.staged !== null)?.name ?? null
+}

@@ -1,0 +1,204 @@
+/**
+ * Decides whether a peer is alive. There are three kinds of evidence:
+ *
+ * - A peer is *active* while its Raft messages reach this node. Followers exchange none, so this describes only a leader and
+ *   its followers.
+ * - A member is *alive* while its reports reach this node, directly or through others. That needs no leader.
+ * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long that has been
+ *   true or false, and only then calls a member stable, silent or dead.
+ */
+
+import { memberIds } from '../../core/conf-state.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Applier } from '../state/applier.ts'
+import type { MemberReport } from './member-report.ts'
+import type { Reports } from './reports.ts'
+
+type Options = Config<'id' | 'clock' | 'autopilot' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly lifecycle: Pick<Lifecycle, 'isActive' | 'isRemoved'>
+  readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status'>
+  readonly applier: Pick<Applier, 'membership'>
+  readonly reports: Pick<Reports, 'latest' | 'silenceMs' | 'hasStopped'>
+}
+
+// The thresholds, in election timeouts.
+
+/** A leader hears from a running member within this time, both by a message and by a report. */
+const activeTimeouts = 2
+/** A report may be relayed once, and one exchange may be lost. */
+const aliveTimeouts = 4
+/** After this long without a leader, a quorum is presumed lost. It allows for two split votes. */
+export const noQuorumTimeouts = 5
+/** A learner must have served for this long before it takes the vote of a working member. */
+const stableTimeouts = 10
+
+export class Liveness {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #activeMs: number
+  /** The time of each peer's last message. */
+  readonly #seenAt = new Map<NodeId, number>()
+  /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
+  #leaderlessSince: number | null = null
+  /** Whether each member can serve, and the time since which this leader has observed that without interruption. */
+  #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
+  #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    this.#activeMs = activeTimeouts * options.electionTimeoutMs
+  }
+
+  // Raft messages.
+
+  recordMessage(peer: NodeId): void {
+    this.#seenAt.set(peer, this.#options.clock.now())
+  }
+
+  /** Returns the time of the last message from the peer, or `-Infinity`. */
+  lastSeen(peer: NodeId): number {
+    return this.#seenAt.get(peer) ?? -Infinity
+  }
+
+  isActive(peer: NodeId): boolean {
+    return this.#options.clock.now() - this.lastSeen(peer) < this.#activeMs
+  }
+
+  /** The leader, unless this node has not heard from it recently. In the core, a learner never times out its leader. */
+  get activeLeader(): NodeId | null {
+    const { leader } = this.#parts.core
+    return leader === null || leader === this.#options.id || this.isActive(leader) ? leader : null
+  }
+
+  /** Whether the node has had no leader for longer than an election should take. */
+  get hasNoQuorum(): boolean {
+    const { clock, electionTimeoutMs } = this.#options
+    return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
+  }
+
+  /** Without `checkQuorum`, a leader that has been cut off keeps its role until it hears from its successor. */
+  get leadsWithoutQuorum(): boolean {
+    const { id: self, clock, electionTimeoutMs } = this.#options
+    const { core, applier } = this.#parts
+    const { voters } = applier.membership.confState
+    const since = clock.now() - noQuorumTimeouts * electionTimeoutMs
+    const active = voters.filter((id) => id === self || this.lastSeen(id) > since)
+    return core.leader === self && 2 * active.length <= voters.length
+  }
+
+  /** Records whether the node has an active leader now. */
+  onTimer(): void {
+    const { isActive, isRemoved } = this.#parts.lifecycle
+    if (!isActive || isRemoved) return
+    const hasLeader = this.activeLeader !== null
+    this.#leaderlessSince = hasLeader ? null : (this.#leaderlessSince ?? this.#options.clock.now())
+  }
+
+  /** On the leader, returns whether a member has responded since the core's last quorum check. */
+  countsTowardQuorum(member: NodeId): boolean {
+    if (member === this.#options.id) return true
+    const { progress } = this.#parts.core.status()
+    // Only ticks clear `recentActive`, so it may be outdated after a pause of this process.
+    return progress.some(({ id, recentActive }) => id === member && recentActive) && this.isActive(member)
+  }
+
+  /** On the leader, returns a function that tells whether a member is still running, regardless of its messages so far. */
+  watch(member: NodeId): () => 'running' | 'down' | 'undecided' {
+    const { id: self, clock, electionTimeoutMs } = this.#options
+    // Messages from a process that has just died may arrive during the first election timeout.
+    const since = clock.now() + electionTimeoutMs
+    return () => {
+      if (member === self || this.lastSeen(member) > since) return 'running'
+      return clock.now() >= since + electionTimeoutMs ? 'down' : 'undecided'
+    }
+  }
+
+  // Reports.
+
+  isAlive(id: NodeId): boolean {
+    const { id: self, electionTimeoutMs } = this.#options
+    const { reports } = this.#parts
+    return (
+      id === self ||
+      (reports.latest(id) !== null && reports.silenceMs(id) < aliveTimeouts * electionTimeoutMs)
+    )
+  }
+
+  /** Returns whether a member is not alive, has announced its stop, or has not reported within `maxSilenceMs`. */
+  isDown(id: NodeId, maxSilenceMs: number = Infinity): boolean {
+    const { reports } = this.#parts
+    return !this.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
+  }
+
+  recentReport(id: NodeId): MemberReport | null {
+    const { reports } = this.#parts
+    return reports.silenceMs(id) < this.#activeMs ? reports.latest(id) : null
+  }
+
+  // The leader's observations.
+
+  /** Records which members are serving. The leader calls it at least once per election timeout. */
+  observe(): void {
+    const { core, applier } = this.#parts
+    const now = this.#options.clock.now()
+    // A process that was paused has heard from nobody, and would otherwise take all members for dead when it resumes.
+    const { term, at } = this.#lastObservation
+    if (term !== core.leaderTerm || now - at > this.#activeMs) this.#observed.clear()
+    this.#lastObservation = { term: core.leaderTerm, at: now }
+    this.#observed = new Map(
+      memberIds(applier.membership.confState).map((id) => {
+        const current = { canServe: this.#canServe(id, this.recentReport(id)), since: now }
+        const previous = this.#observed.get(id)
+        return [id, previous?.canServe === current.canServe ? previous : current]
+      }),
+    )
+  }
+
+  restartObservation(id: NodeId): void {
+    this.#observed.delete(id)
+  }
+
+  /** @param report - the report that shows that the member is running, or `null` */
+  stateOf(id: NodeId, isVoter: boolean, report: MemberReport | null): 'serving' | 'suspect' | 'dead' {
+    if (this.#canServe(id, report)) return 'serving'
+    if (this.isDead(id)) return 'dead'
+    // A voter that has just restarted counts toward the quorum long before it is ready.
+    return isVoter && report?.health === 'starting' && this.isActive(id) ? 'serving' : 'suspect'
+  }
+
+  isStable(id: NodeId): boolean {
+    const { autopilot, electionTimeoutMs } = this.#options
+    const stableMs = Math.min(autopilot?.voterTimeoutMs ?? 0, stableTimeouts * electionTimeoutMs)
+    return this.#hasBeen(id, 'serving', stableMs)
+  }
+
+  /** The silence may have begun under another leader, but this one must have had the time to hear from the member. */
+  isSilent(id: NodeId, ms: number): boolean {
+    const isConfirmed = this.#hasBeen(id, 'failing', this.#activeMs)
+    return isConfirmed && !this.isActive(id) && this.#parts.reports.silenceMs(id) >= ms
+  }
+
+  /** Returns whether a member has been silent or unable to serve for `voterTimeoutMs`. */
+  isDead(id: NodeId): boolean {
+    const timeoutMs = this.#options.autopilot?.voterTimeoutMs ?? Infinity
+    return this.isSilent(id, timeoutMs) || this.#hasBeen(id, 'failing', Math.max(timeoutMs, this.#activeMs))
+  }
+
+  #canServe(id: NodeId, report: MemberReport | null): boolean {
+    if (id === this.#options.id) return true
+    // A member whose Raft responses do not reach the leader adds nothing to a quorum.
+    if (report === null || !this.isActive(id)) return false
+    return report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
+  }
+
+  #hasBeen(id: NodeId, state: 'serving' | 'failing', ms: number): boolean {
+    const observed = this.#observed.get(id)
+    return observed?.canServe === (state === 'serving') && this.#options.clock.now() - observed.since >= ms
+  }
+}

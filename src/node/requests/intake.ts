@@ -1,0 +1,133 @@
+/**
+ * The leader's side of proposals. It takes batches from this node and from the followers. The commands of machines go to the
+ * evaluator, which appends their effects, and everything else is appended as it is.
+ */
+
+import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
+import { describeCause } from '../../core/errors.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
+import { addRefusal, type CommandRefusal, type ProposeRequest, type ProposeResponse } from '../cluster/rpc.ts'
+import type { Timekeeper } from '../cluster/timekeeper.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+import { decodeEnvelopes, type Envelope, envelopeCount, isInternal } from '../state/envelope.ts'
+import type { Appender } from './appender.ts'
+import type { Backlog } from './backlog.ts'
+import type { Batch, Evaluator } from './evaluator.ts'
+
+type Options = Config<'codecs' | 'tickMs'>
+
+interface Parts {
+  readonly core: Pick<CoreHandle, 'leaderTerm' | 'request'>
+  readonly writes: Pick<WriteQueue, 'age'>
+  readonly applier: Pick<Applier, 'term' | 'version' | 'isInitialized'>
+  readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare'>
+  readonly backlog: Pick<Backlog, 'assertCanAppend'>
+  readonly appender: Appender
+  /** `null` unless the state machine has effects. */
+  readonly evaluator: Evaluator | null
+}
+
+interface LocalBatch extends Omit<Batch, 'envelopes'> {
+  readonly entries: readonly Uint8Array[]
+  readonly isInternal: boolean
+}
+
+export class Intake {
+  readonly #options: Options
+  readonly #parts: Parts
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Prepares the leader of `term` for a batch of its own proposals. Returns false if they must wait. */
+  prepareLocal(term: Term): boolean {
+    const { writes, applier, timekeeper } = this.#parts
+    // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
+    const isWriting = (writes.age ?? Infinity) < this.#options.tickMs
+    if (isWriting || applier.term < term || !applier.isInitialized) return false
+    timekeeper.prepare(term)
+    return timekeeper.isReady
+  }
+
+  /** Appends this node's proposals, within a pass. It may respond at once. */
+  appendLocal(raw: CoreRequests, batch: LocalBatch): void {
+    const { evaluator } = this.#parts
+    const { entries, term, isHighPriority, respond } = batch
+    if (evaluator !== null && !batch.isInternal)
+      return evaluator.add({ envelopes: entries.flatMap(decodeEnvelopes), term, isHighPriority, respond })
+    try {
+      respond(this.#append(raw, entries, term))
+    } catch (error) {
+      if (!(error instanceof RefusedError)) throw error
+      respond(error)
+    }
+  }
+
+  /**
+   * Appends a follower's proposals.
+   * @throws RefusedError if the node cannot append entries now
+   * @throws RangeError if the request is malformed
+   */
+  appendForwarded(
+    entries: readonly Uint8Array[],
+    { term, priority }: ProposeRequest,
+  ): ProposeResponse | Promise<ProposeResponse> {
+    if (entries.length === 0) throw new RangeError('malformed propose request')
+    const { core, applier, backlog, appender, evaluator } = this.#parts
+    appender.assertLeader(term)
+    if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
+    const envelopes = entries.flatMap(decodeEnvelopes)
+    const isHighPriority = priority === 'high'
+    if (!envelopes.some(({ operation }) => isInternal(operation))) {
+      backlog.assertCanAppend(envelopes.length, isHighPriority)
+      if (evaluator !== null)
+        return new Promise((resolve, reject) => {
+          const respond = (response: ProposeResponse | RefusedError): void =>
+            response instanceof RefusedError ? reject(response) : resolve(response)
+          evaluator.add({ envelopes, term, isHighPriority, respond })
+        })
+    }
+    const refusals = this.#findUndecodable(envelopes)
+    if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
+    return core.request((raw) => this.#append(raw, entries, term))
+  }
+
+  /** Appends an internal operation ahead of all waiting batches. Returns its index, or `null` if it is refused. */
+  appendNow(entry: Uint8Array): LogIndex | null {
+    const { core, appender } = this.#parts
+    try {
+      return core.request((raw) => appender.append(raw, [entry], core.leaderTerm))
+    } catch (error) {
+      if (error instanceof RefusedError) return null
+      throw error
+    }
+  }
+
+  /** The follower has decoded the commands with its own codec, but during an upgrade the leader's may differ. */
+  #findUndecodable(envelopes: readonly Envelope[]): CommandRefusal[] {
+    const { applier } = this.#parts
+    const refusals: CommandRefusal[] = []
+    for (const [position, { operation }] of envelopes.entries())
+      try {
+        if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
+          this.#options.codecs.command.decode(operation.command)
+      } catch (error) {
+        // A rejection is an ordinary result when the entry is applied.
+        if (error instanceof CommandRejectedError) continue
+        const problem = `The leader cannot decode the command: ${describeCause(error)}`
+        addRefusal(refusals, position, new RefusedError('undecodable-command', problem))
+      }
+    return refusals
+  }
+
+  /** @throws RefusedError if nothing was appended */
+  #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): ProposeResponse {
+    const index = this.#parts.appender.append(raw, entries, term)
+    return { index, entrySizes: entries.map(envelopeCount), refusals: [], evaluationMs: 0 }
+  }
+}
