@@ -58,7 +58,7 @@ async function measureWrites(root: string): Promise<Target[]> {
     const started = await Promise.all(Object.keys(members).map(start))
     nodes.push(...started)
     const leader = await started[0]?.waitForLeader()
-    return started.find(({ id }) => id === leader) as Node
+    return started.find(({ name }) => name === leader) as Node
   }
   try {
     const plain = await startLeader('plain', (member) => openNode({ ...member, stateMachine: handWritten() }))

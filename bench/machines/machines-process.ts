@@ -42,8 +42,9 @@ async function startWrites(): Promise<Record<string, () => Promise<number>>> {
   const members = Object.fromEntries((await freeAddresses(3)).map((address, i) => [`n${i}`, address]))
   const nodes = await Promise.all(Object.keys(members).map((name) => open(name, { members })))
   const on = async (isLeader: boolean) => {
-    const leader = await nodes[0]?.waitForLeader()
-    return (nodes.find(({ id }) => (id === leader) === isLeader) as (typeof nodes)[number]).machines
+    await nodes[0]?.waitForLeader()
+    const leader = nodes[0]?.clusterStatus().leader
+    return (nodes.find(({ name }) => (name === leader) === isLeader) as (typeof nodes)[number]).machines
   }
   const setRate = async (isLeader: boolean): Promise<number> => {
     const { values } = await on(isLeader)

@@ -34,5 +34,5 @@ await serve(versions, {
 function status(): Status {
   const { commands, bytes, hash } = stateMachine
   const { user, system } = process.cpuUsage()
-  return { commands, bytes, hash, isLeader: node.leader === node.id, cpuMicros: user + system }
+  return { commands, bytes, hash, isLeader: node.status().role === 'leader', cpuMicros: user + system }
 }

@@ -15,7 +15,7 @@ const node =
 const { values } = node.machines
 
 await serveApplication(versions, {
-  isLeader: () => 'leader' in node && node.leader === node.id,
+  isLeader: () => 'leader' in node && node.leader === node.name,
   set: values.set,
   get: values.get,
   lock: (lock) => node.machines.locks.request(lock, () => {}),

@@ -45,7 +45,7 @@ async function runNode(id: number): Promise<void> {
   })
   setInterval(() => {
     if (node.leader === null) show('status', `Node ${id} has no leader. Open this page in three tabs.`)
-    else show('status', `Node ${id} is ${node.leader === id ? 'the leader' : 'a follower'}.`)
+    else show('status', `Node ${id} is ${node.leader === node.name ? 'the leader' : 'a follower'}.`)
   }, 100)
   await node.stopped
 }

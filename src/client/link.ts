@@ -58,7 +58,7 @@ export class Link {
   staleness(): Error | null {
     if (this.connection !== null || this.#statusAgeMs() < staleAfterMs) return null
     const problem = `Cannot continue to watch, because no member serves this client: ${withoutFix(this.problem)}`
-    return new RefusedError('stale', problem, null, this.problem)
+    return new RefusedError('stale', problem, { cause: this.problem })
   }
 
   stop(): void {

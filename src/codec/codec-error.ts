@@ -6,6 +6,7 @@ export class CodecError extends RaftError {
   /** Byte offset of the problem in the input, or `null` for an encoding error. */
   readonly offset: number | null
 
+  /** @internal */
   constructor(message: string, fix: string, offset: number | null, value?: unknown, cause?: unknown) {
     super('ERR_CODEC', message, fix, value, cause)
     this.offset = offset

@@ -4,8 +4,7 @@
  */
 
 import { describeCause, isRaftError, isUnsupportedFormat, LogLostError, RaftError } from '../core/errors.ts'
-import type { Status } from '../core/status.ts'
-import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
+import type { EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
 
 /** The reason for a {@link RefusedError}. */
 export type RefusalReason =
@@ -73,6 +72,9 @@ export type RefusalReason =
   | 'stale'
   /** The transport could not deliver the request to a peer. */
   | 'unreachable'
+
+/** The reasons that only a peer receives. Its node handles them, so no call of the application fails with one. */
+export type PeerRefusalReason =
   /** The peer does not recognize the sending process as a member of its cluster. */
   | 'unknown-sender'
   /** The sender cannot become a member with its credentials or address. */
@@ -80,7 +82,7 @@ export type RefusalReason =
   /** The peer does not accept this part of a snapshot, so the transfer must start again. */
   | 'snapshot-rejected'
 
-const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
+const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>> = {
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',
@@ -109,7 +111,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
 }
 
 /** Refusals that show that the request has not reached a working leader. A later attempt, possibly on another node, can succeed. */
-const retryableReasons: ReadonlySet<RefusalReason> = new Set([
+const retryableReasons: ReadonlySet<RefusalReason | PeerRefusalReason> = new Set([
   'unreachable',
   'unknown-sender',
   'not-leader',
@@ -134,33 +136,38 @@ export function withoutFix(error: unknown): string {
   }
 }
 
+interface RefusalDetails {
+  readonly leader?: string | null
+  readonly cause?: unknown
+  readonly retryAfterMs?: number | undefined
+}
+
 /** The request had no effect and is safe to retry (`ERR_REFUSED`). */
 export class RefusedError extends RaftError {
   static override readonly name = 'RefusedError'
   readonly reason: RefusalReason
-  /** The leader known to the node that refused the request, or `null`. */
-  readonly leader: NodeId | null
+  /** The name of the leader, if the refusal comes from the leader or concerns it. Otherwise `null`. */
+  readonly leader: string | null
   /** The request was not applied and never will be. */
   readonly applied = 'no'
   /** For the reason `overloaded`, the minimum delay before a retry, in whole milliseconds. Otherwise `null`. */
   readonly retryAfterMs: number | null
 
+  /** @internal */
   constructor(
-    reason: RefusalReason,
+    reason: RefusalReason | PeerRefusalReason,
     what: string,
-    leader: NodeId | null = null,
-    cause?: unknown,
-    retryAfterMs = 250,
+    { leader = null, cause, retryAfterMs = 250 }: RefusalDetails = {},
   ) {
     super('ERR_REFUSED', what, fixes[reason] ?? 'The request is safe to retry', reason, cause)
-    this.reason = reason
+    this.reason = reason as RefusalReason
     this.leader = leader
     this.retryAfterMs = reason === 'overloaded' ? Math.ceil(retryAfterMs) : null
   }
 }
 
 export function overloadedError(what: string, retryAfterMs?: number): RefusedError {
-  return new RefusedError('overloaded', what, null, undefined, retryAfterMs)
+  return new RefusedError('overloaded', what, { retryAfterMs })
 }
 
 /**
@@ -174,6 +181,7 @@ export class OutcomeUnknownError extends RaftError {
   /** `'session-expired'` if the cluster has evicted the session of a client. Retrying will not help. */
   readonly reason: 'session-expired' | null
 
+  /** @internal */
   constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null, fix?: string) {
     super(
       'ERR_OUTCOME_UNKNOWN',
@@ -239,6 +247,7 @@ export class HandlerError extends RaftError {
   /** The call has changed nothing, and never will. */
   readonly applied = 'no'
 
+  /** @internal */
   constructor(reason: HandlerError['reason'], problem: string, cause?: unknown) {
     const advice = {
       exception: '',
@@ -256,6 +265,7 @@ export class ResultCodecError extends RaftError {
   /** The command was applied. */
   readonly applied = 'yes'
 
+  /** @internal */
   constructor(problem: string) {
     super(
       'ERR_RESULT_CODEC',
@@ -273,22 +283,20 @@ export class IncompleteChangeError extends RaftError {
   static override readonly name = 'IncompleteChangeError'
   /** The reason that the next step was refused. */
   readonly reason: RefusalReason
-  /** The configuration after the completed steps. */
-  readonly confState: ConfState
-  /** The index of `confState`, for use as `expectedConfIndex`. */
+  /** The index of the last completed step, for use as `expectedConfIndex`. */
   readonly confIndex: LogIndex
   /** Some of the steps were applied. */
   readonly applied = 'partly'
 
+  /** @internal */
   constructor(
     reason: RefusalReason,
     what: string,
-    { confState, confIndex }: Pick<Status, 'confState' | 'confIndex'>,
+    confIndex: LogIndex,
     cause?: unknown,
   ) {
-    super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confState, cause)
+    super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confIndex, cause)
     this.reason = reason
-    this.confState = confState
     this.confIndex = confIndex
   }
 }
@@ -297,6 +305,7 @@ export class IncompleteChangeError extends RaftError {
 export class ShutdownTimeoutError extends RaftError {
   static override readonly name = 'ShutdownTimeoutError'
 
+  /** @internal */
   constructor(name: string, waited: number) {
     super(
       'ERR_SHUTDOWN_TIMEOUT',
@@ -322,6 +331,7 @@ export function wipedError(id: NodeId, peer: NodeId): LogLostError {
 export class ShutOutError extends RaftError {
   static override readonly name = 'ShutOutError'
 
+  /** @internal */
   constructor(node: NodeId | string, evidence: string) {
     super(
       'ERR_SHUT_OUT',
@@ -347,6 +357,7 @@ export class JoinError extends RaftError {
    */
   readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'other-cluster'
 
+  /** @internal */
   constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
     const advice = {
       unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
@@ -365,6 +376,7 @@ export class JoinError extends RaftError {
 export class BackupError extends RaftError {
   static override readonly name = 'BackupError'
 
+  /** @internal */
   constructor(problem: string) {
     super('ERR_BACKUP', `Cannot read the backup: ${problem}`, 'Use an intact copy or an earlier backup')
   }
@@ -374,6 +386,7 @@ export class BackupError extends RaftError {
 export class StateMismatchError extends RaftError {
   static override readonly name = 'StateMismatchError'
 
+  /** @internal */
   constructor(problem: string, fix: string) {
     super('ERR_STATE_MISMATCH', problem, fix)
   }
@@ -385,6 +398,7 @@ export class VersionError extends RaftError {
   /** The version that the data needs. */
   readonly required: number
 
+  /** @internal */
   constructor(required: number, problem: string, fix = `Run version ${required} or later`) {
     super('ERR_APP_VERSION', problem, fix, required)
     this.required = required
@@ -404,6 +418,7 @@ export class StateMachineError extends RaftError {
   /** The revision of the command that could not be applied, or `null` if no command is the cause. */
   readonly revision: number | null
 
+  /** @internal */
   constructor(method: string, cause: unknown, entry?: EntryId & { readonly revision?: number }) {
     const command = entry?.revision === undefined ? '' : ` revision ${entry.revision}, in the entry at`
     const position = entry === undefined ? '' : `, at${command} index ${entry.index} (term ${entry.term})`

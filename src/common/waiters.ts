@@ -36,7 +36,7 @@ export interface Waiter {
 export function refusalError(what: string, cancellation: Cancellation): Error {
   const { reason, message, cause } = cancellation
   const problem = `${what}: ${message}`
-  return sharedError(cancellation, problem, () => new RefusedError(reason, problem, null, cause))
+  return sharedError(cancellation, problem, () => new RefusedError(reason, problem, { cause }))
 }
 
 /** Returns the error for a request that was cancelled after submission. */

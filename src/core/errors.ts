@@ -93,7 +93,16 @@ export class RaftError extends Error {
   /** If a call of a machine has failed, the name of the method. */
   declare readonly method?: string
 
-  constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown) {
+  // The published declarations have only this signature, which no argument satisfies. Without it, every subclass would appear
+  // to have the constructor of `Error`.
+  /**
+   * Only quorate creates these errors, except for `CommandRejectedError`.
+   * @hidden
+   */
+  constructor(internal: RaftErrorCode & { readonly internal: never })
+  /** @internal */
+  constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown)
+  constructor(code: RaftErrorCode, summary = '', fix = '', value?: unknown, cause?: unknown) {
     super(fix === '' ? summary : `${summary}. ${fix}`, cause === undefined ? undefined : { cause })
     this.name = new.target.name
     this.code = code
@@ -108,7 +117,10 @@ export class OptionsError extends RaftError {
   /** The option's name. */
   declare readonly option: string
 
-  /** @param expected - describes the valid values, or is `null` if the option does not exist */
+  /**
+   * @param expected - describes the valid values, or is `null` if the option does not exist
+   * @internal
+   */
   constructor(option: string, expected: string | null, value: unknown, fix?: string) {
     const summary =
       expected === null
@@ -145,6 +157,7 @@ export class ConfChangeError extends RaftError {
   /** The rule that the change violates. */
   declare readonly rule: ConfChangeRule
 
+  /** @internal */
   constructor(rule: ConfChangeRule, value: unknown) {
     const [summary, fix] = confChangeRules[rule]
     super('ERR_CONF_CHANGE', summary, fix, value)
@@ -172,6 +185,7 @@ const confChangeRules: Readonly<Record<ConfChangeRule, [summary: string, fix: st
 export class ReadyMisuseError extends RaftError {
   static override readonly name = 'ReadyMisuseError'
 
+  /** @internal */
   constructor(summary: string, fix: string) {
     super('ERR_READY_MISUSE', summary, fix)
   }
@@ -186,6 +200,7 @@ export class LogLostError extends RaftError {
   /** The index up to which the node had acknowledged entries, or `null` if that is unknown because its storage is empty. */
   declare readonly commit: LogIndex | null
 
+  /** @internal */
   constructor(problem: string, commit: LogIndex | null) {
     super(
       'ERR_LOG_LOST',
@@ -201,6 +216,7 @@ export class LogLostError extends RaftError {
 export class StorageError extends RaftError {
   static override readonly name = 'StorageError'
 
+  /** @internal */
   constructor(summary: string, value?: unknown, cause?: unknown) {
     super('ERR_STORAGE', summary, 'Repair or replace the storage, then start a new node', value, cause)
   }
@@ -210,6 +226,7 @@ export class StorageError extends RaftError {
 export class InvariantError extends RaftError {
   static override readonly name = 'InvariantError'
 
+  /** @internal */
   constructor(property: string, cause?: unknown) {
     super(
       'ERR_INVARIANT',

@@ -4,7 +4,6 @@ import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { Readable } from 'node:stream'
 import { argumentError, OptionsError } from '../core/errors.ts'
-import type { ConfState } from '../core/types.ts'
 import { assertKnownOptions, isObject } from '../core/validate.ts'
 import type { BackupInfo } from '../node/snapshots/backup-format.ts'
 import type { Cluster } from '../node/cluster/cluster-record.ts'
@@ -71,7 +70,6 @@ export async function restoreBackup(
  * await recoverCluster({ name: 'app-0', directory: './data', acceptDataLoss: true })
  * ```
  *
- * @returns the previous configuration
  * @throws OptionsError if `acceptDataLoss` is not `true`, or the directory has no log
  * @throws UsageError if the member is not in the last configuration of its own log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
@@ -80,7 +78,7 @@ export async function recoverCluster(
   options:
     | (DirectoryOptions & Pick<recovery.RecoveryOptions, 'acceptDataLoss'>)
     | (StorageOptions & recovery.RecoveryOptions),
-): Promise<ConfState> {
+): Promise<void> {
   if (hasStorage(options)) {
     const { storage, ...rest } = options
     return recovery.recoverCluster(storage, rest)
@@ -88,13 +86,12 @@ export async function recoverCluster(
   assertKnownOptions('options', options, [...directoryOptionNames, 'acceptDataLoss'])
   const { acceptDataLoss } = options
   return withStorage(options, 'existing', async (storage) => {
-    const previous = await recovery.recoverCluster(storage, { acceptDataLoss })
+    await recovery.recoverCluster(storage, { acceptDataLoss })
     // Otherwise a repair would return to the old cluster.
     const { directory, fileSystem = nodeFileSystem } = toWalOptions(options)
     const cluster = readMetadata(storage, {})?.cluster as Cluster
     const record = { name: options.name, cluster, peers: [], index: 0 }
     await runAsync(fileSystem, writeRecord(`${directory}/${recordFile}`, record))
-    return previous
   })
 }
 

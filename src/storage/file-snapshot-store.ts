@@ -36,11 +36,13 @@ export interface FileSnapshotStoreOptions {
   /**
    * Replaces the file system, for example with one that injects faults in a test.
    * @defaultValue {@link nodeFileSystem}
+   * @internal
    */
   readonly fileSystem?: FileSystem | undefined
   /**
    * Returns a number in `[0, 1)`, for file names.
    * @defaultValue a cryptographically secure generator
+   * @internal
    */
   readonly random?: Random | undefined
 }

@@ -14,6 +14,7 @@ export class ConformanceError extends RaftError {
   readonly actual: unknown
   readonly expected: unknown
 
+  /** @internal */
   constructor(message: string, actual?: unknown, expected?: unknown, cause?: unknown) {
     super('ERR_CONFORMANCE', message, '', undefined, cause)
     this.actual = actual

@@ -322,12 +322,12 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       let confirmMs = electionTimeoutMs
       do {
         for (const node of cluster.nodes) {
-          if (node.leader !== node.id) continue
+          if (node.leader !== node.name) continue
           const isConfirmed = await node.barrier({ timeoutMs: confirmMs }).then(
             () => true,
             () => false,
           )
-          if (isConfirmed && node.leader === node.id) return node
+          if (isConfirmed && node.leader === node.name) return node
           confirmMs = Math.min(2 * confirmMs, timeoutMs)
         }
         await new Promise<void>((resolve) => clock.setTimer(heartbeatIntervalMs, resolve))

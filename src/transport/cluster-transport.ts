@@ -12,6 +12,7 @@ export interface ClusterTransportHandler extends TransportHandler {
   /**
    * Returns the response to a peer's {@link ClusterTransport.discover}. It is smaller than 64 KiB.
    * @param inviter - The peer's `advertisedAddress`, only if it has passed `isInvitation`.
+   * @experimental
    */
   describe(inviter?: string): Uint8Array
 }
@@ -20,12 +21,21 @@ export interface ClusterTransportHandler extends TransportHandler {
  * The transport of a `RaftNode`. Besides the messages of Raft, it carries requests between the members, and lets them find
  * each other by address. It must deliver the `fingerprint` and `incarnation` of each message unchanged.
  *
+ * `start`, `send`, `request` and `stop` are stable. The experimental members and the second call of `start`, through which named
+ * nodes form a cluster, may change in a minor release.
+ *
  * Use `transportSuite` from `quorate/testing` to test an implementation.
  */
 export interface ClusterTransport extends Transport {
-  /** The address at which peers reach this node, which they pass to `setPeer` and `discover`. Read it after `start`. */
+  /**
+   * The address at which peers reach this node, which they pass to `setPeer` and `discover`. Read it after `start`.
+   * @experimental
+   */
   readonly advertisedAddress: string | null
-  /** Maximum size of a message in bytes, if there is one. It also limits the size of a command. */
+  /**
+   * Maximum size of a message in bytes, if there is one. It also limits the size of a command.
+   * @experimental
+   */
   readonly maxMessageBytes?: number
   /**
    * Starts sending and receiving as node `self`. A named node that has lost its storage or is shut out may call it
@@ -55,34 +65,43 @@ export interface ClusterTransport extends Transport {
    * @param signal - Cancels the operation.
    * @param isInvitation - Passes this transport's `advertisedAddress` to `describe`, so that a node with an empty storage
    * can join this one. It is set only after `start`.
+   * @experimental
    */
   discover(address: string, signal?: AbortSignal, isInvitation?: boolean): Promise<Uint8Array>
   /**
    * Sets the address of node `id`, as recorded in the cluster's configuration. It may be called before `start`.
    * @param name - The member's name. A transport that authenticates names accepts `id` only under this name.
+   * @experimental
    */
   setPeer(id: NodeId, address: string, name?: string): void
   /**
    * Returns whether a pending request with this `signal` is still on its way to `to`, in a queue or on the network. The
    * timeout of a large request starts only once this returns false, so the transport must fail a request that makes no
    * progress. Without this method, a link must carry 1 MiB within four election timeouts.
+   * @experimental
    */
   isInTransit?(to: NodeId, signal: AbortSignal): boolean
   /**
    * Returns the addresses of all nodes that `address` stands for, such as one for each DNS record of its host name. Nodes
    * call it before each `discover`. Without this method, or if it rejects, they use `address` itself.
+   * @experimental
    */
   resolve?(address: string): Promise<readonly string[]>
-  /** Throws if `setPeer` would reject the address. RaftNode calls it before it replicates an address. */
+  /**
+   * Throws if `setPeer` would reject the address. RaftNode calls it before it replicates an address.
+   * @experimental
+   */
   validateAddress?(id: NodeId, address: string): void
   /**
    * Signals that node `id` has left the cluster, so the connection to it need not be kept open. Messages may
    * still be sent to it.
+   * @experimental
    */
   releasePeer?(id: NodeId): void
   /**
    * Sets the names that the cluster has revoked. A transport that authenticates names must close their connections, and
    * refuse new ones in both directions, including those of `discover`. It may be called before `start`.
+   * @experimental
    */
   setRevoked?(names: readonly string[]): void
 }

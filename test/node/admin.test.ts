@@ -29,7 +29,7 @@ function untilLearner(cluster: TestCluster, id: number): Promise<void> {
 
 /** Resolves as soon as node 2 or 3 becomes the leader, before it has committed an entry. */
 async function firstElected(cluster: TestCluster): Promise<number> {
-  const find = () => [2, 3].find((id) => cluster.node(id).leader === id)
+  const find = () => [2, 3].find((id) => cluster.node(id).leader === cluster.node(id).name)
   await cluster.until(() => find() !== undefined)
   return find()!
 }
@@ -41,9 +41,9 @@ describe('changeMembership', () => {
       await fill(await cluster.bootstrap(3), 100)
       await cluster.start(4)
       for (const id of [2, 1]) {
-        const confState = await cluster.node(id).changeMembership({ add: 4 })
-        expect(confState).toMatchObject({ voters: [1, 2, 3, 4], learners: [] })
-        expect(cluster.node(id).status().confState).toEqual(confState)
+        const members = await cluster.node(id).changeMembership({ add: 4 })
+        expect(members).toMatchObject(['1', '2', '3', '4'].map((name) => ({ name, role: 'voter' })))
+        expect(cluster.node(id).members()).toEqual(members)
       }
       expect(history(cluster)).toEqual(['1,2,3||4', '1,2,3,4||'])
       expect(await cluster.converged()).toEqual(range(100))
@@ -77,9 +77,9 @@ describe('changeMembership', () => {
   ] as const)
     clusterTest(`a ${role} can remove itself`, async (cluster) => {
       await cluster.bootstrap(3)
-      const { voters } = await cluster.node(id).changeMembership({ remove: id })
+      const members = await cluster.node(id).changeMembership({ remove: id })
       expect(cluster.node(id).status().state).toBe('removed')
-      expect(cluster.ids).toEqual(voters)
+      expect(members.map(({ name }) => name)).toEqual(cluster.ids.map((other) => `n${other}`))
       await (await cluster.leader()).propose('a')
     })
 
@@ -146,9 +146,9 @@ describe('changeMembership', () => {
       expect(await rejectionOf(node.changeMembership({ add: 4 }, { timeoutMs: 500 }))).toMatchObject({
         name: 'IncompleteChangeError',
         reason: 'learner-behind',
-        confState: { voters: [1, 2, 3], learners: [4] },
         confIndex: node.status().confIndex,
       })
+      expect(node.status().confState).toMatchObject({ voters: [1, 2, 3], learners: [4] })
       for (const change of [{ promote: 4 }, { replace: { voters: [1, 2, 4] } }])
         expect(await outcomeOf(node.changeMembership(change, { timeoutMs: 300 }))).toBe('learner-behind')
     })
@@ -261,7 +261,7 @@ describe('transferLeadership', () => {
       [1, 3],
       [1, 1],
     ] as const) {
-      expect(await cluster.node(caller).transferLeadership(target)).toBe(target)
+      expect(await cluster.node(caller).transferLeadership(target)).toBe(`n${target}`)
       expect((await cluster.leader()).id).toBe(target)
     }
   })
@@ -282,7 +282,7 @@ describe('transferLeadership', () => {
     expect(await outcomeOf(leader.transferLeadership(3))).toBe('transferee-not-ready')
     for (const target of [learner.id, 9])
       expect(await outcomeOf(leader.transferLeadership(target))).toBe('not-a-voter')
-    expect(await leader.transferLeadership()).toBe(2)
+    expect(await leader.transferLeadership()).toBe('n2')
   })
 
   clusterTest('passes over a voter that is restoring a snapshot', async (cluster) => {
@@ -292,7 +292,7 @@ describe('transferLeadership', () => {
       leader.status().progress.every(({ match }) => match === leader.status().lastIndex),
     )
     expect(await outcomeOf(leader.transferLeadership(2))).toBe('transferee-not-ready')
-    expect(await leader.transferLeadership()).toBe(3)
+    expect(await leader.transferLeadership()).toBe('n3')
   })
 
   clusterTest('passes over a voter whose disk has stalled', async (cluster) => {
@@ -301,7 +301,7 @@ describe('transferLeadership', () => {
     await leader.propose('a')
     await cluster.sleep(200)
     expect(await outcomeOf(leader.transferLeadership(2))).toBe('transferee-not-ready')
-    expect(await leader.transferLeadership()).toBe(3)
+    expect(await leader.transferLeadership()).toBe('n3')
   })
 
   clusterTest(
@@ -311,7 +311,7 @@ describe('transferLeadership', () => {
       const delayed = recordMessages(cluster, 'MsgTimeoutNow', false)
       expect(await outcomeOf(leader.transferLeadership(2))).toBe('OutcomeUnknownError')
       cluster.host(2).handler.receive(delayed[0]!)
-      await cluster.until(() => leader.leader === 2)
+      await cluster.until(() => leader.leader === 'n2')
     },
   )
 
@@ -329,7 +329,7 @@ describe('transferLeadership', () => {
   clusterTest('waits for a slow election', async (cluster) => {
     const leader = await cluster.bootstrap(3)
     for (const id of [1, 3]) cluster.host(id).diskLatencyMs = 100
-    expect(await leader.transferLeadership(2)).toBe(2)
+    expect(await leader.transferLeadership(2)).toBe('n2')
   })
 
   clusterTest('concurrent transfers settle without waiting for their timeout', async (cluster) => {
@@ -344,7 +344,7 @@ describe('transferLeadership', () => {
   clusterTest('a transfer to a given node follows a new leader at once', async (cluster) => {
     await cluster.bootstrap(3)
     cluster.network.isolate(1)
-    expect(await cluster.node(2).transferLeadership(3, { timeoutMs: 1500 })).toBe(3)
+    expect(await cluster.node(2).transferLeadership(3, { timeoutMs: 1500 })).toBe('n3')
   })
 })
 
@@ -378,6 +378,6 @@ describe('after a change has timed out with its entry appended', () => {
     await (await cluster.leader([2, 3])).barrier()
     cluster.network.heal()
     await cluster.elect(1)
-    expect(await leader.changeMembership({ remove: 2 })).toMatchObject({ voters: [1, 3] })
+    expect(await leader.changeMembership({ remove: 2 })).toMatchObject([1, 3].map((id) => ({ id, role: 'voter' })))
   })
 })

@@ -127,7 +127,7 @@ for (const [title, applyMs, handOver] of [
     void offer(cluster, 1, 4, 1200)
     await cluster.sleep(1000)
     await handOver(leader)
-    expect([2, 3].some((id) => cluster.node(id).leader === id)).toBe(true)
+    expect([2, 3].some((id) => cluster.node(id).leader === cluster.node(id).name)).toBe(true)
     await cluster.node(3).propose(0, { priority: 'high' })
   })
 

@@ -32,7 +32,7 @@ clusterTest(
           .map(({ peer }) => peer),
       ),
     ]
-    expect(cluster.ids.map((id) => peersOf(id).sort((a, b) => a - b))).toEqual([[3], [3], [1, 2]])
+    expect(cluster.ids.map((id) => peersOf(id).sort())).toEqual([['n3'], ['n3'], ['n1', 'n2']])
     expect(cluster.host(1).warnings[0]).toContain('differs from that of node n3')
     expect(leader.metrics().stateMismatches).toBeGreaterThan(0)
   },

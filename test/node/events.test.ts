@@ -31,7 +31,7 @@ clusterTest('a stream delivers every event in order, and ends when the node stop
   )
   expect(events.map(({ sequence }) => sequence - events[0]!.sequence)).toEqual(range(events.length))
   expect(events.slice(-2)).toMatchObject([
-    { type: 'roleChanged', to: 'follower', node: 1 },
+    { type: 'roleChanged', to: 'follower', node: 'n1' },
     { type: 'healthChanged', to: 'stopped' },
   ])
 })

@@ -58,7 +58,7 @@ clusterTest('a leader whose disk has stalled is not ready after it has stepped d
   stallDisk(cluster.host(1))
   track(leader.propose('a'))
   await cluster.sleep(5000)
-  expect([leader.leader === 1, leader.health()]).toEqual([false, 'disk-stalled'])
+  expect([leader.leader === leader.name, leader.health()]).toEqual([false, 'disk-stalled'])
 })
 
 clusterTest('a leader whose state machine has stalled transfers leadership', async (cluster) => {

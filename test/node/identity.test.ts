@@ -16,7 +16,7 @@ async function expectOneCluster(cluster: TestCluster): Promise<void> {
   expect(ids.flatMap((id) => mismatchedPeers(cluster, id))).toEqual([])
 }
 
-function mismatchedPeers(cluster: TestCluster, id: NodeId): NodeId[] {
+function mismatchedPeers(cluster: TestCluster, id: NodeId): string[] {
   return [
     ...new Set(
       cluster
@@ -24,7 +24,7 @@ function mismatchedPeers(cluster: TestCluster, id: NodeId): NodeId[] {
         .eventsOf('clusterMismatch')
         .map(({ peer }) => peer),
     ),
-  ].toSorted((a, b) => a - b)
+  ].toSorted()
 }
 
 /** Starts a node, cuts its power before its `step`th disk call, and restarts it. Returns false if it was running by then. */

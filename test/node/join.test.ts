@@ -157,7 +157,7 @@ clusterTest('members are given by name', async (cluster) => {
   await start(cluster, 4, { members, role: 'learner' })
   await leader.changeMembership({ voterCount: 4 })
   await cluster.node(2).changeMembership({ promote: 'n4' })
-  expect(await leader.transferLeadership('n4')).toBe(cluster.node(4).id)
+  expect(await leader.transferLeadership('n4')).toBe('n4')
   await leader.changeMembership({ remove: 'n3' })
   expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n4 voter host-4'])
   await expect(leader.changeMembership({ remove: 'n3' })).rejects.toThrow('No member is named "n3"')

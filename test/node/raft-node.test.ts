@@ -19,7 +19,7 @@ describe('start', () => {
   clusterTest('a single node elects itself and serves requests', async (cluster) => {
     const node = await cluster.start(1)
     expect(await node.propose('a')).toEqual({ result: 1, revision: 1, term: 2 })
-    expect(await node.waitForLeader()).toBe(1)
+    expect(await node.waitForLeader()).toBe('n1')
     expect(node.status()).toMatchObject({ state: 'running', role: 'leader', applied: 3, confIndex: 1 })
   })
 

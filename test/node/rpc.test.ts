@@ -8,7 +8,6 @@ import { RpcClient } from '../../src/node/cluster/rpc-client.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import type { Tasks } from '../../src/node/runtime/tasks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { confState } from '../support/entries.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } from './helpers.ts'
 
 /** Sends a request through a transport whose `request` method is `respond`. */
@@ -41,13 +40,11 @@ function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
 }
 
 describe('errors', () => {
-  const reached = { confState: confState({ voters: [1] }), confIndex: 4 }
-
   test.each([
-    [new RefusedError('overloaded', 'Full', 3), { name: 'RefusedError', reason: 'overloaded', leader: 3 }],
+    [new RefusedError('overloaded', 'Full', { leader: 'n3' }), { name: 'RefusedError', reason: 'overloaded', leader: 'n3' }],
     [
-      new IncompleteChangeError('learner-behind', 'Slow', reached),
-      { name: 'IncompleteChangeError', ...reached },
+      new IncompleteChangeError('learner-behind', 'Slow', 4),
+      { name: 'IncompleteChangeError', confIndex: 4 },
     ],
     [new OutcomeUnknownError('Lost'), { name: 'OutcomeUnknownError' }],
     [new TypeError('Bug'), { name: 'OutcomeUnknownError' }],
@@ -240,7 +237,7 @@ describe('fuzzing', () => {
     await cluster.bootstrap(3, { timeoutMs: 50 })
     const random = seededRandom(seed)
     const encode = (json: unknown) => Buffer.from(JSON.stringify(json ?? null))
-    const refusal = { error: { message: 'Refused', reason: 'overloaded', leader: 1 } }
+    const refusal = { error: { message: 'Refused', reason: 'overloaded', leader: 'n1' } }
     cluster.intercept = async (_, send) => {
       const response = JSON.parse(Buffer.from(await send()).toString()) as unknown
       const arbitrary = mutations(random() < 0.7 ? response : refusal, encode)

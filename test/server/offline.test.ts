@@ -69,7 +69,7 @@ test('a survivor recovers the cluster, and the others rejoin with empty director
   const survivor = locate(members[0])
   expect((await inspectLog(survivor)).lastIndex).toBeGreaterThanOrEqual(index)
   await expect(recoverCluster({ ...survivor, acceptDataLoss: false })).rejects.toThrow('`acceptDataLoss`')
-  expect((await recoverCluster({ ...survivor, acceptDataLoss: true })).voters).toEqual([1, 2, 3])
+  await recoverCluster({ ...survivor, acceptDataLoss: true })
   expect(await (await members[0].open()).read(null)).toBe(5)
   const returned = await members[1].open({ directory: temporaryDirectory() })
   await untilMembers(returned, 'a:voter b:learner')
@@ -89,7 +89,7 @@ test('the same functions work on a storage in place of a directory', async () =>
   const { index } = await restoreBackup({ storage, name: 'x', backup: node.backup() })
   const restored = await inspectLog({ storage })
   expect(restored.lastIndex).toBeGreaterThan(index)
-  expect(await recoverCluster({ storage, acceptDataLoss: true })).toEqual(restored.confState)
+  await recoverCluster({ storage, acceptDataLoss: true })
   expect((await inspectLog({ storage })).lastIndex).toBeGreaterThan(restored.lastIndex)
 
   await expect(inspectLog({ storage, directory: 'data' })).rejects.toMatchObject({ option: 'directory' })

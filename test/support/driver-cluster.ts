@@ -19,8 +19,9 @@ import {
   type VersionContext,
 } from 'quorate/cluster'
 import { invariants } from 'quorate/testing'
-import { type FileSystem, WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate/wal'
 import { test, vi } from 'vitest'
+import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
@@ -325,7 +326,7 @@ export class TestCluster {
   /** Waits until the given nodes agree that one of them is the leader. */
   async leader(ids: readonly NodeId[] = this.ids): Promise<TestNode> {
     const find = (): NodeId | undefined =>
-      ids.find((a) => ids.every((b) => this.node(b).leader === this.node(a).id))
+      ids.find((a) => ids.every((b) => this.node(b).leader === this.node(a).name && this.node(b).status().leaderId === this.node(a).id))
     await this.until(() => find() !== undefined)
     return this.node(find() as NodeId)
   }

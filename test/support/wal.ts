@@ -1,7 +1,8 @@
 /** Helpers for the WAL tests. */
 
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
-import { type FileCall, WalError, type WalOptions, WalStorage } from 'quorate/wal'
+import { WalError, type WalOptions, WalStorage } from 'quorate/wal'
+import type { FileCall } from '../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 
 const directory = '/wal'

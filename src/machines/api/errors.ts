@@ -49,6 +49,7 @@ export class PositionError extends RaftError {
    */
   readonly reason: 'expired' | 'unknown'
 
+  /** @internal */
   constructor(reason: PositionError['reason'], summary: string, position?: unknown) {
     const fix = 'Read the state with a query that returns its `position`, and watch after that position'
     super('ERR_WATCH_POSITION', summary, fix, position)
@@ -60,6 +61,7 @@ export class PositionError extends RaftError {
 export class LockLostError extends RaftError {
   static override readonly name = 'LockLostError'
 
+  /** @internal */
   constructor(name: string, problem: string, cause?: unknown) {
     super('ERR_LOCK_LOST', `Lost the lock ${JSON.stringify(name)}: ${problem}`, '', name, cause)
   }

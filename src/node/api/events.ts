@@ -8,8 +8,9 @@ import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../c
 import { deferred, promiseTry } from '../../common/async.ts'
 import type { Clock } from '../../common/clock.ts'
 import type { Health } from '../../common/health.ts'
+import type { Member } from './members.ts'
 
-/** Maps each event name to its payload. */
+/** Maps each event name to its payload. The experimental parts are diagnostics, which give members by id and may change in any release. */
 export interface NodeEvents {
   /** The current term increased (§5.1). */
   termChanged: { readonly from: Term; readonly term: Term }
@@ -17,15 +18,33 @@ export interface NodeEvents {
   roleChanged: { readonly from: RoleName; readonly to: RoleName; readonly term: Term }
   /** The node started an election or a pre-vote round. */
   electionStarted: { readonly term: Term; readonly preVote: boolean }
-  /** The node granted a vote or pre-vote to a candidate. */
+  /**
+   * The node granted a vote or pre-vote to a candidate.
+   * @experimental
+   */
   voteGranted: { readonly to: NodeId; readonly term: Term; readonly preVote: boolean }
   /** The node learned the leader of `term`, which may be the node itself. */
-  leaderElected: { readonly leader: NodeId; readonly term: Term }
-  /** A message was passed to the transport. */
+  leaderElected: {
+    /** The name of the leader. */
+    readonly leader: string
+    /** @experimental */
+    readonly leaderId: NodeId
+    readonly term: Term
+  }
+  /**
+   * A message was passed to the transport.
+   * @experimental
+   */
   messageSent: { readonly message: PeerMessage }
-  /** A message arrived from a peer. */
+  /**
+   * A message arrived from a peer.
+   * @experimental
+   */
   messageReceived: { readonly message: PeerMessage }
-  /** Entries `from` to `to` were appended. `truncatedFrom` is the first overwritten index, or `null`. */
+  /**
+   * Entries `from` to `to` were appended. `truncatedFrom` is the first overwritten index, or `null`.
+   * @experimental
+   */
   logAppended: {
     readonly from: LogIndex
     readonly to: LogIndex
@@ -42,9 +61,11 @@ export interface NodeEvents {
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
   /** The node applied the configuration change at `index`. `evicted` lists the former members that may rejoin. */
   membershipChanged: {
+    readonly members: readonly Member[]
+    /** @experimental */
     readonly confState: ConfState
     readonly index: LogIndex
-    readonly evicted: readonly NodeId[]
+    readonly evicted: readonly Pick<Member, 'id' | 'name'>[]
   }
   /** The result of `health()` changed. */
   healthChanged: { readonly from: Health; readonly to: Health }
@@ -54,10 +75,10 @@ export interface NodeEvents {
    * `peer` belongs to another cluster or was configured with other initial members or another initial state, so the two nodes ignore each other. Emitted
    * about once a minute while the conflict lasts.
    */
-  clusterMismatch: { readonly peer: NodeId; readonly message: string }
+  clusterMismatch: { readonly peer: string; readonly message: string }
   /** The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong. */
   stateMismatch: {
-    readonly peer: NodeId
+    readonly peer: string
     readonly index: LogIndex
     readonly checksum: string
     readonly peerChecksum: string
@@ -75,7 +96,8 @@ export interface NodeEvents {
 export type NodeEvent = {
   [Type in keyof NodeEvents]: {
     readonly type: Type
-    readonly node: NodeId
+    /** The name of the node that emitted the event. */
+    readonly node: string
     /** Starts at 1 when the node starts and increases by 1 with each event. */
     readonly sequence: number
     /** Time on the node's monotonic clock, in milliseconds. */
@@ -100,7 +122,7 @@ const allEvents = '*'
 /** Buffers events until {@link EventQueue.flush}, which the driver calls when its state is consistent. */
 export class EventQueue {
   readonly #emitter = new EventEmitter<Record<keyof NodeEvents | typeof allEvents, AnyListener>>()
-  readonly #node: { readonly id: NodeId }
+  readonly #node: { readonly id: NodeId; readonly name: string | null }
   readonly #clock: Clock
   readonly #onListenerError: (error: unknown) => void
   readonly #guarded = new WeakMap<object, AnyListener>()
@@ -110,7 +132,7 @@ export class EventQueue {
   #sequence = 0
   #isClosed = false
 
-  constructor(node: { readonly id: NodeId }, clock: Clock, onListenerError: (error: unknown) => void) {
+  constructor(node: { readonly id: NodeId; readonly name: string | null }, clock: Clock, onListenerError: (error: unknown) => void) {
     this.#node = node
     this.#clock = clock
     this.#onListenerError = onListenerError
@@ -139,7 +161,7 @@ export class EventQueue {
     if (this.#emitter.listenerCount(allEvents) + this.#emitter.listenerCount(type) === 0) return
     this.#queue.push({
       type,
-      node: this.#node.id,
+      node: this.#node.name ?? String(this.#node.id),
       sequence,
       at: this.#clock.now(),
       ...payload,
@@ -147,7 +169,7 @@ export class EventQueue {
   }
 
   /** Enqueues the event that corresponds to a trace event of the core, if there is one. */
-  enqueueTrace(event: TraceEvent): void {
+  enqueueTrace(event: TraceEvent, peers: { nameOf(id: NodeId): string }): void {
     const { term } = event
     if (event.type === 'entriesAppended') {
       const { entries, truncatedFrom } = event
@@ -162,7 +184,7 @@ export class EventQueue {
     else if (event.type === 'voteGranted')
       this.enqueue('voteGranted', { to: event.candidate, term: event.voteTerm, preVote: event.preVote })
     else if (event.type === 'leaderChanged' && event.leader !== null)
-      this.enqueue('leaderElected', { leader: event.leader, term })
+      this.enqueue('leaderElected', { leader: peers.nameOf(event.leader), leaderId: event.leader, term })
   }
 
   flush(): void {

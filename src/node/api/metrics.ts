@@ -25,7 +25,10 @@ export interface FollowerMetrics {
   readonly isActive: boolean
 }
 
-/** A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job was created. */
+/**
+ * A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job was created.
+ * @experimental
+ */
 export interface JobMetrics {
   /** The name of the scheduler in the `machines` option. */
   readonly machine: string
@@ -64,6 +67,7 @@ export interface Metrics {
   /**
    * Counter: with `machines`, the effects of commands that this node has found in the log and not applied. Their commands were
    * evaluated again. A few follow the eviction of a client session, and more indicate a bug in quorate.
+   * @experimental
    */
   readonly skippedEffects: number
   /** The snapshots and backups that have failed since the last success. While it is above 0, the log may grow without bound. */
@@ -86,7 +90,10 @@ export interface Metrics {
   readonly applyBacklog: number
   /** On the leader, the other members. Empty on any other node. */
   readonly followers: readonly FollowerMetrics[]
-  /** The scheduled jobs. Empty unless the node has a `scheduler`. */
+  /**
+   * The scheduled jobs. Empty unless the node has a `scheduler`.
+   * @experimental
+   */
   readonly jobs: readonly JobMetrics[]
 }
 

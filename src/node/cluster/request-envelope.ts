@@ -6,8 +6,7 @@
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
-import type { ConfState, LogIndex } from '../../core/types.ts'
-import { isNodeId, isUint } from '../../core/validate.ts'
+import { isUint } from '../../core/validate.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -16,7 +15,8 @@ import {
   withoutFix,
 } from '../../common/errors.ts'
 import type { Fields } from '../../common/fields.ts'
-import { isConfAtIndex, isRequestId, type RpcRequest, validators } from './rpc.ts'
+import { isMemberName } from '../api/members.ts'
+import { isRequestId, type RpcRequest, validators } from './rpc.ts'
 
 export interface RequestEnvelope<Request> {
   readonly request: Request
@@ -58,14 +58,14 @@ export function encodeResponse(value: unknown): Uint8Array {
   return encodeText(JSON.stringify({ value }))
 }
 
-/** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has a `confState`. */
+/** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has an `index`. */
 export function encodeErrorResponse(error: unknown): Uint8Array {
   const message = withoutFix(error)
   let details = {}
   if (error instanceof RefusedError)
     details = { reason: error.reason, leader: error.leader, retryAfterMs: error.retryAfterMs ?? undefined }
   else if (error instanceof IncompleteChangeError)
-    details = { reason: error.reason, confState: error.confState, index: error.confIndex }
+    details = { reason: error.reason, index: error.confIndex }
   return encodeText(JSON.stringify({ error: { message, ...details } }))
 }
 
@@ -87,17 +87,10 @@ export function decodeResponse(
   }
   const { value, error } = response
   if (error === undefined && isValid(value)) return value
-  const { message, reason, leader, retryAfterMs, confState, index } = (error ?? {}) as Fields
+  const { message, reason, leader, retryAfterMs, index } = (error ?? {}) as Fields
   if (typeof message !== 'string') throw new OutcomeUnknownError(`Node ${peer} sent a malformed response`)
   if (typeof reason !== 'string') throw new OutcomeUnknownError(`Node ${peer} responded: ${message}`)
-  if (!isConfAtIndex(error))
-    throw new RefusedError(
-      reason as RefusalReason,
-      `Node ${peer} refused: ${message}`,
-      isNodeId(leader) ? leader : null,
-      undefined,
-      isUint(retryAfterMs) ? retryAfterMs : undefined,
-    )
-  const progress = { confState: confState as ConfState, confIndex: index as LogIndex }
-  throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, progress)
+  if (!isUint(index))
+    throw new RefusedError(reason as RefusalReason, `Node ${peer} refused: ${message}`, { leader: isMemberName(leader) ? leader : null, retryAfterMs: isUint(retryAfterMs) ? retryAfterMs : undefined })
+  throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, index)
 }

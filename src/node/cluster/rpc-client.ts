@@ -191,7 +191,7 @@ export class RpcClient {
       const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       return mayHaveArrived === false
-        ? new RefusedError('unreachable', problem, null, error)
+        ? new RefusedError('unreachable', problem, { cause: error })
         : new OutcomeUnknownError(problem, error)
     })
     return { controller, size: bytes.length, settled }

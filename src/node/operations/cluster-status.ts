@@ -121,12 +121,11 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       toleranceOf(votersOutgoing.length > 0 ? votersOutgoing : voters, survivors),
     )
   const zones = [...new Set(members.map(({ zone }) => zone))]
-  const leader = liveness.activeLeader
   return {
     clusterId: identity.clusterId,
     createdAt: identity.createdAt,
     term,
-    leader: leader === null ? null : peers.nameOf(leader),
+    leader: peers.leaderName,
     failureTolerance: tolerance(members),
     voterCount: config.autopilot === null ? null : membership.voterCount,
     toleratesZoneLoss: zones.every((zone) => zone === null)

@@ -18,7 +18,10 @@ const maxAddedEntries = 4
 export interface LogSummary {
   readonly lastTerm: number
   readonly lastIndex: LogIndex
-  /** The configuration after all changes in the log, including uncommitted ones. */
+  /**
+   * Diagnostic: the configuration after all changes in the log, including uncommitted ones.
+   * @experimental
+   */
   readonly confState: ConfState
 }
 
@@ -56,14 +59,13 @@ export interface RecoveryOptions {
  * Terms and revisions skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. For a
  * `RawNode`, only the term does. If the call is interrupted, repeat it.
  *
- * @returns the previous configuration
  * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
  * @throws UsageError if the node is not a member of the configuration in its own log
  */
 export async function recoverCluster(
   storage: AsyncStorage | Storage,
   options: RecoveryOptions,
-): Promise<ConfState> {
+): Promise<void> {
   const { acceptDataLoss, random, clock } = withDefaults(options, () => ({
     id: null,
     acceptDataLoss: false,
@@ -111,7 +113,6 @@ export async function recoverCluster(
   // be accepted by the old members, and could overwrite their committed entries.
   if (isRaftNode) await renewIdentity(writer, metadata, random, clock)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
-  return before
 }
 
 /** Returns the entries that replace the configuration through joint consensus (thesis §4.3). */

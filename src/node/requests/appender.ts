@@ -18,7 +18,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly writes: Pick<WriteQueue, 'isFull'>
   readonly applier: Pick<Applier, 'term'>
-  readonly peers: Pick<Peers, 'nameOf'>
+  readonly peers: Pick<Peers, 'nameOf' | 'leaderName'>
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare' | 'stamp'>
 }
 
@@ -63,7 +63,7 @@ export class Appender {
       return index
     }
     if (dropped === 'index-overflow') throw overloadedError('The log of the leader has no index left')
-    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
+    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, { leader: peers.leaderName })
   }
 
   /** @throws RefusedError if `append` is certain to refuse */
@@ -82,7 +82,7 @@ export class Appender {
   assertLeader(term: Term): void {
     const { id } = this.#options
     const { core, applier, peers, timekeeper } = this.#parts
-    const { role, leader, term: currentTerm } = core.status()
+    const { role, term: currentTerm } = core.status()
     // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it concludes that
     // the submission is lost and submits the commands again. If a delayed copy of the first request were still appended,
     // by this node after its re-election, the commands would be applied twice.
@@ -92,10 +92,6 @@ export class Appender {
     const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
     if (isEstablished) timekeeper.prepare(term)
     if (!isEstablished || !timekeeper.isReady)
-      throw new RefusedError(
-        'not-leader',
-        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
-        leader,
-      )
+      throw new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the established leader of term ${term}`, { leader: peers.leaderName })
   }
 }

@@ -102,7 +102,7 @@ export class Checksums {
         'find the cause, then delete the data of the node that differs from the majority and let it rejoin',
       { peer: name, index, checksum, peerChecksum },
     )
-    events.enqueue('stateMismatch', { peer, index, checksum, peerChecksum })
+    events.enqueue('stateMismatch', { peer: name, index, checksum, peerChecksum })
   }
 
   /** The next interval repeats the comparison, so a failure needs no handling. */

@@ -48,6 +48,7 @@ export class WalError extends RaftError {
   /** The affected entries, inclusive, if known. `to` is `null` if the end is unknown. */
   readonly indexes: { readonly from: LogIndex; readonly to: LogIndex | null } | null
 
+  /** @internal */
   constructor(
     code: WalErrorCode,
     message: string,

@@ -45,12 +45,14 @@ export interface WalOptions {
   /**
    * Replaces the file system, for example with one that injects faults in a test.
    * @defaultValue {@link nodeFileSystem}
+   * @internal
    */
   readonly fileSystem?: FileSystem | undefined
   /**
    * Returns a number in `[0, 1)`, for the id of the WAL and the names of snapshot files. With this option and `fileSystem`,
    * the storage is deterministic.
    * @defaultValue a cryptographically secure generator
+   * @internal
    */
   readonly random?: Random | undefined
 }

@@ -27,6 +27,7 @@ export class TransportError extends RaftError {
   /** @internal The message without the suggested remedy. */
   readonly problem: string
 
+  /** @internal */
   constructor(
     code: TransportErrorCode,
     problem: string,

@@ -1,7 +1,10 @@
 import type { NodeId } from '../../core/types.ts'
 import type { PeerAddress } from './address.ts'
 
-/** Connection state and traffic counters for one peer. Counters start at zero with the transport. */
+/**
+ * Connection state and traffic counters for one peer. Counters start at zero with the transport.
+ * @experimental
+ */
 export interface TcpPeerStatus {
   readonly id: NodeId
   /** The address to dial, or `null` if unknown. */

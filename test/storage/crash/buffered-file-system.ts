@@ -1,4 +1,5 @@
-import { type DirectoryLock, type FileCall, type FileSystem, nodeFileSystem } from 'quorate/wal'
+import type { DirectoryLock, FileCall, FileSystem } from '../../../src/storage/fs/file-system.ts'
+import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 
 /**
  * Buffers writes to real files until they are synced, so that SIGKILL loses the same data as a power loss.

@@ -5,7 +5,8 @@
  */
 
 import { MemStorage } from 'quorate'
-import type { FileCall, WalStorage } from 'quorate/wal'
+import type { WalStorage } from 'quorate/wal'
+import type { FileCall } from '../../../src/storage/fs/file-system.ts'
 import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'
 import { seededRandom } from '../../../src/core/random.ts'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'

@@ -5,7 +5,8 @@
 
 import { openSync, writeSync } from 'node:fs'
 import { devNull } from 'node:os'
-import { nodeFileSystem, WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate/wal'
+import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { BufferedFileSystem } from './buffered-file-system.ts'
 
 const [directory = '', mode = '', disk = '', count = ''] = process.argv.slice(2)

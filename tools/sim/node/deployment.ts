@@ -22,7 +22,7 @@ export class Deployment extends Environment {
 
   /** The processes that consider themselves leaders. */
   get leaders(): readonly RunningProcess[] {
-    return this.running.filter(({ id, node }) => node.leader === id)
+    return this.running.filter(({ node }) => node.leader === node.name)
   }
 
   /** Returns the computer whose node has or last had this id, preferably in `history`. */

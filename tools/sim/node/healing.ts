@@ -187,8 +187,8 @@ export class Healing {
     }
     const isSilent = ({ id, node, history: own, hasReportedMismatch, computer }: RunningProcess): boolean => {
       if (this.#isRevoked(computer) || own === null || own === history || hasReportedMismatch) return false
-      const { state, leader } = node.status()
-      return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
+      const { state, leaderId } = node.status()
+      return state === 'running' && (leaderId ?? id) === id && node.members().some(isOurs)
     }
     if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isSilent))))
       this.#deployment.failLiveness('a node of another cluster does not report the mismatch')

@@ -29,7 +29,7 @@ export class LeaderTask {
   /** Checks that the task runs only while the node reports that it leads the task's term. */
   readonly check = (): void => {
     if (!this.isRunning) return
-    if (this.#node.leader !== this.#node.id)
+    if (this.#node.leader !== this.#node.name)
       this.#violated(`is not aborted, although the node no longer leads term ${this.#current?.term}`)
   }
 
@@ -41,7 +41,7 @@ export class LeaderTask {
       this.#violated(`shares term ${term} with another task`)
     history.leaderTasks.set(term, this)
     const status = this.#node.status()
-    if (status.leader !== status.id || status.term !== term)
+    if (status.leaderId !== status.id || status.term !== term)
       this.#violated(`started in term ${term}, which the node does not lead`)
     // The leader's own first entry follows all entries that earlier leaders can have committed (§5.4.2).
     if (history.committedTerm(status.applied) !== term)

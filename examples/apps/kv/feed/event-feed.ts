@@ -149,7 +149,7 @@ export class EventFeed {
     const { sequence, type } = event
     // The node has dropped events. The readers find their next event missing, and receive a summary.
     if (this.#latest !== sequence - 1) this.#clearBuffer()
-    const text = JSON.stringify({ v: feedVersion, ...toJson(event) })
+    const text = JSON.stringify({ v: feedVersion, ...toJson(event), node: this.#source.id })
     this.#buffer.set(sequence, { type, text })
     this.#bufferedChars += text.length
     this.#latest = sequence

@@ -40,8 +40,8 @@ interface FeedHeader {
   readonly node: NodeId
 }
 
-/** One event of a node: {@link NodeEvent} in JSON. */
-type FeedEvent = FeedHeader & FeedJson<NodeEvent>
+/** One event of a node: {@link NodeEvent} in JSON, with the node's id in place of its name, as in messages. */
+type FeedEvent<Event = NodeEvent> = Event extends NodeEvent ? FeedHeader & FeedJson<Omit<Event, 'node'>> : never
 
 /** The first line sent to a reader. */
 interface FeedHello extends FeedHeader {

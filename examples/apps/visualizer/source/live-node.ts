@@ -97,7 +97,7 @@ export class LiveNode {
       this.#durable = firstIndex - 1 + entries.length
     } else this.#handleAppended(entries, null)
     if (status === null) return
-    this.#updateStatus(status)
+    this.#updateStatus({ ...status, leader: status.leaderId })
     this.#sink.emit({
       type: 'traced',
       node,
@@ -134,7 +134,7 @@ export class LiveNode {
         return this.#sink.emit({
           type: 'raw',
           node,
-          text: `the state of ${nodeName(node)} differs from that of ${nodeName(event.peer)}`,
+          text: `the state of ${nodeName(node)} differs from that of ${event.peer}`,
         })
       case 'termChanged':
         this.#updateStatus({ term: event.term, vote: null })
@@ -160,9 +160,9 @@ export class LiveNode {
           voteTerm: event.term,
         })
       case 'leaderElected':
-        this.#updateStatus({ leader: event.leader, term: event.term })
+        this.#updateStatus({ leader: event.leaderId, term: event.term })
         return this.#emitTrace(
-          event.leader === node ? { type: 'leaderElected' } : { type: 'leaderChanged', leader: event.leader },
+          event.leaderId === node ? { type: 'leaderElected' } : { type: 'leaderChanged', leader: event.leaderId },
         )
       case 'logAppended':
         return this.#handleAppended(

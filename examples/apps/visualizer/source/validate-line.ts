@@ -18,7 +18,7 @@ const status = {
   role: '',
   term: 0,
   vote: [0, null],
-  leader: [0, null],
+  leaderId: [0, null],
   commit: 0,
   applied: 0,
   firstIndex: 0,
@@ -42,7 +42,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   roleChanged: { from: '', to: '', term: 0 },
   electionStarted: { preVote: true },
   voteGranted: { to: 0, term: 0, preVote: true },
-  leaderElected: { leader: 0, term: 0 },
+  leaderElected: { leaderId: 0, term: 0 },
   messageSent: message,
   messageReceived: message,
   logAppended: { from: 0, to: 0, truncatedFrom: [0, null], entries },
@@ -55,7 +55,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   clockChanged: {},
   removed: {},
   clusterMismatch: { message: '' },
-  stateMismatch: { peer: 0, index: 0 },
+  stateMismatch: { peer: '', index: 0 },
   fatal: { error: { message: '' } },
 }
 

@@ -1,6 +1,6 @@
 import { OptionsError, UsageError } from 'quorate'
-import type { FileCall, OpenMode } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
+import type { FileCall, OpenMode } from '../../../../src/storage/fs/file-system.ts'
 import { seededRandom } from '../../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../env/file-system.ts'
 

@@ -15,7 +15,7 @@ export const clusterRoutes: FastifyPluginCallback<{ service: Service }> = (app, 
 
   const describe = async (member: Member): Promise<Membership['members'][number]> => ({
     ...member,
-    leader: member.id === node.leader,
+    leader: member.name === node.leader,
     http: await announcedAddress(service, member.name),
   })
 

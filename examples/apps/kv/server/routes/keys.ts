@@ -1,5 +1,5 @@
 import type { FastifyPluginCallback, FastifyReply } from 'fastify'
-import { CommandRejectedError, type Consistency, RefusedError } from 'quorate/cluster'
+import { CommandRejectedError, type Consistency } from 'quorate/cluster'
 import type { MachineCallOptions } from 'quorate/machines'
 import { type KeyPage, maxPageKeys } from '../../api.ts'
 import { HttpError } from '../errors.ts'
@@ -125,7 +125,7 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
-    if (!('deletePrefix' in store)) throw new RefusedError('unknown-command', 'This node runs version 1')
+    if (!('deletePrefix' in store)) throw new HttpError(503, 'ERR_REFUSED', 'This node runs version 1', { reason: 'unknown-command', applied: 'no' })
     return store.with(callOptions(query, headers)).deletePrefix(query.prefix)
   })
 

@@ -34,7 +34,7 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
       clusterId,
       health: node.health(),
       role,
-      leader: memberName(node, leader),
+      leader,
       vote: memberName(node, vote),
       progress: progress.map((peer) => ({
         name: memberName(node, peer.id),

@@ -173,7 +173,7 @@ test('streams the state and the events of a RaftNode', async () => {
   await vi.waitUntil(() => reader.isEnded)
   expect(reader.lines[1]).toMatchObject({
     type: 'state',
-    status: { role: 'leader', leader: node.id },
+    status: { role: 'leader', leader: node.name },
     entries: [{ index: index - 2 }, { index: index - 1 }],
   })
   const appended = reader.lines.find((line) => line.type === 'logAppended')

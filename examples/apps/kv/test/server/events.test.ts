@@ -59,7 +59,7 @@ test('drops events for a slow client and accounts for them in a summary', async 
     const entries = [{ type: 'EntryNormal' as const, term: 1, index: sequence, data }]
     emit({
       type: 'logAppended',
-      node: 1,
+      node: 'n1',
       sequence,
       at: 0,
       from: sequence,
@@ -117,7 +117,7 @@ test('publishes a cluster mismatch, the state after bootstrapping, and the remov
   expect(lines).toMatchObject([
     { type: 'hello' },
     { type: 'state', status: { state: 'starting', clusterId: null } },
-    { type: 'clusterMismatch', peer: 2 },
+    { type: 'clusterMismatch', peer: 'n2' },
     { type: 'state', status: { state: 'running', confState: { voters: [1, 2] } } },
     { type: 'removed' },
   ])

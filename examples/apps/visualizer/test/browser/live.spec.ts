@@ -195,7 +195,7 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
     role: 'leader',
     term: 3,
     vote: 1,
-    leader: 1,
+    leaderId: 1,
     electionElapsed: 0,
     randomizedElectionTimeout: 9,
   }
