@@ -88,7 +88,7 @@ export class MachineSet
     throw argumentError('Cannot use the machines before their node has started', 'Await its start', undefined)
   }
 
-  'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): void {
+  'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): object {
     const { clock } = environment.config
     const instances = [...this.instances.values()]
     const member = createMember(node, environment, this.#slice)
@@ -114,12 +114,12 @@ export class MachineSet
     this.#slice.clock = clock
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
-    Object.assign(node, { machines: clients })
     this.access = new MachineAccess(node, this.instances, this.#slice, () =>
       Array.from(this.allInstances, ([name, one]) =>
         statusOf(one, this.activeVersion, this.instances.has(name)),
       ),
     )
+    return clients
   }
 
   /** Returns the jobs of all schedulers, by this member's state. */

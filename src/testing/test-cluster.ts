@@ -3,7 +3,6 @@ import { argumentError, describeValue, OptionsError, RaftError } from '../core/e
 import { seededRandom } from '../core/random.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../core/validate.ts'
-import type { MachineCall } from '../machines/api/call.ts'
 import type { Machines } from '../machines/api/definition.ts'
 import { accessMachines } from '../machines/machine-set.ts'
 import { combineMachines, expandMachines, type MachineNode, type WithMachines } from '../machines/options.ts'
@@ -87,9 +86,9 @@ export interface TestCluster<
 
 /** A {@link TestCluster} whose nodes have `machines`. */
 export interface MachineTestCluster<M extends Machines> extends TestCluster<
-  MachineCall,
+  never,
   unknown,
-  MachineCall,
+  never,
   unknown,
   MachineNode<M>
 > {

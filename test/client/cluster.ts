@@ -9,7 +9,7 @@ import { accessOf } from '../machines/cluster.ts'
 import type { TestCluster } from '../support/driver-cluster.ts'
 
 export function serverOf(cluster: TestCluster, id: number, version = 1): Server {
-  const node = cluster.node(id) as MachineNode<Machines>
+  const node = cluster.node(id) as unknown as MachineNode<Machines>
   const { clock, logs } = cluster.host(id)
   const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>
     logs.push({ level, message, fields }) > 0

@@ -85,7 +85,7 @@ describe('map', () => {
       `counts idle time toward expiry across restarts of all of ${ids.length} members`,
       async (cluster) => {
         const machines = { values: map() }
-        const values = () => (cluster.node(1) as MachineNode<typeof machines>).machines.values
+        const values = () => (cluster.node(1) as unknown as MachineNode<typeof machines>).machines.values
         Object.assign(cluster, { initialMembers: ids, options: running(machines) })
         await Promise.all(ids.map((id) => cluster.start(id)))
         await values().set('a', 1, { ttlMs: 3000 })

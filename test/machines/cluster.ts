@@ -26,7 +26,7 @@ export const shortTimeouts = { electionTimeoutMs: 150, heartbeatIntervalMs: 50 }
  */
 export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
   await cluster.bootstrap(3, running(machines, { ...defaultTiming, ...options }))
-  return (id: number) => (cluster.node(id) as MachineNode<M>).machines
+  return (id: number) => (cluster.node(id) as unknown as MachineNode<M>).machines
 }
 
 export function accessOf(cluster: TestCluster, id: number): MachineAccess {

@@ -102,7 +102,7 @@ clusterTest(
 
 clusterTest('members keep the data of a machine that their release lacks', async (cluster) => {
   const next = { ...release(0), flags: map<number>() }
-  const flags = (id: number) => (cluster.node(id) as MachineNode<typeof next>).machines.flags
+  const flags = (id: number) => (cluster.node(id) as unknown as MachineNode<typeof next>).machines.flags
   const on = await start(cluster, release(0), { checksumIntervalMs })
   await cluster.restart(2, running(next))
   const set = () => flags(2).with({ idempotencyKey: 'k' }).set('a', 1)
@@ -126,7 +126,7 @@ clusterTest('the leader refuses only the calls of a batch that its release lacks
   const next = { ...release(0), flags: map<number>() }
   await start(cluster, release(0))
   await cluster.restart(2, running(next))
-  const { account, flags } = (cluster.node(2) as MachineNode<typeof next>).machines
+  const { account, flags } = (cluster.node(2) as unknown as MachineNode<typeof next>).machines
   const outcomes = await Promise.allSettled([account.deposit(1), flags.set('a', 1), account.deposit(1)])
   expect(outcomes).toMatchObject([{ value: 1 }, { reason: { reason: 'unknown-command' } }, { value: 2 }])
 })

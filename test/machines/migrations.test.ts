@@ -120,7 +120,7 @@ for (const caller of ['member', 'client'])
   })
 
 clusterTest('a lone member migrates before it runs the first command of a new release', async (cluster) => {
-  const bank = () => (cluster.node(1) as MachineNode<ReturnType<typeof release>>).machines.bank
+  const bank = () => (cluster.node(1) as unknown as MachineNode<ReturnType<typeof release>>).machines.bank
   cluster.initialMembers = [1]
   await cluster.start(1, running(release()))
   expect(await bank().open(0, 100)).toBe(1)
@@ -382,7 +382,7 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
   await (await start(cluster, tags()))(1).tags.add('a')
   for (const id of cluster.ids) await cluster.restart(id, running(tags({ 2: count })))
   await cluster.until(() => cluster.node(1).status().version === 2)
-  const { machines } = cluster.node(1) as MachineNode<ReturnType<typeof tags>>
+  const { machines } = cluster.node(1) as unknown as MachineNode<ReturnType<typeof tags>>
   await machines.tags.add('b')
   expect(await machines.tags.all()).toEqual([['counts'], ['a', 'b']])
 })

@@ -370,7 +370,7 @@ clusterTest('an effect whose values cannot be decoded fails only those who read 
     return stateMachine as never
   }
   await cluster.bootstrap(3, { machine })
-  const { probe, values } = (cluster.node(2) as MachineNode<typeof machines>).machines
+  const { probe, values } = (cluster.node(2) as unknown as MachineNode<typeof machines>).machines
   for (const [idempotencyKey, code] of [
     ['result', 'ERR_RESULT_CODEC'],
     ['rejection', 'ERR_COMMAND_REJECTED'],

@@ -118,7 +118,7 @@ clusterTest('a query waits for a migration in progress, until its timeout', asyn
 
 clusterTest('the first query of a lone member waits for the migration', async (cluster) => {
   cluster.initialMembers = [1]
-  const bank = () => (cluster.node(1) as MachineNode<ReturnType<typeof release>>).machines.bank
+  const bank = () => (cluster.node(1) as unknown as MachineNode<ReturnType<typeof release>>).machines.bank
   await cluster.start(1, running(release()))
   await bank().deposit(5)
   await cluster.restart(1, running(release(toCents)))
@@ -183,7 +183,7 @@ clusterTest(
     await start(cluster, { other })
     await deploy(cluster, release(toCents), [1, 2])
     await cluster.elect(1)
-    const { bank } = (cluster.node(2) as MachineNode<ReturnType<typeof release>>).machines
+    const { bank } = (cluster.node(2) as unknown as MachineNode<ReturnType<typeof release>>).machines
     await bank.deposit(1)
     await bank.remind(0)
     await cluster.sleep(500)

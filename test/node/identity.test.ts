@@ -108,8 +108,8 @@ describe('bootstrapping', () => {
       for (const { message } of errors)
         expect(message).toContain('`bootstrap` must be the same on all initial members')
       expect([1, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([
-        [3, 4, 5],
-        [1, 2],
+        ['3', '4', '5'],
+        ['1', '2'],
       ])
       for (const id of [4, 5]) cluster.crash(id)
       await cluster.restart(3, { bootstrap: { voters: [1, 2, 3] } })
@@ -221,7 +221,7 @@ describe('joining', () => {
         reason: 'learner-behind',
       })
       expect(await other.read(null)).toEqual(['other'])
-      expect([1, 4].map((id) => mismatchedPeers(cluster, id))).toEqual([[4], [1]])
+      expect([1, 4].map((id) => mismatchedPeers(cluster, id))).toEqual([['4'], ['1']])
     },
   )
 
