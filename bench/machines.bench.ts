@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
+import type { RaftNode } from 'quorate/cluster'
 import { map } from 'quorate/machines'
 import { openNode } from 'quorate/node'
 import { compareWith } from './machines/comparison.ts'
@@ -49,9 +50,10 @@ function handWritten() {
 /** All nodes share this process, so a rate is the number of writes per second of its CPU time. */
 async function measureWrites(root: string): Promise<Target[]> {
   const nodes: { stop(options: { transfer: false }): Promise<void> }[] = []
-  async function startLeader<
-    Node extends Awaited<ReturnType<typeof openNode<never, unknown, never, unknown>>>,
-  >(cluster: string, open: (member: Member) => Promise<Node>): Promise<Node> {
+  async function startLeader<Node extends Pick<RaftNode<never, unknown>, 'name' | 'waitForLeader' | 'stop'>>(
+    cluster: string,
+    open: (member: Member) => Promise<Node>,
+  ): Promise<Node> {
     const members = Object.fromEntries((await freeAddresses(3)).map((address, i) => [`n${i}`, address]))
     const start = (name: string) =>
       open({ name, members, directory: join(root, cluster, name), logger: false })

@@ -157,7 +157,9 @@ export class MemberSearch {
     const { address, error, status } = attempt
     const isOwn = this.#isOwn(attempt)
     if (error?.isRevocation === true && this.#previous !== null)
-      return this.end(new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }))
+      return this.end(
+        new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }),
+      )
     if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
     if (error !== null) return this.#record(address, isOwn ? 'own-cluster' : 'unreachable', error)
     if (isOwn) {

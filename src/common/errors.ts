@@ -146,7 +146,7 @@ interface RefusalDetails {
 export class RefusedError extends RaftError {
   static override readonly name = 'RefusedError'
   readonly reason: RefusalReason
-  /** The name of the leader, if the refusal comes from the leader or concerns it. Otherwise `null`. */
+  /** The name of the leader, or `null` if the refusal does not name one. */
   readonly leader: string | null
   /** The request was not applied and never will be. */
   readonly applied = 'no'
@@ -289,12 +289,7 @@ export class IncompleteChangeError extends RaftError {
   readonly applied = 'partly'
 
   /** @internal */
-  constructor(
-    reason: RefusalReason,
-    what: string,
-    confIndex: LogIndex,
-    cause?: unknown,
-  ) {
+  constructor(reason: RefusalReason, what: string, confIndex: LogIndex, cause?: unknown) {
     super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confIndex, cause)
     this.reason = reason
     this.confIndex = confIndex

@@ -155,7 +155,7 @@ export function startTestCluster<M extends Machines>(
 ): Promise<MachineTestCluster<M>>
 export async function startTestCluster<Command, Result, Query, QueryResult>(
   input: unknown,
-): Promise<TestCluster<Command, Result, Query, QueryResult>> {
+): Promise<TestCluster<Command, Result, Query, QueryResult, unknown>> {
   const options = expandMachines(input, 'cluster') as TestClusterOptions<Command, Result, Query, QueryResult>
   type Node = RaftNode<Command, Result, Query, QueryResult>
   type Seeds = Pick<RaftNodeOptions<Command, Result, Query, QueryResult>, 'members' | 'join' | 'role'>

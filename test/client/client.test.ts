@@ -4,7 +4,7 @@ import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
 import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
-import { start, take } from '../machines/cluster.ts'
+import { accessOf, start, take } from '../machines/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { connectTo } from './cluster.ts'
 
@@ -161,7 +161,8 @@ describe('the calls of a client', () => {
     const { client, network } = await connectTo(cluster, machines)
     loseNextResult(network, () => {
       for (const id of [1, 3])
-        cluster.node(id).propose = () => Promise.reject(new RefusedError('version-not-active', 'Too early'))
+        accessOf(cluster, id).node.propose = () =>
+          Promise.reject(new RefusedError('version-not-active', 'Too early'))
     })
     expect(await failure(client.machines.counter.add(1))).toBeInstanceOf(OutcomeUnknownError)
   })
@@ -406,8 +407,9 @@ describe('a watcher of a client', () => {
     const { values } = (await connectTo(cluster, machines)).machines
     await values.set('old', 0)
     await on(1).values.set('old', 1)
-    const barrier = cluster.node(2).barrier.bind(cluster.node(2))
-    cluster.node(2).barrier = (options) => cluster.sleep(100).then(() => barrier(options))
+    const { node } = accessOf(cluster, 2)
+    const barrier = node.barrier.bind(node)
+    node.barrier = (options) => cluster.sleep(100).then(() => barrier(options))
     const changes = values.watch()
     await values.set('new', 2)
     await values.set('later', 3)

@@ -11,6 +11,7 @@ import { connect, type ConnectOptions } from 'quorate/client'
 import { TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage } from '../../src/client/protocol.ts'
+import { MachineSet } from '../../src/machines/machine-set.ts'
 import { parseAddress } from '../../src/transport/tcp/address.ts'
 import { TransportContext } from '../../src/transport/tcp/context.ts'
 import { dial, type DialResult } from '../../src/transport/tcp/dial.ts'
@@ -283,7 +284,10 @@ describe('a member', () => {
   })
 
   test('reads many TLS records of a client in one turn of the event loop', async () => {
-    const { member, node } = await startMember({ secret })
+    const stateMachine = new MachineSet(machines)
+    const member = await Member.create('a', { secret, stateMachine } as never)
+    await (await member.open()).barrier()
+    const { node } = stateMachine.access!
     const { socket, responses } = await rawClient(member, true, { secret })
     const read = node.read.bind(node)
     const turns = new Set<number>()

@@ -3,8 +3,9 @@
  * another checksum for the same state, they would report healthy members as diverged. Do not update these values.
  */
 
-import { combineMachines, defineMachine, table } from 'quorate/machines'
+import { defineMachine, table } from 'quorate/machines'
 import { expect, test } from 'vitest'
+import { MachineSet } from '../../src/machines/machine-set.ts'
 
 const notes = defineMachine({
   state: () => ({ rows: table<unknown>(), count: 0 }),
@@ -31,11 +32,11 @@ const fixture = [
 ] as const
 
 test('machines have the same checksums as in earlier releases', () => {
-  const machines = combineMachines({ b: notes, a: notes, unused: notes })
+  const machines = new MachineSet({ b: notes, a: notes, unused: notes })
   const actual = fixture.map(([command], i) => {
     const context = { term: 1, revision: i + 1, version: 1, elapsed: 0, timestamp: 0 }
     machines.apply([...command], context)
-    return [command, machines.checksum?.(context)]
+    return [command, machines.checksum()]
   })
   expect(actual).toEqual(fixture)
 })

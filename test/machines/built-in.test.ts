@@ -2,7 +2,7 @@ import { type Lock, locks, type MachineNode, map } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { aborted, running, start, updateAll } from './cluster.ts'
+import { accessOf, aborted, running, start, updateAll } from './cluster.ts'
 
 const hour = 3_600_000
 
@@ -155,15 +155,13 @@ describe('locks', () => {
     const on = await start(cluster, { locks: locks() })
     await Promise.all(
       range(10_000).map((i) =>
-        cluster
-          .node(1)
-          .propose([
-            'locks',
-            'claim',
-            'a',
-            `${i}`,
-            { mode: 'exclusive', member: 'm', ttlMs: 60_000, wait: true },
-          ]),
+        accessOf(cluster, 1).node.propose([
+          'locks',
+          'claim',
+          'a',
+          `${i}`,
+          { mode: 'exclusive', member: 'm', ttlMs: 60_000, wait: true },
+        ]),
       ),
     )
     await expect(on(2).locks.acquire('a')).rejects.toMatchObject({ reason: 'too-many-waiters' })

@@ -4,7 +4,7 @@ import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'
 import { z } from 'zod'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { start } from './cluster.ts'
+import { accessOf, start } from './cluster.ts'
 
 const bank = defineMachine({
   state: () => ({ accounts: table<{ balance: number }>() }),
@@ -88,11 +88,15 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   await expect(on(2).values.set('a', { home: new URL('http://a') })).rejects.toThrow(
     /^Cannot call values.set, because argument 2 .* an instance of URL at `home`. Pass plain data/,
   )
-  await expect(cluster.node(2).propose(['shop', 'buy'])).rejects.toThrow('Unknown machine "shop"')
-  await expect(cluster.node(2).propose(['bank', 'constructor'])).rejects.toThrow(
+  await expect(accessOf(cluster, 2).node.propose(['shop', 'buy'])).rejects.toThrow('Unknown machine "shop"')
+  await expect(accessOf(cluster, 2).node.propose(['bank', 'constructor'])).rejects.toThrow(
     'Unknown method "constructor"',
   )
-  await expect(cluster.node(2).read(5)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+  await expect(accessOf(cluster, 2).node.read(5 as never)).rejects.toMatchObject({
+    code: 'ERR_INVALID_ARGUMENT',
+  })
+  await expect(cluster.node(2).propose(['bank', 'deposit', 'a', -1])).rejects.toThrow('bypass their schemas')
+  await expect(cluster.node(2).read(['values', 'get', 1])).rejects.toThrow('bypass their schemas')
   expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
   await expect(on(2).bank.close()).rejects.toMatchObject({ reason: 'open' })
   await expect(on(2).bank.deposit('a', 13)).rejects.toMatchObject({ reason: 'exception' })

@@ -4,7 +4,7 @@ import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, shortTimeouts, start } from './cluster.ts'
+import { accessOf, running, shortTimeouts, start } from './cluster.ts'
 import { inNewSession } from '../node/sessions.ts'
 
 function release(fee: number, initial = 0) {
@@ -137,7 +137,7 @@ clusterTest('an effect that follows a skipped one is evaluated again', async (cl
   // The second session evicts the first while the deposit is in flight.
   const outcomes = await Promise.allSettled([
     cluster.node(1).sessions.open(),
-    cluster.node(1).propose(['account', 'deposit', 100], inSession),
+    accessOf(cluster, 1).node.propose(['account', 'deposit', 100], inSession),
     on(1).account.withdraw(60),
   ])
   expect(outcomes.slice(1)).toMatchObject([

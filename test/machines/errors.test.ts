@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { start } from './cluster.ts'
+import { accessOf, start } from './cluster.ts'
 
 const failure = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error)
 
@@ -151,7 +151,7 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
       () => values.set('a', { ...user, greet() {} }),
       () => values.set('a', 1, password as never),
       () => values.update([{ key: 'a', valu: password } as never]),
-      () => cluster.node(2).propose(['users', 'missing', user]),
+      () => accessOf(cluster, 2).node.propose(['users', 'missing', user]),
     ])
       errors.push(await failure(call()))
   expect(errors.filter((error) => !(error instanceof Error))).toEqual([])

@@ -5,7 +5,7 @@ import { describe, expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { aborted, start } from './cluster.ts'
+import { accessOf, aborted, start } from './cluster.ts'
 
 async function startLocks(cluster: TestCluster): Promise<(id: number) => LocksClient> {
   const on = await start(cluster, { locks: locks() })
@@ -166,7 +166,7 @@ describe("one member's requests", () => {
   }
 
   function refuse(cluster: TestCluster, isRefused: (count: number) => boolean): void {
-    const node = cluster.node(3)
+    const { node } = accessOf(cluster, 3)
     const propose = node.propose.bind(node)
     let count = 0
     node.propose = (...args) =>

@@ -39,8 +39,10 @@ clusterTest('all members read one initial value, although no command has run', a
   let calls = 0
   const machines = release(() => ({ key: ++calls }))
   cluster.initialMembers = [1, 2, 3]
-  const nodes = await Promise.all([1, 2, 3].map((id) => cluster.start(id, running(machines))))
-  const keys = await Promise.all(nodes.map((node) => node.read(['app', 'get', 'key'])))
+  await Promise.all([1, 2, 3].map((id) => cluster.start(id, running(machines))))
+  const keys = await Promise.all(
+    [1, 2, 3].map((id) => accessOf(cluster, id).node.read(['app', 'get', 'key'])),
+  )
   expect(new Set(keys).size).toBe(1)
   expect(await (await connectTo(cluster, machines)).machines.app.get('key')).toBe(keys[0])
 })

@@ -1,17 +1,9 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { CommandRejectedError, type SnapshotView } from 'quorate/cluster'
-import {
-  combineMachines,
-  type CommandContext,
-  defineMachine,
-  type Machines,
-  map,
-  type Table,
-  table,
-  type TableRange,
-} from 'quorate/machines'
+import { type CommandContext, defineMachine, map, type Table, table, type TableRange } from 'quorate/machines'
 import { expect, test, vi } from 'vitest'
+import { MachineSet } from '../../src/machines/machine-set.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start, take, updateAll } from './cluster.ts'
@@ -24,7 +16,7 @@ function checksumOf({
   run,
 }: Pick<ReturnType<typeof open>, 'set'> & { run: (body: () => void) => unknown }): unknown {
   run(() => {})
-  return set.checksum?.(entry)
+  return set.checksum()
 }
 
 /** Returns a machine without a node, whose commands and queries are the functions that the test passes. */
@@ -35,7 +27,7 @@ function open<State extends object>(state: () => State) {
     commands: { run: (context, body: Body) => body(context) },
     queries: { read: (context, body: (state: State) => unknown) => body(context.state as State) },
   })
-  const set = combineMachines({ machine })
+  const set = new MachineSet({ machine })
   return {
     set,
     run: (body: Body) => set.apply(['machine', 'run', body], entry),
@@ -43,9 +35,7 @@ function open<State extends object>(state: () => State) {
   }
 }
 
-type MachineSet = ReturnType<typeof combineMachines<Machines>>
-
-const capture = (set: MachineSet) => set.snapshot(entry) as SnapshotView
+const capture = (set: MachineSet) => set.snapshot() as SnapshotView
 const bytesOf = async (view: SnapshotView) => concatChunks(view.serialize() as AsyncIterable<Uint8Array>)
 
 async function restore(set: MachineSet, bytes: Uint8Array): Promise<void> {
@@ -243,7 +233,7 @@ test('a range decodes only the rows that it returns, and a snapshot or a checksu
   using stringify = vi.spyOn(JSON, 'stringify')
   read(({ rows }) => [...rows.entries({ prefix: 'key-3', limit: 10 })].length)
   capture(set)
-  void set.checksum?.(entry)
+  void set.checksum()
   expect([parse.mock.calls.length, stringify.mock.calls.length]).toEqual([10, 1])
 })
 

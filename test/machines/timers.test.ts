@@ -1,6 +1,7 @@
 import fc from 'fast-check'
-import { combineMachines, defineMachine, table, type TimerOptions } from 'quorate/machines'
+import { defineMachine, table, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
+import { MachineSet } from '../../src/machines/machine-set.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 import { overload, startSlow } from './overload.ts'
@@ -23,7 +24,7 @@ test('timers fire in the order of their times and keys, and never early', () => 
   const steps = fc.array(fc.tuple(fc.string({ maxLength: 1 }), fc.option(time)), { size: 'medium' })
   const property = fc.property(steps, time, (changes, timestamp) => {
     const fired: string[] = []
-    const machine = combineMachines({
+    const machine = new MachineSet({
       alarms: defineMachine({
         state: () => ({}),
         commands: {

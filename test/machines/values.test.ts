@@ -3,14 +3,15 @@
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
 import { CommandRejectedError, HandlerError, RefusedError } from 'quorate/cluster'
-import { combineMachines, defineMachine, type MachineNode, map, table } from 'quorate/machines'
+import { defineMachine, type MachineNode, map, table } from 'quorate/machines'
 import { expect, test } from 'vitest'
+import { MachineSet } from '../../src/machines/machine-set.ts'
 import { encodeEffect } from '../../src/machines/replica/effect.ts'
 import { type Effects, effectsOf } from '../../src/node/state/effects.ts'
 import { ClientConnection } from '../../src/server/client-service.ts'
 import { connectTo, serverOf } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start, take } from './cluster.ts'
+import { accessOf, running, start, take } from './cluster.ts'
 
 function raise(value: unknown): never {
   throw value
@@ -210,7 +211,7 @@ clusterTest('any value comes back as it was, or fails only its call', async (clu
 
 test.each(Object.entries(hostile))('a migration that throws %s fails, and changes nothing', (_, create) => {
   const release = (migrations = {}) =>
-    combineMachines({
+    new MachineSet({
       m: defineMachine({
         state: () => ({ rows: table([['a', 1]]) }),
         commands: { touch() {} },
@@ -316,10 +317,10 @@ for (const consistency of ['linearizable', 'local'] as const)
 
 clusterTest('a command that is not a call is refused by the leader', async (cluster) => {
   await start(cluster, machines)
-  const stateMachine = Object.assign(combineMachines(machines), { commandVersion: () => 1 })
+  const stateMachine = Object.assign(new MachineSet(machines), { commandVersion: () => 1 })
   await cluster.restart(2, { machine: () => stateMachine as never })
   for (const command of [null, 1, { length: 0 }, [{ toString: 1 }, 'a'], ['probe', { toString: 1 }]])
-    await expect(cluster.node(2).propose(command as never)).rejects.toMatchObject({
+    await expect(accessOf(cluster, 2).node.propose(command as never)).rejects.toMatchObject({
       reason: 'undecodable-command',
     })
   await expectServing(cluster)
@@ -354,7 +355,7 @@ clusterTest('an effect whose values cannot be decoded fails only those who read 
   const garbage = '~[["Unknown"]]'
   const outcomes = [garbage, [garbage] as const]
   const machine = () => {
-    const stateMachine = combineMachines(machines)
+    const stateMachine = new MachineSet(machines)
     const change = ['values', 'write', [['state.other', 'k', garbage]], [{ key: '', data: garbage }]] as const
     const effects = effectsOf(stateMachine) as Effects
     const createDraft = effects.draft.bind(effects)

@@ -1,3 +1,4 @@
+import type { Member } from 'quorate/cluster'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import {
@@ -19,6 +20,10 @@ function history(cluster: TestCluster): string[] {
     .host(1)
     .eventsOf('membershipChanged')
     .map(({ confState }) => [confState.voters, confState.votersOutgoing, confState.learners].join('|'))
+}
+
+function idsOf(members: readonly Member[], role: Member['role']): number[] {
+  return members.filter((member) => member.role === role).map(({ id }) => id)
 }
 
 function untilLearner(cluster: TestCluster, id: number): Promise<void> {
@@ -160,7 +165,7 @@ describe('changeMembership', () => {
       await cluster.sleep(50)
       await leader.transferLeadership(3)
       for (const joiner of [4, 5]) await cluster.start(joiner)
-      expect((await change).voters).toEqual([1, 2, 3, 4, 5])
+      expect(idsOf(await change, 'voter')).toEqual([1, 2, 3, 4, 5])
     })
   }
 
@@ -170,7 +175,7 @@ describe('changeMembership', () => {
     await untilLearner(cluster, 4)
     await leader.stop({ timeoutMs: 0 })
     await cluster.start(4)
-    expect((await change).voters).toEqual([1, 2, 3, 4])
+    expect(idsOf(await change, 'voter')).toEqual([1, 2, 3, 4])
   })
 
   numericIdTest('a resumed change does not override a later one', async (cluster) => {
@@ -195,7 +200,7 @@ describe('changeMembership', () => {
     await cluster.leader([2, 3])
     cluster.filter = () => true
     cluster.network.heal()
-    expect((await change).learners).toEqual([4])
+    expect(idsOf(await change, 'learner')).toEqual([4])
     expect(history(cluster)).toEqual(['1,2,3||4'])
   })
 
@@ -378,6 +383,8 @@ describe('after a change has timed out with its entry appended', () => {
     await (await cluster.leader([2, 3])).barrier()
     cluster.network.heal()
     await cluster.elect(1)
-    expect(await leader.changeMembership({ remove: 2 })).toMatchObject([1, 3].map((id) => ({ id, role: 'voter' })))
+    expect(await leader.changeMembership({ remove: 2 })).toMatchObject(
+      [1, 3].map((id) => ({ id, role: 'voter' })),
+    )
   })
 })

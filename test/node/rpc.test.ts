@@ -41,11 +41,11 @@ function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
 
 describe('errors', () => {
   test.each([
-    [new RefusedError('overloaded', 'Full', { leader: 'n3' }), { name: 'RefusedError', reason: 'overloaded', leader: 'n3' }],
     [
-      new IncompleteChangeError('learner-behind', 'Slow', 4),
-      { name: 'IncompleteChangeError', confIndex: 4 },
+      new RefusedError('overloaded', 'Full', { leader: 'n3' }),
+      { name: 'RefusedError', reason: 'overloaded', leader: 'n3' },
     ],
+    [new IncompleteChangeError('learner-behind', 'Slow', 4), { name: 'IncompleteChangeError', confIndex: 4 }],
     [new OutcomeUnknownError('Lost'), { name: 'OutcomeUnknownError' }],
     [new TypeError('Bug'), { name: 'OutcomeUnknownError' }],
   ])('the error of a peer keeps its outcome (%#)', async (thrown, expected) => {

@@ -39,7 +39,7 @@ test('a node joins through a follower, after the log was compacted', async () =>
   const { members, nodes } = await bootstrapCluster({ snapshots: false })
   await nodes[0].propose(5)
   for (const node of nodes) await node.barrier().then(() => node.snapshot())
-  const follower = members[nodes.findIndex(({ id, leader }) => id !== leader)]!
+  const follower = members[nodes.findIndex(({ name, leader }) => name !== leader)]!
   const joiner = await (await Member.create('d', { join: [await freeAddress(), follower.address] })).open()
   await untilMembers(joiner, 'a:voter b:voter c:voter d:learner')
   expect(await joiner.read(null)).toBe(5)

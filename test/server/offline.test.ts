@@ -18,7 +18,7 @@ test('a backup of a follower becomes a new cluster with other members', async ()
   const { nodes } = await bootstrapCluster()
   await nodes[0].propose(5)
   const file = join(temporaryDirectory(), 'backup')
-  await pipeline(nodes.find(({ id, leader }) => id !== leader)!.backup(), createWriteStream(file))
+  await pipeline(nodes.find(({ name, leader }) => name !== leader)!.backup(), createWriteStream(file))
   await nodes[0].propose(100)
 
   const x = await Member.create('x', { cluster: 'copy' })

@@ -326,7 +326,12 @@ export class TestCluster {
   /** Waits until the given nodes agree that one of them is the leader. */
   async leader(ids: readonly NodeId[] = this.ids): Promise<TestNode> {
     const find = (): NodeId | undefined =>
-      ids.find((a) => ids.every((b) => this.node(b).leader === this.node(a).name && this.node(b).status().leaderId === this.node(a).id))
+      ids.find((a) =>
+        ids.every(
+          (b) =>
+            this.node(b).leader === this.node(a).name && this.node(b).status().leaderId === this.node(a).id,
+        ),
+      )
     await this.until(() => find() !== undefined)
     return this.node(find() as NodeId)
   }

@@ -19,7 +19,7 @@ test('starts named nodes with a leader, and stops them when disposed', async () 
   const cluster = await startTestCluster({ stateMachine: counter })
   const { nodes } = cluster
   expect(nodes.map(({ name }) => name)).toEqual(['node-1', 'node-2', 'node-3'])
-  expect(nodes.some(({ id, leader }) => id === leader)).toBe(true)
+  expect(nodes.some(({ name, leader }) => name === leader)).toBe(true)
   await nodes[0]!.propose(5)
   expect(await nodes[2]!.read(null)).toBe(5)
   await cluster[Symbol.asyncDispose]()

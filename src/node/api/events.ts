@@ -132,7 +132,11 @@ export class EventQueue {
   #sequence = 0
   #isClosed = false
 
-  constructor(node: { readonly id: NodeId; readonly name: string | null }, clock: Clock, onListenerError: (error: unknown) => void) {
+  constructor(
+    node: { readonly id: NodeId; readonly name: string | null },
+    clock: Clock,
+    onListenerError: (error: unknown) => void,
+  ) {
     this.#node = node
     this.#clock = clock
     this.#onListenerError = onListenerError

@@ -64,8 +64,7 @@ export function encodeErrorResponse(error: unknown): Uint8Array {
   let details = {}
   if (error instanceof RefusedError)
     details = { reason: error.reason, leader: error.leader, retryAfterMs: error.retryAfterMs ?? undefined }
-  else if (error instanceof IncompleteChangeError)
-    details = { reason: error.reason, index: error.confIndex }
+  else if (error instanceof IncompleteChangeError) details = { reason: error.reason, index: error.confIndex }
   return encodeText(JSON.stringify({ error: { message, ...details } }))
 }
 
@@ -91,6 +90,9 @@ export function decodeResponse(
   if (typeof message !== 'string') throw new OutcomeUnknownError(`Node ${peer} sent a malformed response`)
   if (typeof reason !== 'string') throw new OutcomeUnknownError(`Node ${peer} responded: ${message}`)
   if (!isUint(index))
-    throw new RefusedError(reason as RefusalReason, `Node ${peer} refused: ${message}`, { leader: isMemberName(leader) ? leader : null, retryAfterMs: isUint(retryAfterMs) ? retryAfterMs : undefined })
+    throw new RefusedError(reason as RefusalReason, `Node ${peer} refused: ${message}`, {
+      leader: isMemberName(leader) ? leader : null,
+      retryAfterMs: isUint(retryAfterMs) ? retryAfterMs : undefined,
+    })
   throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, index)
 }

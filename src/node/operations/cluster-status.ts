@@ -6,6 +6,7 @@ import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
+import { leaderNameOf } from './status.ts'
 
 /** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
 export interface MemberStatus extends Member {
@@ -71,7 +72,7 @@ export interface ClusterStatus {
 const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing'])
 
 export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
-  const { config, core, applier, identity, peers, reports, liveness, versions } = parts
+  const { config, core, applier, identity, reports, liveness, versions } = parts
   const { membership } = applier
   const { commit, term } = core.status()
   const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
@@ -125,7 +126,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     clusterId: identity.clusterId,
     createdAt: identity.createdAt,
     term,
-    leader: peers.leaderName,
+    leader: leaderNameOf(parts),
     failureTolerance: tolerance(members),
     voterCount: config.autopilot === null ? null : membership.voterCount,
     toleratesZoneLoss: zones.every((zone) => zone === null)

@@ -18,7 +18,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly writes: Pick<WriteQueue, 'isFull'>
   readonly applier: Pick<Applier, 'term'>
-  readonly peers: Pick<Peers, 'nameOf' | 'leaderName'>
+  readonly peers: Pick<Peers, 'nameOf'>
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare' | 'stamp'>
 }
 
@@ -63,7 +63,7 @@ export class Appender {
       return index
     }
     if (dropped === 'index-overflow') throw overloadedError('The log of the leader has no index left')
-    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, { leader: peers.leaderName })
+    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`)
   }
 
   /** @throws RefusedError if `append` is certain to refuse */
@@ -92,6 +92,9 @@ export class Appender {
     const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
     if (isEstablished) timekeeper.prepare(term)
     if (!isEstablished || !timekeeper.isReady)
-      throw new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the established leader of term ${term}`, { leader: peers.leaderName })
+      throw new RefusedError(
+        'not-leader',
+        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
+      )
   }
 }

@@ -1,6 +1,8 @@
 /** Type tests of machines, which are never run. The oldest supported TypeScript compiles them too. */
 
 import {
+  type MachineNode,
+  RefusedError,
   CommandRejectedError,
   defineMachine,
   type MachineClients,
@@ -143,3 +145,8 @@ declare const thrown: unknown
 if (thrown instanceof CommandRejectedError) typeOf(thrown.reason).is<string>(true)
 // @ts-expect-error -- a reason is a string
 void new CommandRejectedError(404)
+
+export const bypasses: Record<keyof MachineNode<never> & ('propose' | 'read'), never> = {}
+// @ts-expect-error -- the constructor is internal
+export const refusal = new RefusedError('timeout')
+export const reasonOf = (error: unknown) => error instanceof RefusedError && error.reason

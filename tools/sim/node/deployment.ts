@@ -45,7 +45,7 @@ export class Deployment extends Environment {
       if (running === null) return `node ${number}: down`
       const status = running.node.status()
       const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
-      return `node ${number}: id ${status.id}, ${status.state}, ${cluster}, ${describeStatus(status)}`
+      return `node ${number}: id ${status.id}, ${status.state}, ${cluster}, ${describeStatus({ ...status, leader: status.leaderId })}`
     })
     this.world.violated(
       'Liveness',

@@ -5,7 +5,7 @@ import type { RaftNode } from '../../../src/node/raft-node.ts'
 import type { History } from './history.ts'
 import type { World } from './world.ts'
 
-type Node = Pick<RaftNode<never, never>, 'id' | 'whileLeader' | 'leader' | 'status'>
+type Node = Pick<RaftNode<never, never>, 'id' | 'name' | 'whileLeader' | 'leader' | 'status'>
 
 export class LeaderTask {
   readonly #world: World

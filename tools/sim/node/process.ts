@@ -413,7 +413,12 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
       world.log(
         () => `node ${this.number} applied the configuration ${JSON.stringify(confState)} at index ${index}`,
       )
-      history.configured(node.id, index, confState, evicted.map(({ id }) => id))
+      history.configured(
+        node.id,
+        index,
+        confState,
+        evicted.map(({ id }) => id),
+      )
     })
     node.on('stateMismatch', ({ index }) =>
       world.violated(

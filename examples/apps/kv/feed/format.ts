@@ -41,7 +41,9 @@ interface FeedHeader {
 }
 
 /** One event of a node: {@link NodeEvent} in JSON, with the node's id in place of its name, as in messages. */
-type FeedEvent<Event = NodeEvent> = Event extends NodeEvent ? FeedHeader & FeedJson<Omit<Event, 'node'>> : never
+type FeedEvent<Event = NodeEvent> = Event extends NodeEvent
+  ? FeedHeader & FeedJson<Omit<Event, 'node'>>
+  : never
 
 /** The first line sent to a reader. */
 interface FeedHello extends FeedHeader {

@@ -162,7 +162,9 @@ export class LiveNode {
       case 'leaderElected':
         this.#updateStatus({ leader: event.leaderId, term: event.term })
         return this.#emitTrace(
-          event.leaderId === node ? { type: 'leaderElected' } : { type: 'leaderChanged', leader: event.leaderId },
+          event.leaderId === node
+            ? { type: 'leaderElected' }
+            : { type: 'leaderChanged', leader: event.leaderId },
         )
       case 'logAppended':
         return this.#handleAppended(

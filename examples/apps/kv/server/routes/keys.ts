@@ -125,7 +125,11 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
-    if (!('deletePrefix' in store)) throw new HttpError(503, 'ERR_REFUSED', 'This node runs version 1', { reason: 'unknown-command', applied: 'no' })
+    if (!('deletePrefix' in store))
+      throw new HttpError(503, 'ERR_REFUSED', 'This node runs version 1', {
+        reason: 'unknown-command',
+        applied: 'no',
+      })
     return store.with(callOptions(query, headers)).deletePrefix(query.prefix)
   })
 
