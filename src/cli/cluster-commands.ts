@@ -133,8 +133,12 @@ export const clusterCommands: Commands = {
       const { role, health } = findMember(views[0], name)
       const isDown = health === null || health === 'stopped'
       const voters = votersOf(views[0]).length - 1
-      const effect =
-        role === 'voter' ? ` That leaves ${plural(voters, 'voter')}, unless a learner can take over.` : ''
+      const mayPromote =
+        voters < (views[0].voterCount ?? 0) && views[0].members.some((one) => one.role === 'learner')
+      const lead = mayPromote
+        ? 'The autopilot gives its vote to a ready learner in the same change. If it cannot, that'
+        : 'That'
+      const effect = role === 'voter' ? ` ${lead} leaves ${plural(voters, 'voter')}.` : ''
       await invocation.terminal.confirm(
         `${name} is ${isDown ? 'down' : 'running'}. It will be removed, and can return only with an empty directory.${effect}`,
         invocation.values.yes === true,

@@ -138,6 +138,56 @@ describe('voters', () => {
       },
     )
 
+  clusterTest('a member that learns of its demotion from a snapshot waits for its vote', async (cluster) => {
+    const leader = await bootstrap(cluster, 4, { snapshots: { trailingEntries: 0 } })
+    cluster.partition([1, 2, cluster.node(4).id], [3])
+    await expectAfter(cluster, 3000, '124|3')
+    await leader.snapshot()
+    cluster.network.heal()
+    await expectAfter(cluster, 700, '124|3', 3)
+    const host = cluster.host(3)
+    expect(host.eventsOf('snapshotInstalled')).toHaveLength(1)
+    expect(host.eventsOf('membershipChanged').at(-1)?.confState.learners).toEqual([3])
+    expect(host.node.health()).toBe('starting')
+    await cluster.until(() => host.node.health() === 'ready')
+    expect(roles(cluster, 3)).toBe('123|4')
+  })
+
+  clusterTest('a member that is too slow to get its vote back warns, as does the leader', async (cluster) => {
+    const leader = await bootstrap(cluster, 4, {})
+    cluster.crash(3)
+    await expectAfter(cluster, 3000, '124|3')
+    await cluster.start(3, { name: 'n3', members })
+    cluster.host(3).diskLatencyMs = 170
+    for (let i = 0; i < 120; i++) await Promise.all([leader.propose('b'), cluster.sleep(40)])
+    expect(cluster.host(3).warnings.join()).toContain('a write to this disk takes up to')
+    expect(cluster.host(1).warnings.join()).toContain('n3 has not caught up')
+  })
+
+  for (const [change, expected] of [
+    [{ remove: 'n3' }, '124|5'],
+    [{ remove: 'n1' }, '234|5'],
+    [{ revoke: 'n3' }, '124|5'],
+  ] as const)
+    clusterTest(`${JSON.stringify(change)} never leaves two voters beside a learner`, async (cluster) => {
+      await bootstrap(cluster, 5)
+      await cluster.node(2).changeMembership(change)
+      expect(roles(cluster, 2)).toBe(expected)
+      const changes = cluster.host(2).eventsOf('membershipChanged')
+      expect(Math.min(...changes.map(({ confState }) => confState.voters.length))).toBe(3)
+    })
+
+  for (const fault of ['dead', 'slow'])
+    for (const size of [4, 5])
+      clusterTest(`a removal from ${size} members passes over a ${fault} learner`, async (cluster) => {
+        const leader = await bootstrap(cluster, size)
+        if (fault === 'dead') cluster.crash(4)
+        else cluster.host(4).diskLatencyMs = 500
+        await leader.propose('b')
+        await leader.changeMembership({ remove: 'n3' })
+        expect(roles(cluster)).toBe(size === 4 ? '12|4' : '125|4')
+      })
+
   clusterTest('a lone voter goes straight to three', async (cluster) => {
     const leader = await cluster.start(1, { name: 'n1' })
     await add(cluster, 2)

@@ -1,5 +1,6 @@
+import type { TransportMessage } from 'quorate'
 import { expect } from 'vitest'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 
 const timing = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 }
 
@@ -25,6 +26,62 @@ for (const size of [3, 5])
         expect(await cluster.converged()).toEqual(['before', 'a'])
       },
     )
+
+for (const size of [3, 5])
+  clusterTest(`priorities that rise with the id do not delay ${size} voters`, async (cluster) => {
+    for (let id = 1; id <= size; id++) cluster.host(id).options = { raft: { priority: id } }
+    await cluster.bootstrap(size, timing)
+    cluster.crash(1, true)
+    expect(await timeToWrite(cluster, 2)).toBeLessThan(200)
+  })
+
+for (const type of ['MsgHeartbeat', 'MsgApp'])
+  for (const receiver of [2, 3])
+    clusterTest(`a late ${type} to node ${receiver} does not delay the election`, async (cluster) => {
+      const leader = await cluster.bootstrap(3, timing)
+      const held: TransportMessage[] = []
+      cluster.filter = (message) => {
+        if (message.from === 1) held.push(message)
+        return message.from !== 1
+      }
+      leader.propose('lost').catch(() => {})
+      await cluster.sleep(150)
+      cluster.crash(1, true)
+      cluster.node(3).once('voteGranted', () => {
+        for (const message of held)
+          if (message.type === type && message.to === receiver)
+            cluster.host(receiver).handler.receive(message)
+      })
+      expect(await timeToWrite(cluster, 2)).toBeLessThan(150)
+    })
+
+clusterTest('a follower returns to its leader with the heartbeat after a false hint', async (cluster) => {
+  const { term } = (await cluster.bootstrap(3, timing)).status()
+  cluster.host(2).handler.exited?.(1)
+  expect(await timeToWrite(cluster, 2)).toBeLessThan(150)
+  expect(cluster.node(2).status().term).toBe(term)
+})
+
+for (const advantage of ['the lower id', 'a higher priority', 'a longer log'])
+  clusterTest(`a voter with ${advantage} does not delay writes while it replays its log`, async (cluster) => {
+    class SlowMachine extends ListMachine {
+      override apply(command: unknown): unknown {
+        return cluster.sleep(50).then(() => super.apply(command))
+      }
+    }
+    const leader = await cluster.bootstrap(3, timing)
+    for (let i = 0; i < 100; i++) await leader.propose(i)
+    const priority = advantage === 'a higher priority' ? 1 : 0
+    await cluster.restart(2, { machine: () => new SlowMachine(), raft: { priority } })
+    await cluster.sleep(300)
+    if (advantage === 'a longer log') {
+      cluster.filter = ({ from, to }) => from !== 1 || to !== 3
+      await leader.propose('last')
+    }
+    cluster.crash(1, true)
+    expect(await timeToWrite(cluster, 3)).toBeLessThan(500)
+    expect(cluster.node(2).health()).toBe('starting')
+  })
 
 clusterTest('with leases, the election waits for the timeout', async (cluster) => {
   await cluster.bootstrap(3, { ...timing, leases: true })

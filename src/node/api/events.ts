@@ -59,7 +59,7 @@ export interface NodeEvents {
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
   /** The node restored its state from the leader's snapshot. */
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
-  /** The node applied the configuration change at `index`. `evicted` lists the former members that may rejoin. */
+  /** The entry or the snapshot at `index` changed the membership. `evicted` lists the former members that may rejoin. */
   membershipChanged: {
     readonly members: readonly Member[]
     /** @experimental */

@@ -1,8 +1,8 @@
 /**
  * Holds an election without waiting for the election timeout, when the transport hints that the leader's process has ended.
  *
- * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis §9.6), and the next
- * heartbeat undoes a false hint. With leases, the core does not forget its leader, which may still be serving reads.
+ * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis §9.6), and a
+ * response of the leader undoes a false hint. With leases, the core does not forget its leader, which may still be serving reads.
  */
 
 import type { PeerMessage } from '../../core/messages.ts'
@@ -11,13 +11,17 @@ import type { Config } from '../runtime/config.ts'
 import type { Parts as AllParts } from './parts.ts'
 
 type Options = Config<'id' | 'clock' | 'tickMs' | 'electionTimeoutMs' | 'raft'>
-type Parts = Pick<AllParts, 'lifecycle' | 'core'>
+type Parts = Pick<AllParts, 'lifecycle' | 'core' | 'applier' | 'reports'>
 
 interface Attempt {
   readonly term: Term
+  /** The leader of that term, until it responds to a request that was sent after the hint. */
+  suspect: NodeId | null
   readonly endsAt: number
   /** The remaining voters, in the order of their turns. */
   readonly voters: readonly NodeId[]
+  /** The peers that have rejected a pre-vote of this node, for its log or its priority. */
+  readonly rejectedBy: Set<NodeId>
   /** Whether this node has granted a pre-vote, and so leaves the election to that peer. */
   isYielding: boolean
 }
@@ -47,31 +51,50 @@ export class Failover {
     core.request((raw) => raw.forgetLeader())
     const voters = confState.voters.filter((voter) => voter !== peer).sort((a, b) => a - b)
     this.#cancelTimer()
-    this.#takeTurn({ term, voters, endsAt: clock.now() + electionTimeoutMs, isYielding: false }, 0)
+    const endsAt = clock.now() + electionTimeoutMs
+    this.#takeTurn({ term, suspect: peer, voters, endsAt, rejectedBy: new Set(), isYielding: false }, 0)
   }
 
   /**
-   * Returns false to drop a message, which is always safe. If a message takes longer than a turn, two pre-votes can cross. Both
-   * nodes would grant the other's, and then vote for themselves (§5.2). Two rules prevent that, for one election timeout:
+   * Returns false to drop a message, which is always safe.
    *
-   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id.
+   * The leader's last messages may arrive after the hint. A voter that took one as a sign of life would ignore vote requests for an
+   * election timeout (thesis §4.2.3), and one that appended its entries would reject the winner of the pre-vote (§5.4.1).
+   *
+   * If a message takes longer than a turn, two pre-votes can cross. Both nodes would grant the other's, and then vote for
+   * themselves (§5.2). Two rules prevent that, for one election timeout:
+   *
+   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id, unless that peer has rejected its own.
    * 2. A node that has granted a pre-vote ignores the grants for its own.
    */
   accepts(message: PeerMessage): boolean {
     if (this.#attempt === null) return true
-    if (this.#attempt.isYielding) return message.type !== 'MsgPreVoteResp' || message.reject
-    if (message.type !== 'MsgPreVote') return true
+    const { term, suspect, rejectedBy, isYielding } = this.#attempt
+    if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat')
+      return message.from !== suspect || message.term !== term
+    if (isYielding) return message.type !== 'MsgPreVoteResp' || message.reject
+    if (message.type !== 'MsgPreVote' || rejectedBy.has(message.from)) return true
     const { id, role, lastIndex } = this.#parts.core.status()
     return role !== 'pre-candidate' || message.lastLogIndex !== lastIndex || message.from < id
+  }
+
+  rejectedBy(voter: NodeId): void {
+    this.#attempt?.rejectedBy.add(voter)
   }
 
   preVoteGranted(): void {
     if (this.#attempt !== null) this.#attempt.isYielding = true
   }
 
+  async #probe(attempt: Attempt): Promise<void> {
+    if (attempt.suspect === null) return
+    const responses = await this.#parts.reports.poll([attempt.suspect], this.#options.electionTimeoutMs)
+    if (responses.size > 0) attempt.suspect = null
+  }
+
   #takeTurn(attempt: Attempt, turn: number): void {
     const { id, clock, tickMs } = this.#options
-    const { lifecycle, core } = this.#parts
+    const { lifecycle, core, applier } = this.#parts
     const { term, leader } = core.status()
     // A higher term shows that a pre-vote has succeeded. Another campaign would only disturb that election.
     const isOver =
@@ -79,7 +102,10 @@ export class Failover {
     this.#attempt = isOver ? null : attempt
     if (isOver) return
     const { voters, isYielding } = attempt
-    if (voters[turn % voters.length] === id && !isYielding) core.request((raw) => raw.campaign())
+    void this.#probe(attempt)
+    // Writes wait until a new leader has applied its backlog, so a voter that has one skips the first round.
+    const isWaiting = isYielding || (turn < voters.length && applier.hasBacklog)
+    if (voters[turn % voters.length] === id && !isWaiting) core.request((raw) => raw.campaign())
     this.#cancelTimer = clock.setTimer(ticksPerTurn * tickMs, () => {
       try {
         this.#takeTurn(attempt, turn + 1)

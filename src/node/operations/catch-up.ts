@@ -5,6 +5,9 @@ import { RefusedError, withoutFix } from '../../common/errors.ts'
 import { membersOf } from '../state/membership.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 
+/** The number of election timeouts after which a wait for a vote is reported. By default, a vote moves within about ten. */
+const overdueTimeouts = 20
+
 /** Retries until the node has started or no longer serves. */
 export async function catchUp(parts: MemberParts): Promise<void> {
   const { config, lifecycle, tasks, liveness } = parts
@@ -37,11 +40,26 @@ async function attempt(parts: MemberParts): Promise<void> {
     await admin.changeMembership({ update: self.id, address }, null, context())
   if (mayAwaitVote(parts)) {
     if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
-    await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity))
+    await awaitVote(parts)
     // The node's own view then shows whether it has become a voter.
     await reads.barrier('linearizable', context())
   }
   lifecycle.enter('started')
+}
+
+/** Waits until the leader has decided whether this node votes, and warns if that takes long. */
+async function awaitVote(parts: MemberParts, onDenied?: () => void): Promise<void> {
+  const { clock, log, electionTimeoutMs } = parts.config
+  const overdueMs = overdueTimeouts * electionTimeoutMs
+  const cancel = clock.setTimer(overdueMs, () => {
+    const diskMs = Math.round(parts.writes.latency.summary().p99Ms)
+    const cause =
+      diskMs >= electionTimeoutMs / 2
+        ? `a learner must catch up within ${electionTimeoutMs} ms to be promoted, but a write to this disk takes up to ${diskMs} ms`
+        : "either a voter is down and keeps its vote for `voterTimeoutMs`, or a learner has not caught up; see the leader's log"
+    log('warn', `this node is not ready, because it has waited ${overdueMs} ms for a vote to move: ${cause}`)
+  })
+  await awaitClearance(parts, 'start', parts.tasks.backgroundContext(Infinity), onDenied).finally(cancel)
 }
 
 function mayAwaitVote({ config, applier }: MemberParts): boolean {
@@ -54,12 +72,12 @@ function mayAwaitVote({ config, applier }: MemberParts): boolean {
 
 /** A member also loses its vote without a restart, while it is cut off. It is then not ready until the vote has returned. */
 function watchOwnVote(parts: MemberParts): void {
-  const { lifecycle, tasks, events } = parts
+  const { lifecycle, events } = parts
   let isAsking = false
   const ask = async (): Promise<void> => {
     isAsking = true
     // The request fails only if the node no longer serves.
-    await awaitClearance(parts, 'start', tasks.backgroundContext(Infinity), () => {
+    await awaitVote(parts, () => {
       if (isAsking && lifecycle.state === 'started' && lifecycle.departure === null)
         lifecycle.enter('awaiting-vote')
     }).catch(() => {})

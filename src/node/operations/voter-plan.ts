@@ -70,6 +70,16 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   }
 }
 
+/** Returns the learners that may take the vote of a member that is being removed, best first. An excess voter has none. */
+export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly NodeId[] {
+  const members = facts.members.map((one): MemberFacts =>
+    one.id === removed ? { ...one, departure: 'leaving' } : one,
+  )
+  const best = select({ ...facts, members }, ({ state }) => state === 'dead').find(({ isVoter }) => !isVoter)
+  if (best === undefined || members.filter(({ isVoter }) => isVoter).length > facts.voterCount) return []
+  return [best.id, ...substitutesFor(removed, { ...facts, members: members.filter((one) => one !== best) })]
+}
+
 /**
  * Returns the next voters on the way to a target without the leader. A leader that demotes itself leaves the cluster without one
  * for an election timeout (thesis §4.2.2). It therefore keeps its vote and transfers leadership, and its successor demotes it.

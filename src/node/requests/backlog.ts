@@ -57,10 +57,15 @@ export class Backlog {
     return Math.max(this.#msPerCommand ?? 0, this.#parts.applier.msPerCommandInProgress)
   }
 
+  /** An estimate of the time that this node needs to apply the committed entries. */
+  get durationMs(): number {
+    return this.#unapplied * this.msPerCommand
+  }
+
   /** Whether this node knows that `index` is committed, and has so little left to apply that it could take over as leader. */
   allowsTakeover(index: LogIndex): boolean {
     const maxMs = maxTakeoverBacklog * this.#options.limits.maxBacklogMs
-    return this.isMeasured && this.#commitIndex >= index && this.#durationMs() <= maxMs
+    return this.isMeasured && this.#commitIndex >= index && this.durationMs <= maxMs
   }
 
   /** Accepts a larger backlog for a while. A transfer is abandoned unless its target gets the whole log in an election timeout. */
@@ -101,7 +106,7 @@ export class Backlog {
     if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
     const isWaiting =
       applier.revisionInProgress < this.#resumeRevision &&
-      this.#durationMs() >
+      this.durationMs >
         (clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5) * limits.maxBacklogMs
     const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
     let count = 0
@@ -127,7 +132,7 @@ export class Backlog {
     const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return
-    throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.#durationMs() / 4)
+    throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.durationMs / 4)
   }
 
   /** An estimate of the committed commands that this node has yet to apply. */
@@ -136,9 +141,5 @@ export class Backlog {
     return applier.hasBacklog
       ? Math.round((this.#commitIndex - applier.index) * applier.operationsPerEntry)
       : 0
-  }
-
-  #durationMs(): number {
-    return this.#unapplied * this.msPerCommand
   }
 }

@@ -358,6 +358,17 @@ export function planChange(change: ResolvedChange, membership: Membership): read
   return steps
 }
 
+/** Adds the promotion of a learner that has already caught up to the steps of a removal or a revocation. */
+export function withPromotion(removal: ResolvedChange, steps: readonly Step[], id: NodeId): readonly Step[] {
+  const added = changesOf('AddNode', [id])
+  // A revoked voter is disconnected at once, but a joint configuration may need its vote to end.
+  if ('revoke' in removal) return [step(added), ...steps]
+  return steps.map((one) => ({
+    ...one,
+    change: { ...one.change, changes: [...added, ...one.change.changes] },
+  }))
+}
+
 function stepsFor(change: ResolvedChange, membership: Membership): readonly Step[] {
   const { confState } = membership
   if ('add' in change) return stepsToAdd(change, membership)

@@ -76,8 +76,6 @@ export const nodeExemptions = [
 
   // A transport does not report which message was lost (reference/transport.md).
   'load: backlog resent after a reported loss',
-  // To a follower, a message that arrives after the hint of its leader's exit shows that the hint was false.
-  'load: slow failover after a late message',
 ] as const
 
 export const rawNodeExemptions = [

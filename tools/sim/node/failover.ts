@@ -27,24 +27,15 @@ export async function checkFailover(
       )
 
     world.note(`leader ${leader.number} crashes`)
-    // To a follower, a message that arrives after the hint shows that the hint was false.
-    const lateReceivers = new Set<RunningProcess>()
-    for (const follower of followers)
-      follower.node.on('leaderElected', (event) => {
-        if (event.term === term) lateReceivers.add(follower)
-      })
     const crashedAt = world.time.now
     leader.computer.isOff = true
     leader.computer.kill('crash')
     const isWritten = await write(rng.pick(followers))
     const ms = Math.round(world.time.now - crashedAt)
     // An ordinary election starts an election timeout after the last heartbeat, at the earliest.
-    const mustBeFast = leases !== true && followers.length - lateReceivers.size > minority
-    const isSlow = !isWritten || ms > 0.6 * electionTimeoutMs
-    if (mustBeFast && isSlow)
+    if (leases !== true && (!isWritten || ms > 0.6 * electionTimeoutMs))
       world.violated('Failover', `the first write after the crash of the leader took ${ms} ms`)
-    if (mustBeFast) world.cover('crashed leader replaced at once')
-    else if (isSlow && leases !== true) world.exempt('load: slow failover after a late message')
+    if (leases !== true) world.cover('crashed leader replaced at once')
     leader.computer.isOff = false
     leader.computer.start()
     if (!(await world.waitFor(() => leader.computer.running?.node.health() === 'ready')))

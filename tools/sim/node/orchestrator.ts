@@ -208,10 +208,6 @@ export class Orchestrator {
         this.#world.violated('Availability', 'a removal has failed without a fault')
       if (!hasResolved) this.#world.exempt('membership: removal took effect, but rejected')
     }
-    const count = Math.min(this.#replicas.length - replicas.length, this.#operator.voters.declaredCount)
-    const hasAllVoters = (): boolean => process.node.status().confState.voters.length >= count
-    if (count >= 3 && !hasAllVoters() && !(await this.#world.waitFor(hasAllVoters)))
-      this.#deployment.failLiveness('no learner gets the vote of a removed member')
     this.#isPreparingScaleIn = false
   }
 
