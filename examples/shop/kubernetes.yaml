@@ -51,7 +51,7 @@ spec:
   replicas: 3
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
-  # A client reaches a replaced pod only once its DNS cache has expired. A faster update could leave it without any member.
+  # A client that starts knows only DNS names. After a faster update, its cache could have the former addresses of all pods.
   minReadySeconds: 30
   selector:
     matchLabels: { app: shop }

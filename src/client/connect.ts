@@ -137,7 +137,7 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
       }
       return (await Promise.all(endpoints.map(addressesOf))).flat()
     },
-    dial: (address, listener) => dialMember(context, parseAddress(address), listener),
+    dial: (address, listener, expected) => dialMember(context, parseAddress(address), listener, expected),
   }
   return startClient({ name, machines, transport, clock: systemClock, random: systemRandom, log, timeoutMs })
 }

@@ -11,6 +11,7 @@ import {
   decodeError,
   decodeMessage,
   encodeMessage,
+  type MemberSource,
   type MemberStatus,
   type Outcome,
   type Request,
@@ -20,7 +21,7 @@ export interface ClientTransport {
   /** Returns the addresses that the `endpoints` stand for now: at least one. It must not reject. */
   resolve(): Promise<readonly string[]>
   /** Messages may be sent at once. */
-  dial(address: string, listener: ChannelListener): Channel
+  dial(address: string, listener: ChannelListener, expected?: MemberSource['expected']): Channel
 }
 
 type Responder = (outcome: Outcome, value: string) => void
@@ -30,6 +31,8 @@ export const electionGraceMs = 2000
 
 export class MemberConnection {
   readonly address: string
+  /** Set if the address is a source. */
+  readonly source: MemberSource | undefined
   /** Resolves once the member has confirmed a quorum. Rejects if the connection ends before that. */
   readonly opened: Deferred<void> = deferred()
   /** The latest status of the member, and the time of its arrival. */
@@ -49,13 +52,15 @@ export class MemberConnection {
   /** `null` until the connection has opened. */
   #readyAt: number | null = null
 
-  constructor(transport: ClientTransport, clock: Clock, address: string) {
+  constructor(transport: ClientTransport, clock: Clock, address: string, source?: MemberSource) {
     this.address = address
+    this.source = source
     this.#clock = clock
-    this.#channel = transport.dial(address, {
+    const listener: ChannelListener = {
       onMessage: (message) => this.#receive(message),
       onClose: (error) => this.end(error),
-    })
+    }
+    this.#channel = transport.dial(address, listener, source?.expected)
     this.send({ type: 'open' }, '', (outcome, value) => {
       if (outcome === 'error') throw decodeError(value)
       this.#readyAt = clock.now()

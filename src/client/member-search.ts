@@ -9,7 +9,7 @@ import type { Log } from '../common/logger.ts'
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { type ClientTransport, electionGraceMs, MemberConnection } from './member-connection.ts'
-import type { ChannelError, MemberStatus } from './protocol.ts'
+import type { ChannelError, MemberSource, MemberStatus } from './protocol.ts'
 
 export interface SearchOptions {
   readonly transport: ClientTransport
@@ -77,13 +77,25 @@ export class MemberSearch {
   }
 
   get #addresses(): string[] {
+    const sources = this.#sources.filter(({ recorded }) => this.#findings.get(recorded) !== 'own-cluster')
+    return [...this.#knownAddresses, ...sources.map(({ address }) => address)]
+  }
+
+  get #knownAddresses(): string[] {
     return [...this.endpoints, ...(this.#previous?.status?.addresses ?? [])]
   }
 
-  /** The endpoints come first, because the addresses that the members use among themselves may not work from here. */
+  /** A member does not know its own source, so the one at which the client has found it is added. */
+  get #sources(): MemberSource[] {
+    const sources = [this.#previous?.status?.sources ?? [], this.#previous?.source ?? []].flat()
+    return sources.filter(({ address }) => !this.#knownAddresses.includes(address))
+  }
+
+  /** The endpoints come first, because the addresses that the members use among themselves may not work from here. Sources come last. */
   #shuffledAddresses(): string[] {
     const rankOf = (address: string): number =>
       (this.endpoints.includes(address) ? 0 : 2) +
+      (this.#knownAddresses.includes(address) ? 0 : 2) +
       (address === this.#previous?.address ? 1 : this.#options.random())
     return [...new Set(this.#addresses)]
       .map((address) => ({ address, rank: rankOf(address) }))
@@ -109,7 +121,8 @@ export class MemberSearch {
     const waiting = new Map<string, MemberConnection>()
     this.#findings.set(address, 'pending')
     for (let count = 0; !this.#isOver && this.#addresses.includes(address); count++) {
-      const attempt = new MemberConnection(transport, clock, address)
+      const source = this.#sources.find((one) => one.address === address)
+      const attempt = new MemberConnection(transport, clock, address, source)
       const responded = deferred()
       attempt.onWaiting = (problem) => {
         const { name } = attempt.status as MemberStatus
@@ -126,7 +139,7 @@ export class MemberSearch {
       await this.#wait(jittered(silenceMs), Promise.race([ended, responded.promise]))
       const { status } = attempt
       const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
-      if (isMemberAddress) await ended
+      if (isMemberAddress || source !== undefined) await ended
       else if (status !== null) await this.#wait(jittered(this.#redialMs(address, status, count)), ended)
       if (attempt.error !== null)
         await this.#wait(jittered(Math.min(minBackoffMs * 2 ** count, maxBackoffMs)))

@@ -24,6 +24,7 @@ import type { Health } from '../common/health.ts'
 import type { ClusterTime } from '../common/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { RequestId } from '../node/state/envelope.ts'
+import type { MemberProcess } from '../transport/tcp/sources.ts'
 
 /** One end of a connection that delivers messages in order. It closes by itself once the other end has been silent for a while. */
 export interface Channel {
@@ -64,6 +65,13 @@ export interface Request {
 /** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */
 export type Outcome = 'result' | 'error' | 'busy'
 
+/** A guess at where a member is, for when its `recorded` address fails. The transport accepts only `expected` there. */
+export interface MemberSource {
+  readonly address: string
+  readonly recorded: string
+  readonly expected: MemberProcess
+}
+
 /** The result of `open`, and the value of `status`. */
 export interface MemberStatus {
   readonly name: string
@@ -71,6 +79,7 @@ export interface MemberStatus {
   readonly health: Health
   readonly time: ClusterTime
   readonly addresses: readonly string[]
+  readonly sources: readonly MemberSource[]
   readonly maxRequestLength: number
   /** The number of results that the cluster keeps for a session. */
   readonly sessionWindow: number

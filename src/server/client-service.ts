@@ -33,6 +33,7 @@ export interface ServingMember {
   readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
   /** Has each connection while it is open. */
   readonly clients?: Set<object>
+  readonly sources?: () => MemberStatus['sources']
 }
 
 export interface Caller {
@@ -281,6 +282,7 @@ export class ClientConnection implements ChannelListener {
       health: node.health(),
       time: machines.node.time(),
       addresses: node.members().flatMap(({ address }) => address ?? []),
+      sources: this.#member.sources?.() ?? [],
       maxRequestLength: this.#maxRequestLength,
       sessionWindow: config.limits.maxResultsPerSession,
       migration: findMigration(machines.instances),

@@ -3,7 +3,6 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { OptionsError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import type { ClusterTransport } from '../transport/cluster-transport.ts'
@@ -161,15 +160,9 @@ export async function resolveAddresses(
   const isHostName = isIP(listen.host) === 0 && !isLoopback(listen.host)
   const usesAll = options.listen === undefined && isHostName && options.insecure !== true
   return {
-    listen: usesAll ? { host: allInterfaces(), port: listen.port } : bare(listen),
+    listen: usesAll ? { host: '::', port: listen.port } : bare(listen),
     advertise: advertise && bare(advertise),
   }
-}
-
-/** A socket on `::` also accepts IPv4. */
-function allInterfaces(): string {
-  const addresses = Object.values(networkInterfaces()).flat()
-  return addresses.some((address) => address?.family === 'IPv6') ? '::' : '0.0.0.0'
 }
 
 /** Returns the local address of the route to the first target that has one, or `null`. */

@@ -191,7 +191,7 @@ async function createNetwork(
     }),
   })
   transport.setAdminHandler(admin.handler)
-  transport.setClientHandler(serveClients(admin))
+  transport.setClientHandler(serveClients(admin, transport))
   if (isReplaced) return { transport: custom, adminPort: transport, usesDefaultAddress: false }
   return {
     transport: custom === undefined ? transport : custom(transport),

@@ -1,18 +1,29 @@
 /** Connects the clients that the TCP transport accepts to the machines of a node. */
 
-import { ClientConnection } from './client-service.ts'
+import { ClientConnection, type ServingMember } from './client-service.ts'
 import { accessMachines } from '../machines/machine-set.ts'
+import { formatAddress } from '../transport/tcp/address.ts'
 import type { ClientHandler } from '../transport/tcp/client-handler.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
+import type { TcpTransport } from '../transport/tcp/tcp-transport.ts'
 import type { AdminService } from './admin-service.ts'
 
-export function serveClients(admin: Pick<AdminService, 'member' | 'node'>): ClientHandler {
+export function serveClients(
+  admin: Pick<AdminService, 'member' | 'node'>,
+  transport: TcpTransport,
+): ClientHandler {
   return () => {
     const { member, node } = admin
     if (member === null || node === null) return 'starting'
     const machines = accessMachines(member, node.config.stateMachine)
     if (machines.instances.size === 0) return 'unsupported'
-    const serving = { machines, node: member, config: node.config, clients: node.monitor.clients }
+    const sources: ServingMember['sources'] = () =>
+      transport.observedSources().flatMap(({ id, incarnation, ...source }) => {
+        const recorded = node.applier.membership.addresses.get(id)
+        const expected = { id, incarnation, clusterId: node.identity.clusterId }
+        return recorded === undefined ? [] : { address: formatAddress(source), recorded, expected }
+      })
+    const serving = { machines, node: member, config: node.config, clients: node.monitor.clients, sources }
     return (channel, name, names) =>
       new ClientConnection(serving, channel, {
         name,

@@ -15,6 +15,8 @@ export interface ClusterTransportHandler extends TransportHandler {
    * @experimental
    */
   describe(inviter?: string): Uint8Array
+  /** @internal Returns the id of the node's cluster, once it has one. TCP verifies source addresses with it. */
+  clusterId?(): string | null
 }
 
 /**

@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
 import { resolveAddresses } from '../../src/server/network.ts'
-import { AddressBook } from '../../src/transport/tcp/address.ts'
 import { secret } from './nodes.ts'
 
 test.each([
-  ['a.internal', { secret }, /^(::|0\.0\.0\.0)$/],
+  ['a.internal', { secret }, /^::$/],
   ['a.internal', { insecure: true }, /^a\.internal$/],
   ['a.internal', { secret, listen: 'a.internal:7100' }, /^a\.internal$/],
   ['10.0.0.1', { secret }, /^10\.0\.0\.1$/],
@@ -23,18 +22,4 @@ test('without DNS, a member derives its address from its recorded peers, and doe
   const options = { secret, listen: '0.0.0.0:7100', join: ['service.invalid:7100'] }
   expect((await resolveAddresses('a', options, ['127.0.0.1:7101'])).advertise?.host).toBe('127.0.0.1')
   await expect(resolveAddresses('a', options, [])).rejects.toMatchObject({ option: 'advertise' })
-})
-
-test("the source of a member's connection is dialed only once its recorded address has failed", () => {
-  const book = new AddressBook(new Map())
-  const [recorded, first, second] = ['b.internal', '10.0.0.1', '10.0.0.2'].map((host) => ({
-    host,
-    port: 7100,
-  }))
-  book.set(2, recorded!)
-  expect([book.setSource(2, first!), book.find(2)]).toEqual([false, recorded])
-  book.reportDialFailure(2, recorded!)
-  expect(book.find(2)).toEqual(first)
-  book.reportDialFailure(2, first!)
-  expect([book.setSource(2, second!), book.find(2)]).toEqual([true, second])
 })

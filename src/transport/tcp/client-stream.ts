@@ -8,9 +8,10 @@ import type { PeerAddress } from './address.ts'
 import type { Channel, Listener, Serve } from './client-handler.ts'
 import { Connection } from './connection.ts'
 import type { TransportContext } from './context.ts'
-import { dial } from './dial.ts'
+import { dial, type DialResult } from './dial.ts'
 import { connectionError, TransportError } from './errors.ts'
 import { FrameBatch, FrameType } from './framing.ts'
+import type { MemberProcess } from './sources.ts'
 
 export const maxClientConnections = 1024
 
@@ -123,10 +124,15 @@ export class ClientConnections {
 }
 
 /** Connects to a member. Messages are queued until the handshake has completed. */
-export function dialMember(context: TransportContext, address: PeerAddress, listener: Listener): Channel {
+export function dialMember(
+  context: TransportContext,
+  address: PeerAddress,
+  listener: Listener,
+  expected?: MemberProcess,
+): Channel {
   const queued = new FrameBatch()
   let connection: Connection | null = null
-  const cancel = dial(context, address, 'client', (result) => {
+  const onDialed = (result: DialResult | TransportError): void => {
     if (result instanceof TransportError) return listener.onClose(result)
     const limits = { [FrameType.data]: maxClientBytes, [FrameType.pong]: 4 }
     const { frameTimeoutMs } = context.options
@@ -142,7 +148,8 @@ export function dialMember(context: TransportContext, address: PeerAddress, list
       queued,
       result.head,
     )
-  })
+  }
+  const cancel = dial(context, address, 'client', onDialed, expected)
   return {
     get queuedBytes() {
       return connection?.queuedBytes ?? queued.bytes

@@ -4,7 +4,8 @@ import { describeCause } from '../../core/errors.ts'
 import type { ClusterTransportHandler } from '../cluster-transport.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
 import type { AdminHandler } from './admin-call.ts'
-import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
+import { AddressBook } from './address-book.ts'
+import { evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
 import type { ClientHandler } from './client-handler.ts'
 import type { ResolvedTcpOptions } from './options.ts'
 import { ConnectionRegistry } from './registry.ts'
@@ -50,6 +51,10 @@ export class TransportContext {
   /** This node's name. Empty for an unnamed node that has not started. */
   get name(): string {
     return this.options.name ?? (this.self === 0 ? '' : String(this.self))
+  }
+
+  get clusterId(): string | null {
+    return this.handler?.clusterId?.() ?? null
   }
 
   /** Returns the only name under which node `id` is accepted, or `undefined` if the id is not bound. */

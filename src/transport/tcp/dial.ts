@@ -14,6 +14,7 @@ import {
 import type { TransportContext } from './context.ts'
 import { checkSecure, isName } from './options.ts'
 import { connectionError, handshakeError, TransportError } from './errors.ts'
+import { asUnreachable, isSource, type MemberProcess } from './sources.ts'
 import { type Credentials, dialerOptions, nextCredentials, peerAltNames, tlsError } from './tls.ts'
 
 /** A socket that has completed the handshake. */
@@ -33,11 +34,14 @@ interface Target {
   readonly stream: StreamType
   /** Identifies the target in errors. */
   readonly label: string
+  /** Set if the address is a source. */
+  expected?: MemberProcess | undefined
 }
 
 /**
  * Connects to a peer, or to whichever node has an address, and performs the handshake. Calls `done` once,
  * asynchronously, unless canceled.
+ * @param expected - The only process to accept, if `to` is a source address.
  * @returns a function that cancels the attempt
  */
 export function dial(
@@ -45,12 +49,13 @@ export function dial(
   to: NodeId | PeerAddress,
   stream: StreamType,
   done: (result: DialResult | TransportError) => void,
+  expected?: MemberProcess,
 ): () => void {
   const { options, addresses } = context
   const target: Target =
     typeof to === 'number'
       ? { id: to, stream, label: `node ${addresses.nameOf(to) ?? to}` }
-      : { id: null, stream, label: formatAddress(to) }
+      : { id: null, stream, label: formatAddress(to), expected }
   let socket: Socket | null = null
   let address: PeerAddress | null = null
   let isSettled = false
@@ -64,7 +69,10 @@ export function dial(
     } else if (address !== null && target.id !== null) addresses.reportDialSuccess(target.id, address)
     done(result)
   }
-  const fail = (error: unknown): void => settle(asTransportError(context, target, socket, error))
+  const fail = (cause: unknown): void => {
+    const error = asTransportError(context, target, socket, cause)
+    settle(target.expected === undefined ? error : asUnreachable(target.label, error))
+  }
   const timer = setTimeout(() => {
     const phase = socket?.connecting === false ? ' waiting for a quorate handshake' : ''
     settle(
@@ -91,6 +99,8 @@ export function dial(
   const start = setImmediate(() => {
     try {
       address = typeof to === 'number' ? addressOf(context, to) : to
+      if (isSource(address))
+        target.expected = { id: address.id, incarnation: address.incarnation, clusterId: context.clusterId }
       checkSecure(options, address.host, `connect to ${target.label}`)
       connect(address, context.credentials)
     } catch (error) {
@@ -154,13 +164,13 @@ function clientHandshake(
       return fail(insecureError(`connect to ${target.label}`, socket.remoteAddress ?? ''))
     altNames = peerAltNames(credentials, socket)
     const { cluster, advertise } = options
-    const { id, stream } = target
-    const own = stream === 'invitation' ? (advertise ?? listenAddress) : advertise
+    const { id, stream, expected } = target
+    const own = stream === 'invitation' || options.name !== null ? (advertise ?? listenAddress) : advertise
     const { host, port } = own ?? { host: '', port: listenAddress?.port ?? 0 }
     const route =
       id === null
-        ? { from: 0, to: 0, toName: '' }
-        : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '' }
+        ? { from: 0, to: 0, toName: '', expected }
+        : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '', expected }
     socket.write(encodeHello({ ...versions, ...route, stream, incarnation, cluster, host, port, name }))
   })
 }

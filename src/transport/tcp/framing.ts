@@ -29,6 +29,8 @@ export const FrameType = {
   description: 6,
   /** A part of a download on an admin stream, or a message on a client stream. */
   data: 8,
+  /** The source addresses that the listener has observed, as JSON. Sent by it at the start of a control stream. */
+  sources: 9,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
@@ -54,7 +56,7 @@ export function messageLimits(maxMessageBytes: number): FrameLimits {
 
 /** Returns the dialer's limits. */
 export function responseLimits(maxMessageBytes: number): FrameLimits {
-  return { [FrameType.response]: maxMessageBytes + 5, [FrameType.pong]: 4 }
+  return { [FrameType.response]: maxMessageBytes + 5, [FrameType.pong]: 4, [FrameType.sources]: 65_536 }
 }
 
 /** Returns the listener's limits on a snapshot stream. */

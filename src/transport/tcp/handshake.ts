@@ -9,6 +9,7 @@
  * The bodies in version 1 are:
  *
  *     hello     stream:u8 from:u64 to:u64 incarnation:u64 port:u16 host:text cluster:text name:text toName:text
+ *               and at a source address, the expected process as JSON
  *     accepted  from:u64 incarnation:u64 cluster:text name:text
  *     rejected  the reason in UTF-8
  *
@@ -23,6 +24,7 @@ import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
+import { isExpected, type MemberProcess } from './sources.ts'
 import {
   callerNames,
   certificateNames,
@@ -76,6 +78,8 @@ export interface Hello extends VersionRange {
   readonly name: string
   /** The name that the dialer has bound to `to`, or empty. */
   readonly toName: string
+  /** Set if the dialer has only guessed the address. */
+  readonly expected?: MemberProcess | undefined
 }
 
 export type Reply =
@@ -113,11 +117,9 @@ export function encodeHello(hello: Hello): Buffer {
   body.writeBigUInt64LE(BigInt(hello.to), 9)
   body.writeBigUInt64LE(BigInt(hello.incarnation), 17)
   body.writeUInt16LE(hello.port, 25)
-  return encodeEnvelope(
-    hello.min,
-    hello.max,
-    Buffer.concat([body, ...[hello.host, hello.cluster, hello.name, hello.toName].map(encodeText)]),
-  )
+  const parts = [body, ...[hello.host, hello.cluster, hello.name, hello.toName].map(encodeText)]
+  if (hello.expected !== undefined) parts.push(Buffer.from(JSON.stringify(hello.expected)))
+  return encodeEnvelope(hello.min, hello.max, Buffer.concat(parts))
 }
 
 export function encodeReply(reply: Reply): Buffer {
@@ -163,6 +165,7 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
   return decodeBody(body, () => {
     const readText = textReader(body, 27)
     const [host, cluster, name, toName] = [readText(), readText(), readText(), readText()]
+    const rest = body.toString('utf8', 27 + 4 + Buffer.byteLength(host + cluster + name + toName))
     const stream = streamTypes[body[0] ?? 255]
     if (stream === undefined) throw new RangeError('unknown stream type')
     const [from, to, incarnation] = [readU64(body, 1), readU64(body, 9), readU64(body, 17)]
@@ -178,6 +181,7 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
       cluster,
       name,
       toName,
+      expected: rest === '' ? undefined : { ...(JSON.parse(rest) as MemberProcess) },
     }
   })
 }
@@ -321,7 +325,7 @@ export function validateHello(
   hello: Hello | VersionRange,
   altNames: string | null,
 ): { readonly status: 'accepted'; readonly hello: Hello; readonly version: number } | Rejection {
-  const { options, name } = context
+  const { options, name, self: id, incarnation, clusterId } = context
   const version = Math.min(hello.max, versions.max)
   if (version < Math.max(hello.min, versions.min) || !('cluster' in hello))
     return rejection(
@@ -329,6 +333,9 @@ export function validateHello(
       `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${name} supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
     )
+  // This precedes the other checks, which would report a wrong guess as a mistake of the operator.
+  if (hello.expected !== undefined && !isExpected(hello.expected, { id, incarnation, clusterId }))
+    return { status: 'node', error: connectionError(`Node ${name} is not the expected member`, '') }
   const hasNoId = ['discovery', 'admin', 'invitation', 'client'].includes(hello.stream)
   if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
     return rejection(

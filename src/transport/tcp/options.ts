@@ -62,7 +62,7 @@ export interface TcpOptions {
   readonly insecure?: boolean | undefined
   /**
    * The address at which peers reach this node. A named node that listens on all interfaces requires it.
-   * @defaultValue the source address of the connection and the listening port
+   * @defaultValue with `name`, the listening address. Otherwise the source address of the connection and the listening port
    */
   readonly advertise?: PeerAddress | undefined
   /**

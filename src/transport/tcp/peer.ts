@@ -141,7 +141,8 @@ export class Peer {
 
   #address(): TcpPeerStatus['address'] {
     try {
-      return this.#context.addresses.find(this.id) ?? null
+      const address = this.#context.addresses.find(this.id)
+      return address === undefined ? null : { host: address.host, port: address.port }
     } catch {
       return null
     }

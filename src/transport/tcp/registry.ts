@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { NodeId } from '../../core/types.ts'
-import type { AddressBook } from './address.ts'
+import type { AddressBook } from './address-book.ts'
 import type { Connection } from './connection.ts'
 import { connectionError, revokedError } from './errors.ts'
 

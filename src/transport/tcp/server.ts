@@ -31,6 +31,7 @@ import {
   validateSender,
 } from './handshake.ts'
 import type { TransportContext } from './context.ts'
+import { encodeSources } from './sources.ts'
 import type { PeerStats } from './status.ts'
 import {
   callerNames,
@@ -98,7 +99,8 @@ export class Listener {
       this.#server.once('error', fail)
       // Without `exclusive`, the workers of node:cluster share one socket for each port, even port 0. Every node would
       // start, and the connections meant for one of them would be distributed among all.
-      this.#server.listen({ port, host, exclusive: true }, () => {
+      // Without a host, Node.js listens on `::`, or on `0.0.0.0` if the system has no IPv6.
+      this.#server.listen({ port, host: host === '::' ? undefined : host, exclusive: true }, () => {
         this.#server.off('error', fail)
         // Accept errors such as EMFILE are not fatal: the dialer retries.
         this.#server.on('error', (cause: Error) =>
@@ -445,6 +447,18 @@ export class InboundConnections {
       { peer, name, type: isSnapshot ? 'inbound-snapshot' : 'inbound', connection },
       socket,
     )
+    if (stream === 'control') this.#sendSources(inbound)
+  }
+
+  /**
+   * Tells a peer where the other connected processes are. Once is enough: of any two, the one that connects later learns the
+   * source of the other, which observes its source in turn when it is dialed.
+   */
+  #sendSources({ peer, connection }: InboundConnection): void {
+    const connected = new Set(Array.from(this.#connections, ({ incarnation }) => incarnation))
+    const observed = this.#context.addresses.observedSources()
+    const sources = observed.filter(({ id, incarnation }) => id !== peer && connected.has(incarnation))
+    if (sources.length > 0) connection.send(FrameType.sources, [encodeSources(sources)])
   }
 
   /** Closes the connections that were accepted for `peer` under another name. */

@@ -6,6 +6,7 @@ import { TransportError } from './errors.ts'
 import { FrameBatch, FrameType, headerSize, type Payload, responseLimits, sizeOf } from './framing.ts'
 import type { StreamType } from './handshake.ts'
 import { PendingRequests } from './pending-requests.ts'
+import { decodeSources } from './sources.ts'
 import type { PeerStats } from './status.ts'
 
 type StreamState =
@@ -204,7 +205,8 @@ export class Stream {
       frameTimeoutMs,
     }
     const callbacks = {
-      onFrame: (_: number, payload: Buffer) => {
+      onFrame: (type: number, payload: Buffer) => {
+        if (type === FrameType.sources) return this.#onSources(payload)
         this.#stats.recordReceived(payload.length)
         this.#requests.handleResponse(payload)
       },
@@ -218,6 +220,12 @@ export class Stream {
     this.#reportedUnreachable = false
     this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation, peerName: name }
     this.#context.registry.add({ peer: this.#peer, name, type: 'outbound', connection }, socket)
+  }
+
+  #onSources(payload: Buffer): void {
+    const { addresses } = this.#context
+    if (!addresses.isCurrent(this.#peer)) return
+    for (const source of decodeSources(payload)) if (source.id !== this.#peer) addresses.setReported(source)
   }
 
   #onClose(error: TransportError): void {

@@ -22,6 +22,7 @@ import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
 import { Peer } from './peer.ts'
 import { TransportContext } from './context.ts'
+import type { Source } from './sources.ts'
 import { PeerStats, type TcpPeerStatus } from './status.ts'
 import { checkName, checkSecure, resolveTcpOptions, type TcpOptions } from './options.ts'
 import { checkTls, type TcpTlsOptions } from './tls.ts'
@@ -65,6 +66,7 @@ export class TcpTransport implements Transport, ClusterTransport {
   constructor(options: TcpOptions) {
     this.#context = new TransportContext(resolveTcpOptions(options))
     this.#inbound = new InboundConnections(this.#context, (id) => this.#statsFor(id))
+    this.#context.addresses.onMoved = (id) => this.#peers.get(id)?.redial()
     setMaxListeners(0, this.#stopping.signal)
   }
 
@@ -271,6 +273,11 @@ export class TcpTransport implements Transport, ClusterTransport {
     this.#context.clientHandler = handler
   }
 
+  /** @internal Returns the source addresses to tell clients. */
+  observedSources(): readonly Source[] {
+    return this.#context.addresses.observedSources()
+  }
+
   /** @internal Starts listening for the `quorate` command only, next to another transport. */
   startForAdmin(): Promise<void> {
     this.#context.isAdminOnly = true
@@ -316,12 +323,11 @@ export class TcpTransport implements Transport, ClusterTransport {
 
   #onAccept(hello: Hello, remoteAddress: string): void {
     const { addresses } = this.#context
-    const { from, host, port } = hello
-    const source = { host: remoteAddress.replace(/^::ffff:/i, ''), port }
-    addresses.setAdvertised(from, host === '' ? source : { host, port })
-    this.#peers.get(from)?.onInboundConnection(hello.incarnation)
-    const hasMoved = addresses.setSource(from, source)
-    if (hasMoved) this.#peers.get(from)?.redial()
+    const { from: id, incarnation, host, port } = hello
+    const source = { id, incarnation, host: remoteAddress.replace(/^::ffff:/i, ''), port }
+    addresses.setAdvertised(id, host === '' || isWildcard(host) ? source : { host, port })
+    this.#peers.get(id)?.onInboundConnection(incarnation)
+    addresses.setObserved(source)
   }
 
   #peerFor(id: NodeId): Peer {

@@ -1,6 +1,8 @@
 import dns from 'node:dns'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { AddressBook, lookup, parseAddress } from '../../../src/transport/tcp/address.ts'
+import { AddressBook } from '../../../src/transport/tcp/address-book.ts'
+import { decodeSources } from '../../../src/transport/tcp/sources.ts'
+import { lookup, parseAddress } from '../../../src/transport/tcp/address.ts'
 
 test.each([
   ['node-1:7000', { host: 'node-1', port: 7000 }],
@@ -49,6 +51,55 @@ describe('AddressBook', () => {
     book.set(7, address(1))
     book.reportDialFailure(7, address(1))
     expect(book.find(7)).toEqual(address(1))
+  })
+})
+
+describe('source addresses', () => {
+  const name = { host: 'b.internal', port: 7100 }
+  const source = (host: string, incarnation = 1) => ({ id: 2, incarnation, host, port: 7100 })
+
+  /** Returns the hosts of four consecutive dials that fail. */
+  function rotate(book: AddressBook): string[] {
+    return Array.from({ length: 4 }, () => {
+      const address = book.find(2)!
+      book.reportDialFailure(2, address)
+      return address.host
+    })
+  }
+
+  test('follow the name without replacing it, and only the latest observed one is passed on', () => {
+    const book = new AddressBook(new Map())
+    book.set(2, name)
+    book.setObserved(source('10.0.0.1'))
+    book.setReported(source('10.0.0.2'))
+    expect(rotate(book)).toEqual(['b.internal', '10.0.0.1', '10.0.0.2', 'b.internal'])
+    book.setReported(source('10.0.0.3', 2))
+    expect(book.find(2)?.host).toBe('10.0.0.3')
+    book.setObserved(source('10.0.0.4', 3))
+    expect(book.find(2)?.host).toBe('10.0.0.4')
+    expect(book.observedSources()).toEqual([source('10.0.0.4', 3)])
+    book.release(2)
+    expect(book.observedSources()).toEqual([])
+  })
+
+  test.each([
+    ['10.0.0.9', '10.0.0.1'],
+    ['b.internal', '127.0.0.6'],
+    ['b.internal', '::1'],
+  ])('for a member at %s, %s is neither dialed nor passed on', (host, observed) => {
+    const book = new AddressBook(new Map())
+    book.set(2, { host, port: 7100 })
+    book.setObserved(source(observed))
+    expect([rotate(book), book.observedSources()]).toEqual([[host, host, host, host], []])
+  })
+
+  test.each([
+    '{',
+    '{}',
+    '[null]',
+    JSON.stringify([source('127.0.0.1'), source('::'), source('b.internal'), source('10.0.0.1', -1)]),
+  ])('the report %s is ignored', (text) => {
+    expect(decodeSources(Buffer.from(text))).toEqual([])
   })
 })
 

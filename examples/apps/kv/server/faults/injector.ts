@@ -53,14 +53,12 @@ export class FaultInjector {
 
   #wrapHandler(handler: ClusterTransportHandler): ClusterTransportHandler {
     return {
+      ...handler,
       receive: (message) =>
         void this.#receive().then(
           () => handler.receive(message),
           () => {},
         ),
-      unreachable: (peer) => handler.unreachable(peer),
-      exited: (peer) => handler.exited?.(peer),
-      snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
       handleRequest: async (...args) => {
         await this.#receive()
         return handler.handleRequest(...args)

@@ -1,0 +1,71 @@
+/**
+ * The rule for source addresses, for members and clients (docs/reference/transport.md#source-addresses).
+ *
+ * After a member has moved, a DNS cache may return its former IP address for a while. The source of its connections is then the
+ * only way to find it. It is just a guess, because it may belong to a proxy, or by now to another process. If that process were
+ * believed, a member would warn about correct addresses, or take another cluster with the same credentials for its own.
+ */
+
+import { isIP } from 'node:net'
+import type { NodeId } from '../../core/types.ts'
+import { isNodeId, isUint } from '../../core/validate.ts'
+import { isAddress, isLoopback, isWildcard, type PeerAddress } from './address.ts'
+import { connectionError, type TransportError } from './errors.ts'
+
+/** The IP address from which a process of a member has connected, with the port on which it listens. */
+export interface Source extends PeerAddress {
+  readonly id: NodeId
+  readonly incarnation: number
+}
+
+/** A process of a member. The dialer of a source names the one that it expects. */
+export interface MemberProcess {
+  readonly id: NodeId
+  readonly incarnation: number
+  /** `null` for a `RawNode`, and for a node that has no cluster yet. */
+  readonly clusterId: string | null
+}
+
+export const isSource = (address: PeerAddress): address is Source => 'incarnation' in address
+
+/** That many fit into a frame. */
+const maxReportedSources = 256
+
+/** Returns whether a member with this address may be looked for at a source. Only a host name can resolve to a former address. */
+export function needsSource(recorded: PeerAddress | undefined): boolean {
+  return recorded !== undefined && isIP(recorded.host) === 0
+}
+
+/** A loopback source is a proxy beside the observer, and would lead any other process to its own machine. */
+export function isUsable(source: Source): boolean {
+  const { id, incarnation, host } = source
+  const isValid = isNodeId(id) && isUint(incarnation) && isAddress(source, false)
+  return isValid && isIP(host) !== 0 && !isLoopback(host) && !isWildcard(host)
+}
+
+/** The id of the cluster also identifies a member that has restarted. Without it, only the process that was observed will do. */
+export function isExpected(expected: MemberProcess, actual: MemberProcess): boolean {
+  if (expected.id !== actual.id) return false
+  if (expected.clusterId === null || actual.clusterId === null)
+    return expected.incarnation === actual.incarnation
+  return expected.clusterId === actual.clusterId
+}
+
+/** Turns a failure at a source into a routine one. A revocation is kept, because only the expected member reports one. */
+export function asUnreachable(label: string, error: TransportError): TransportError {
+  if (!error.isPermanent || error.isRevocation === true) return error
+  return connectionError(`Cannot connect to ${label}: its source address has failed`, 'Retry later')
+}
+
+export function encodeSources(sources: readonly Source[]): Uint8Array {
+  return Buffer.from(JSON.stringify(sources.slice(0, maxReportedSources)))
+}
+
+/** Ignores invalid input, like any other wrong guess. */
+export function decodeSources(payload: Buffer): readonly Source[] {
+  try {
+    return (JSON.parse(payload.toString()) as readonly Source[]).filter(isUsable)
+  } catch {
+    return []
+  }
+}
