@@ -6,17 +6,13 @@
 import { detached } from './async-context.ts'
 import { promiseTry, settlesWithin } from './async.ts'
 import type { Clock } from './clock.ts'
+import type { StopBudget } from './stop-budget.ts'
 
 /** `signal` is aborted once the node no longer waits for the result. */
 type Hook = (signal: AbortSignal) => unknown
 type Options = { readonly clock: Clock }
 /** `departure` is `null` unless the node has announced that it stops or leaves. */
 type Lifecycle = { readonly isServing: boolean; readonly departure: unknown }
-
-/** Unless the application has chosen a timeout, tasks get this many times as long as hooks. */
-export const taskTimeoutFactor = 5
-/** The time that remains for hooks and aborted tasks if the tasks have used up the timeout. */
-const cleanupMs = 1000
 
 export class StopHooks {
   readonly #options: Options
@@ -55,17 +51,13 @@ export class StopHooks {
     return result.finally(() => this.#tasks.delete(controller))
   }
 
-  /**
-   * Waits up to `taskTimeoutMs` for the tasks. Then calls the hooks, unless an earlier call has, and waits for them for the
-   * rest of `timeoutMs`.
-   */
-  async run(timeoutMs: number, taskTimeoutMs: number = timeoutMs): Promise<void> {
-    if (timeoutMs === 0 || !this.#lifecycle.isServing) return
+  /** Waits for the tasks. Then aborts those that remain, calls the hooks unless an earlier call has, and waits for both. */
+  async run(budget: StopBudget): Promise<void> {
+    if (budget('hooks') === 0 || !this.#lifecycle.isServing) return
     const { clock } = this.#options
-    const deadline = clock.now() + timeoutMs
     this.#isStopping = true
     if (this.#run === null && this.#tasks.size > 0)
-      await settlesWithin(clock, taskTimeoutMs, Promise.all(this.#tasks.values()))
+      await settlesWithin(clock, budget('tasks'), Promise.all(this.#tasks.values()))
     const controller = new AbortController()
     const { signal } = controller
     const pending = this.#run === null ? [...this.#hooks] : []
@@ -74,8 +66,7 @@ export class StopHooks {
     const { results } = this.#run
     for (const task of this.#tasks.keys()) detached(() => task.abort())
     for (const hook of pending) results.push(call(hook, signal))
-    const restMs = Math.max(deadline - clock.now(), Math.min(timeoutMs, cleanupMs))
-    await settlesWithin(clock, restMs, Promise.all(results))
+    await settlesWithin(clock, budget('hooks'), Promise.all(results))
     controller.abort()
   }
 }

@@ -245,7 +245,7 @@ describe('a deployment', () => {
     schedule([2], { cron: calendar(5) }, aborted)
     await until(6)
     schedule([3], { cron: calendar(5) })
-    await cluster.node(2).stop({ timeoutMs: 2000 })
+    await cluster.node(2).stop({ timeoutMs: 3000 })
     await until(9.5)
     expect(runs).toMatchObject([
       { id: 2 },
@@ -259,7 +259,7 @@ describe('a deployment', () => {
     await until(6)
     await on(3).locks.acquire('a', { ttlMs: 2000 })
     cluster.network.cut(3, 1)
-    const stopped = cluster.node(1).stop({ timeoutMs: 25_000 })
+    const stopped = cluster.node(1).stop({ timeoutMs: 30_000 })
     await on(2).locks.acquire('a')
     expect(cluster.time.now).toBeLessThan(9000)
     await stopped

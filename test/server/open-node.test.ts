@@ -7,7 +7,15 @@ import { inspect } from 'node:util'
 import { TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { until } from '../support/recorder.ts'
-import { counter, bootstrapCluster, freeAddress, Member, secret, untilMembers } from './nodes.ts'
+import {
+  counter,
+  bootstrapCluster,
+  freeAddress,
+  Member,
+  secret,
+  unsyncedFileSystem,
+  untilMembers,
+} from './nodes.ts'
 
 /** Starts an HTTP server at the address, and returns a function that stops it. */
 async function occupy(address: string): Promise<() => Promise<unknown>> {
@@ -167,6 +175,34 @@ test('releases the port and the directory when the node fails, then calls `onSto
   await expect(node.stopped).rejects.toMatchObject({ code: 'ERR_STATE_MACHINE' })
   await until(() => onStopped.mock.calls.length === 1, '`onStopped`')
   expect(await (await a.open()).read(null)).toBe(5)
+})
+
+test('keeps the directory locked during a write that outlasts the timeouts of `stop`', async () => {
+  const a = await Member.create('a')
+  const onStopped = vi.fn<() => void>()
+  const stalled: (() => void)[] = []
+  let isStalled = false
+  const fileSystem: typeof unsyncedFileSystem = {
+    ...unsyncedFileSystem,
+    call(call, done) {
+      if (isStalled && call.op === 'write') stalled.push(() => unsyncedFileSystem.call(call, done))
+      else unsyncedFileSystem.call(call, done)
+    },
+  }
+  const node = await a.open({ wal: { segmentSize: 65_536, fileSystem }, onStopped })
+  node.whileLeader(() => new Promise(() => {}))
+  await node.propose(1)
+  isStalled = true
+  node.propose(0).catch(() => {})
+  await until(() => stalled.length > 0, 'a write')
+  await expect(node.stop({ timeoutMs: 30, writeTimeoutMs: 10 })).rejects.toMatchObject({
+    name: 'ShutdownTimeoutError',
+  })
+  await expect(a.open()).rejects.toMatchObject({ code: 'ERR_WAL_LOCKED' })
+  isStalled = false
+  for (const write of stalled) write()
+  await until(() => onStopped.mock.calls.length === 1, '`onStopped`')
+  expect(await (await a.open()).read(null)).toBe(1)
 })
 
 describe('a failed join', () => {

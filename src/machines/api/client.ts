@@ -80,7 +80,7 @@ export interface ClientContext {
   readonly isStopping: () => boolean
   /**
    * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of `beforeStop`. When
-   * the timeout of the stop has passed, `signal` is aborted, and the node waits for at most one more second.
+   * the stop's time for jobs has passed, `signal` is aborted, and the node waits for the task as long as for those listeners.
    */
   readonly runTask: <T>(task: (signal: AbortSignal) => Promise<T>) => Promise<T>
 }

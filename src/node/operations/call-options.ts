@@ -16,9 +16,9 @@ export interface StopOptions {
    */
   readonly transfer?: boolean | undefined
   /**
-   * Timeout in milliseconds, applied in turn to jobs and locks, to leader tasks, to the transfer, and to pending requests.
-   * 0 skips them.
-   * @defaultValue 1,000, and 5,000 for running jobs
+   * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests. Jobs get at most
+   * two thirds of it, and each phase leaves time for the later ones. 0 skips them all. `writeTimeoutMs` applies afterwards.
+   * @defaultValue 5,000 for running jobs, and 1,000 for each other phase
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -62,13 +62,11 @@ export function requestContext(
 
 export function resolveStopOptions(options: StopOptions): {
   readonly transfer: boolean
-  readonly timeoutMs: number
   readonly writeTimeoutMs: number
 } {
   assertKnownOptions('options', options, ['transfer', 'timeoutMs', 'writeTimeoutMs'])
-  const { transfer = true, timeoutMs = 1000, writeTimeoutMs = defaultWriteTimeoutMs } = options
+  const { transfer = true, writeTimeoutMs = defaultWriteTimeoutMs } = options
   if (typeof transfer !== 'boolean') throw new OptionsError('transfer', 'true or false', transfer)
-  if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
   assertPositive('writeTimeoutMs', writeTimeoutMs)
-  return { transfer, timeoutMs, writeTimeoutMs }
+  return { transfer, writeTimeoutMs }
 }

@@ -44,7 +44,7 @@ export class Shutdown {
     lifecycle.beginStop()
     if (timeoutMs > 0)
       await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop(liveness))
-    await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
+    await tasks.waitUpTo(deadline - clock.now(), () => tasks.requests.size === 0)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })
     await this.#release(writeTimeoutMs).finally(this.#settle)

@@ -79,10 +79,8 @@ export class LeaderTasks {
 
   /** Aborts all tasks, starts no more, and waits up to `timeoutMs` for their runs to end. */
   async stop(timeoutMs: number): Promise<void> {
-    const { clock } = this.#options
-    const deadline = clock.now() + timeoutMs
     this.#close()
-    await this.#parts.tasks.when(() => this.#running === 0 || clock.now() >= deadline)
+    await this.#parts.tasks.waitUpTo(timeoutMs, () => this.#running === 0)
   }
 
   #close(): void {

@@ -1,5 +1,6 @@
 /** The pending work of a node: what it is waiting for, and what it must wait for before it can stop. */
 
+import { settlesWithin } from '../../common/async.ts'
 import { Conditions } from './conditions.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
@@ -9,7 +10,7 @@ import { type Cancellation, type RequestContext, Waiters } from '../../common/wa
 type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error
 
-/** Nothing here sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its timer fires. */
+/** Only `waitUpTo` sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its timer fires. */
 export class Tasks {
   /** The requests that callers are waiting for. A graceful stop gives them time to complete. */
   readonly requests: Waiters = new Waiters()
@@ -91,6 +92,14 @@ export class Tasks {
   when(condition: () => boolean): Promise<void> {
     this.#loop.setRate('every-tick')
     return this.#conditions.when(condition)
+  }
+
+  /** Like {@link Tasks.when}, but resolves after `ms` milliseconds at the latest, without waiting for the next tick. */
+  async waitUpTo(ms: number, condition: () => boolean): Promise<void> {
+    const { clock } = this.#options
+    const deadline = clock.now() + ms
+    const met = this.when(() => condition() || clock.now() >= deadline)
+    if (ms > 0) await settlesWithin(clock, ms, met)
   }
 
   /** Runs `step` now and after each pass, until it returns true or the node stops. It must not throw. */

@@ -13,13 +13,26 @@ export class LeaderTask {
   readonly #node: Node
   readonly #history: () => History
   #current: { readonly term: Term; readonly signal: AbortSignal } | null = null
+  #ignoresAbort = false
 
   constructor(world: World, computer: number, node: Node, history: () => History) {
     this.#world = world
     this.#computer = computer
     this.#node = node
     this.#history = history
-    node.whileLeader(({ term, signal }) => this.#started(term, signal))
+    node.whileLeader(({ term, signal }) => {
+      this.#started(term, signal)
+      return new Promise<void>((resolve) => {
+        signal.addEventListener('abort', () => {
+          if (!this.#ignoresAbort) resolve()
+        })
+      })
+    })
+  }
+
+  /** From now on, a run never returns. */
+  ignoreAbort(): void {
+    this.#ignoresAbort = true
   }
 
   get isRunning(): boolean {

@@ -28,7 +28,7 @@ import { type Application, codec } from './application.ts'
 import type { TaggedCommand } from './command-log.ts'
 import type { Disk } from './disk.ts'
 import type { Environment } from './environment.ts'
-import { afterGracePeriod } from './grace-period.ts'
+import { afterGracePeriod, afterStopTimeout } from './grace-period.ts'
 import type { History } from './history.ts'
 import { LeaderTask } from './leader-task.ts'
 import { injectedFailure, ObservedMachine, taggedCodec, type TaggedQuery } from './observed-machine.ts'
@@ -65,8 +65,7 @@ interface Host {
   kill(how: 'crash' | 'powerLoss'): void
 }
 
-/** The sum of the timeouts that a node applies in turn while it stops: five of 500 ms, 2.5 s for its vote, and 2 s for writes. */
-const stopLimitMs = 7_000
+const stopTimeouts = { timeoutMs: 750, writeTimeoutMs: 2_000 }
 
 export class Process<Computer extends Host = Host> implements MessageObserver {
   readonly number: number
@@ -217,10 +216,16 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
     // An injected delay can outlast the fault phase by several seconds. The node cannot interrupt a call to the disk
     // or the state machine, so it is right to report a timeout if it is stopped during such a delay.
     const mayStall = this.#world.faults.isActive || disk.isDelayed || this.machine.isDelayed
+    const { timeoutMs, writeTimeoutMs } = stopTimeouts
     try {
-      await this.call('stop()', stopLimitMs, () =>
-        node.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),
-      )
+      await this.call('stop()', timeoutMs + writeTimeoutMs, () => {
+        if (this.rng.below(4) === 0) this.task?.ignoreAbort()
+        const cancel = afterStopTimeout(this.clock, timeoutMs, () => {
+          if (node.status().state !== 'stopped')
+            this.#neverSettled('a graceful phase of stop()', `after the timeout of ${timeoutMs} ms`)
+        })
+        return node.stop({ transfer, ...stopTimeouts }).finally(cancel)
+      })
       await this.call('close() of the storage', 60_000, () => disk.close())
       const { openFiles } = disk.files
       if (openFiles > 0)

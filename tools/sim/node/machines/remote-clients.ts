@@ -11,6 +11,7 @@ import { OutcomeUnknownError, RefusedError } from '../../../../src/common/errors
 import type { Log } from '../../../../src/common/logger.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { CommandLog } from '../command-log.ts'
+import { afterStopTimeout } from '../grace-period.ts'
 import { toRandom, type World } from '../world.ts'
 import { ClientNetwork, type Server } from './client-network.ts'
 import type { MemberProcess, ServingProcess, SimulatedMember } from './simulated-machines.ts'
@@ -151,7 +152,11 @@ async function runClient<M extends WithMarks>(
   if (rng.below(3) === 0 || clock.isBlocked) return clock.crash()
   controller.abort()
   let isClosed = false
-  world.spawn(client.close({ timeoutMs: faults.isActive ? 1000 : 200 }).then(() => (isClosed = true)))
+  const timeoutMs = faults.isActive ? 1500 : 300
+  afterStopTimeout(clock, timeoutMs, () => {
+    if (!isClosed) world.violated('RequestCompletion', `a client did not close within ${timeoutMs} ms`)
+  })
+  world.spawn(client.close({ timeoutMs }).then(() => (isClosed = true)))
   if (!(await world.waitFor(() => isClosed))) world.violated('RequestCompletion', 'a client did not close')
   clock.crash()
 }
