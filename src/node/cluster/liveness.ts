@@ -131,7 +131,7 @@ export class Liveness {
   }
 
   /** Returns whether a member is not alive, has announced its stop, or has not reported within `maxSilenceMs`. */
-  isDown(id: NodeId, maxSilenceMs = Infinity): boolean {
+  isDown(id: NodeId, maxSilenceMs: number = Number.POSITIVE_INFINITY): boolean {
     const { reports } = this.#parts
     return !this.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
   }
