@@ -1,6 +1,7 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
 import type { MachineStatus } from '../machines/replica/status.ts'
+import { splitAdvice } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
 import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
@@ -54,8 +55,8 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
   },
   lagging: { problem: 'is far behind the others', nextStep: 'Check its CPU, disk and network.' },
   split: {
-    problem: 'was restored or recovered, but one of its peers belongs to another cluster',
-    nextStep: 'Its log names that peer. Stop one of the two clusters.',
+    problem: 'refuses all calls, because another cluster has a leader after a restore or recovery',
+    nextStep: `${splitAdvice}. The log of the restored or recovered member has the addresses of the old ones.`,
   },
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
@@ -153,7 +154,7 @@ export function otherClusters(views: readonly Reached[]): Finding[] {
   return [
     {
       problem: `The members that responded belong to different clusters: ${list}.`,
-      nextStep: `Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of ${latest.name}.`,
+      nextStep: `Check --endpoints. If they should be one cluster, act at once, because both may accept writes. ${splitAdvice}. After a restore or recovery, the new cluster is the one with the highest term, which is that of ${latest.name}.`,
     },
   ]
 }

@@ -9,6 +9,7 @@ import type { MemberStatus } from './protocol.ts'
 interface LinkListener {
   /** Called when a connection has opened or ended. */
   onChange(): void
+  onSplit(): void
   /** Called if no connection can follow. */
   onFailure(error: Error): void
 }
@@ -90,6 +91,7 @@ export class Link {
     const openedAt = clock.now()
     if (this.#isStopped) return
     this.#latest = connection
+    connection.onSplit = () => this.#listener.onSplit()
     connection.onEnd = (error) => {
       this.#listener.onChange()
       if (this.#isStopped) return

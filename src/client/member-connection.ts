@@ -43,6 +43,7 @@ export class MemberConnection {
   onEnd: (error: Error) => void = () => {}
   /** Called for each status of a member that is not ready, before the connection has opened. */
   onWaiting: (problem: Error) => void = () => {}
+  onSplit: () => void = () => {}
   onEvents: (text: string) => void = () => {}
   onProgress: (text: string) => void = () => {}
   readonly #clock: Clock
@@ -117,12 +118,15 @@ export class MemberConnection {
 
   /** @throws RefusedError if the member cannot serve the client */
   #setStatus(text: string): void {
+    const wasSplit = this.status?.health === 'split'
     this.status = parseValue(text) as MemberStatus
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
     const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
     if (this.#readyAt === null) return health === 'ready' ? undefined : this.onWaiting(problem())
-    if (health === 'ready') this.#readyAt = this.statusAt
+    if (health === 'split' && !wasSplit) this.onSplit()
+    // The other members are split too, so the client stays, and its callers get the refusals of this one.
+    if (health === 'ready' || health === 'split') this.#readyAt = this.statusAt
     else if (health !== 'electing' || this.statusAt - this.#readyAt >= electionGraceMs) throw problem()
   }
 }

@@ -18,3 +18,6 @@ export function checkCallOptions(options: {
   if (key !== undefined && (typeof key !== 'string' || key.length === 0 || key.length > 256))
     throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', redacted)
 }
+
+/** An option of `propose`, for the commands of timers and migrations, which a split member does not refuse. */
+export const ignoreSplit: unique symbol = /* @__PURE__ */ Symbol.for('quorate:ignoreSplit')

@@ -64,6 +64,8 @@ export type RefusalReason =
   | 'removed'
   /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
   | 'shut-out'
+  /** The cluster was restored or recovered, and another one has a leader. See {@link Health}. */
+  | 'split'
   /** The addresses of a client lead to another cluster than the one that it has used, as after a restore. */
   | 'cluster-replaced'
   /** The name in the certificate of a client has been revoked. */
@@ -81,6 +83,10 @@ export type PeerRefusalReason =
   | 'join-rejected'
   /** The peer does not accept this part of a snapshot, so the transfer must start again. */
   | 'snapshot-rejected'
+
+/** A member that is emptied while the rest of its cluster runs could rejoin that one, so all of them stop first. */
+export const splitAdvice =
+  'Choose the cluster to keep, and stop all members of the other. Then move their directories aside, and start each with an empty directory, and with a running member in `join`'
 
 const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>> = {
   'membership-changed': 'Check members()',
@@ -106,6 +112,7 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
   revoked: 'Connect with a certificate for another name',
   stale: 'Watch again once the health is `ready`',
   stopped: 'Use a node or a client that is running',
+  split: splitAdvice,
   'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
 }

@@ -19,8 +19,8 @@ export type Health =
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
   /**
-   * The member was restored from a backup, and an address in its `members` or `join` responds for another cluster. After a
-   * recovery, that cluster must also have a leader.
+   * The cluster was restored or recovered, and a peer belongs to another cluster that has a leader. The member refuses the
+   * application's calls, locks and jobs until that ends.
    */
   | 'split'
   /** The member was removed from the cluster. */

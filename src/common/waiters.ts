@@ -17,7 +17,15 @@ export interface RequestContext {
 
 /** The reason that a request stops waiting. */
 export interface Cancellation {
-  readonly reason: 'timeout' | 'aborted' | 'stopped' | 'removed' | 'shut-out' | 'cluster-replaced' | 'revoked'
+  readonly reason:
+    | 'timeout'
+    | 'aborted'
+    | 'stopped'
+    | 'removed'
+    | 'shut-out'
+    | 'split'
+    | 'cluster-replaced'
+    | 'revoked'
   /** Completes an error message, as in "timed out after 50 ms". */
   readonly message: string
   readonly cause?: unknown

@@ -10,6 +10,8 @@ import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
 
 const checkAgain = 'Check again in a few seconds.'
+const endSplit =
+  'Choose the cluster to keep, and stop all members of the other. Then move their directories aside, and start each with an empty directory, and with a running member in `join`.'
 const startAgain =
   'Start it again. If its disk is lost, start it under the same name with an empty directory, and with a running member in `join`, and remove nothing.'
 
@@ -294,7 +296,7 @@ test.each(['older', 'newer'])(
   },
 )
 
-test('a restored member is not ready while the old members run', async () => {
+test('the advice for a split after a restore leads to one cluster', async () => {
   const cluster = new Deployment()
   const [a, ...others] = await cluster.bootstrap('a', 'b', 'c')
   const backup = join(temporaryDirectory(), 'backup')
@@ -308,29 +310,25 @@ test('a restored member is not ready while the old members run', async () => {
   const out = await cluster.run('status')
   expect(out).toMatch(/^SPLIT.*\(a; created .* ago; last write /)
   expect(out).not.toContain('member remove')
+  expect(out).toContain(endSplit)
   cluster.endpoints = [a.member.address]
-  await cluster.untilAdvice('a was restored', 'Its log names that peer. Stop one of the two clusters.')
+  await cluster.untilAdvice(
+    'a refuses all calls',
+    `${endSplit} The log of the restored or recovered member has the addresses of the old ones.`,
+  )
+  for (const { member } of others)
+    expect(a.member.logs.warn.join()).toContain(`${member.address} belongs to another cluster`)
   await Promise.all(others.map((machine) => machine.stop()))
-  await vi.waitFor(() => expect(a.instance.health()).toBe('ready'), 30_000)
-
-  const [b, c] = others
-  b.emptyDirectory()
-  await b.start()
+  cluster.endpoints = [a, ...others].map(({ member }) => member.address)
+  expect(await cluster.run('status')).toContain(
+    'move any old directory aside, and start it with an empty one',
+  )
+  for (const machine of others) {
+    machine.emptyDirectory()
+    await machine.start({ join: [a.member.address] })
+  }
   await cluster.untilHealthy()
-  await vi.waitFor(() => expect(b.instance.health()).toBe('ready'), 30_000)
-  await c.start()
-  await vi.waitFor(() => expect(a.instance.health()).toBe('split'), 30_000)
-})
-
-test('a recovered member is not ready while the old members have a leader', async () => {
-  const cluster = new Deployment()
-  const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
-  await Promise.all([a, b, c].map((machine) => machine.stop()))
-  await cluster.run(`recover ${a.member.directory} --yes`)
-  for (const machine of [a, b, c]) await machine.start()
-  await vi.waitFor(() => expect(a.instance.health()).toBe('split'), 30_000)
-  await c.stop()
-  await vi.waitFor(() => expect(a.instance.health()).toBe('ready'), 30_000)
+  for (const { instance } of [a, ...others]) expect(await instance.read(null)).toBe(1)
 })
 
 test.runIf(process.platform === 'linux')(
@@ -433,7 +431,7 @@ test('of two clusters, the one that was not restored is stopped', async () => {
   cluster.endpoints.push(a.member.address)
   await cluster.untilAdvice(
     'belong to different clusters',
-    'Check --endpoints. If they should be one cluster, stop one side at once, because both may accept writes. After a restore or recovery, the new cluster is the one with the highest term, which is that of z.',
+    `Check --endpoints. If they should be one cluster, act at once, because both may accept writes. ${endSplit} After a restore or recovery, the new cluster is the one with the highest term, which is that of z.`,
   )
   await a.stop()
   await cluster.untilHealthy()

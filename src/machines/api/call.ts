@@ -25,5 +25,5 @@ export function isCall(value: unknown): value is MachineCall {
 /** The methods of the node that machines use. */
 export type MachineHandle = Pick<
   RaftNode<MachineCall, unknown, MachineCall, unknown>,
-  'propose' | 'read' | 'barrier' | 'time' | 'whileLeader'
+  'propose' | 'read' | 'barrier' | 'time'
 >

@@ -76,6 +76,11 @@ export interface ClientContext {
    * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
    */
   readonly beforeStop: (listener: () => unknown) => () => void
+  /**
+   * Calls `listener` when the health becomes `split`, after which another cluster may grant what this one has granted.
+   * Returns a function that removes the listener.
+   */
+  readonly onSplit: (listener: () => void) => () => void
   /** Returns whether the node is about to stop or leave. Start no new task while it is. */
   readonly isStopping: () => boolean
   /**

@@ -34,11 +34,13 @@ export class Renewal {
     const unsubscribe = context.onStop((error) =>
       this.#lose('the node has stopped or has left the cluster', error),
     )
+    const unsubscribeSplit = context.onSplit(() => this.#lose('the cluster is split'))
     checkOnRead(this.signal, () => {
       if (context.clock.now() >= this.#expiresAt) this.#expire()
     })
     this.signal.addEventListener('abort', () => {
       unsubscribe()
+      unsubscribeSplit()
       this.#cancelTimer()
     })
     this.#run(renew).catch((error: unknown) => this.#lose('its renewal failed', error))

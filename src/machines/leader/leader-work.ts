@@ -3,6 +3,7 @@
  * and the time of its own entry, so it is harmless if it is early, repeated, or from a former leader.
  */
 
+import { ignoreSplit } from '../../common/call-options.ts'
 import { OutcomeUnknownError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
 import type { NodeEnvironment } from '../../node/raft-node.ts'
@@ -57,7 +58,9 @@ export class LeaderWork {
   }
 
   #start(): () => void {
-    const removeTask = this.#node.whileLeader(({ signal }) => this.#run(signal))
+    const removeTask = this.#environment.leaderTasks.add(({ signal }) => this.#run(signal), {
+      ignoresSplit: true,
+    })
     // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
     // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.
     const removeHook = this.#environment.stopHooks.add((signal) =>
@@ -76,7 +79,8 @@ export class LeaderWork {
   }
 
   #propose(call: MachineCall, signal: AbortSignal): Promise<unknown> {
-    return this.#node.propose(call, { signal, priority: 'high' })
+    const options = { signal, priority: 'high', [ignoreSplit]: true } as const
+    return this.#node.propose(call, options)
   }
 
   async #run(signal: AbortSignal): Promise<void> {

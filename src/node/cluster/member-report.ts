@@ -9,7 +9,10 @@ import { type Incarnation, isIncarnation } from './incarnation.ts'
 import type { Fields } from '../../common/fields.ts'
 
 export interface MemberReport {
+  /** Never `split`, which would hide whether the member can vote. */
   readonly health: Health
+  /** Present while the member itself finds another cluster with a leader. See `split.ts`. */
+  readonly hasFoundSplit?: true | undefined
   readonly incarnation: Incarnation
   /** The wall time at which the cluster was created, as far as the member knows. */
   readonly createdAt: number
@@ -48,6 +51,7 @@ export interface MemberReport {
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
   // A later release may have more values.
   health: (value) => typeof value === 'string',
+  hasFoundSplit: (value) => value === undefined || value === true,
   incarnation: isIncarnation,
   createdAt: isUint,
   applied: isUint,

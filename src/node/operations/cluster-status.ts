@@ -69,7 +69,7 @@ export interface ClusterStatus {
 }
 
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
-const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing'])
+const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing', 'split'])
 
 export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
   const { config, core, applier, identity, reports, liveness, versions } = parts
@@ -92,7 +92,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       isLeaving: isAlive && report?.departure === 'leaving',
       isAlive,
       silenceMs,
-      health,
+      health: health === 'ready' && parts.split.cause !== null ? 'split' : health,
       isOverloaded: isAlive && report?.isOverloaded === true,
       lagEntries,
       diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
@@ -106,7 +106,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   const isLeaderless =
     liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&
-    !members.some(({ health }) => health === 'ready')
+    !members.some(({ health }) => health === 'ready' || health === 'split')
   const works = ({ health }: MemberStatus): boolean =>
     workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
   const toleranceOf = (voters: readonly NodeId[], survivors: readonly MemberStatus[]): number =>

@@ -3,6 +3,7 @@
  * hellos cannot, because those need the right id at the right address.
  */
 
+import { splitAdvice } from '../../common/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
@@ -13,34 +14,54 @@ import { rejoinIfEvicted } from './leave.ts'
 
 /** Runs until the node no longer serves. */
 export async function watchPeers(parts: MemberParts): Promise<void> {
-  const { config, lifecycle, identity, tasks, health } = parts
+  const { config, lifecycle, identity, tasks } = parts
   const { clock, electionTimeoutMs } = config
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
+  let hasOtherCluster = false
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
-    const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
+    const discovery = await discover(config, addressesToAsk(parts, isFirst || hasOtherCluster)).catch(
+      () => null,
+    )
     if (!(lifecycle.isServing as boolean)) return
+    // Once another cluster has been found, it is watched even if the invitations of a recovery end.
+    if (hasOtherCluster || isRestoredOrRecovering(identity))
+      hasOtherCluster = checkSplit(parts, discovery?.responses ?? [])
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
-      const { cluster, isFromBackup, invitees } = identity
-      // The old members may start after a restored one, and form their own quorum. Both sides would then be given traffic.
-      // A recovery expects other survivors, so those count only if they have a leader.
-      const others = discovery.responses.filter((one) => !isSameCluster(cluster, one.cluster))
-      health.isSplit = others.some(({ leader }) => isFromBackup || (invitees !== null && leader !== null))
-      locateMembers(parts, cluster, discovery)
+      locateMembers(parts, identity.cluster, discovery)
       await rejoinIfEvicted(parts, discovery)
     }
     // A peer may be invited, or join a running cluster, while this node waits for it.
     const isWaiting =
       lifecycle.state === 'bootstrapping' || (identity.isFromBackup && identity.invitees !== null)
-    await tasks.sleep(isWaiting ? electionTimeoutMs / 2 : intervalMs)
+    await tasks.sleep(isWaiting || hasOtherCluster ? electionTimeoutMs / 2 : intervalMs)
   }
 }
 
+function isRestoredOrRecovering({ isFromBackup, invitees }: MemberParts['identity']): boolean {
+  return isFromBackup || invitees !== null
+}
+
+/**
+ * Returns whether any peer belongs to another cluster. That is a split only while the peer reports a leader. Without one it
+ * does no work, and a single old member that returns must not stop this cluster.
+ */
+function checkSplit({ config, identity, split }: MemberParts, responses: Discovery['responses']): boolean {
+  const others = responses.filter(({ cluster }) => !isSameCluster(identity.cluster as Cluster, cluster))
+  for (const { address } of others)
+    config.log(
+      'warn',
+      `${address} belongs to another cluster, so this one is split whenever that has a leader. ${splitAdvice}`,
+    )
+  split.record(others.some(({ leader }) => leader !== null))
+  return others.length > 0
+}
+
 function addressesToAsk(
-  { config, core, applier, identity, liveness, health }: MemberParts,
-  isFirst: boolean,
+  { config, core, applier, identity, liveness }: MemberParts,
+  needsSeeds: boolean,
 ): readonly string[] {
   const isLeaderless = liveness.activeLeader === null
   // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
@@ -49,10 +70,9 @@ function addressesToAsk(
   const isAlone = watched.length === 1
   // An old member that has not joined a restored cluster may start at any time.
   const addresses = new Set(applier.membership.addresses.values())
-  const maySplit =
-    health.isSplit || (identity.isFromBackup && config.seeds.some((seed) => !addresses.has(seed)))
+  const maySplit = isRestoredOrRecovering(identity) && config.seeds.some((seed) => !addresses.has(seed))
   // A silent member may have moved together with the leader, so that neither has the other's address.
-  const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  const seeds = needsSeeds || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 

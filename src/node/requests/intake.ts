@@ -7,6 +7,7 @@ import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { addRefusal, type CommandRefusal, type ProposeRequest, type ProposeResponse } from '../cluster/rpc.ts'
+import type { Split } from '../cluster/split.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -26,6 +27,7 @@ interface Parts {
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare'>
   readonly backlog: Pick<Backlog, 'assertCanAppend'>
   readonly appender: Appender
+  readonly split: Pick<Split, 'refusal'>
   /** `null` unless the state machine has effects. */
   readonly evaluator: Evaluator | null
 }
@@ -78,10 +80,13 @@ export class Intake {
     { term, priority }: ProposeRequest,
   ): ProposeResponse | Promise<ProposeResponse> {
     if (entries.length === 0) throw new RangeError('malformed propose request')
-    const { core, applier, backlog, appender, evaluator } = this.#parts
+    const { core, applier, backlog, appender, evaluator, split } = this.#parts
     appender.assertLeader(term)
     if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
     const envelopes = entries.flatMap(decodeEnvelopes)
+    // The follower may have started just now, and not have heard of the split.
+    const refusal = envelopes.some(({ operation }) => operation.type === 'command') ? split.refusal() : null
+    if (refusal !== null) return refusal
     const isHighPriority = priority === 'high'
     if (!envelopes.some(({ operation }) => isInternal(operation))) {
       backlog.assertCanAppend(envelopes.length, isHighPriority)

@@ -2,6 +2,7 @@
 
 import { describeCause } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
+import type { Split } from '../cluster/split.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -12,7 +13,7 @@ import { promiseTry } from '../../common/async.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {
-  /** Aborted when the node steps down, starts to transfer leadership, stops or fails, or the task throws or is cancelled. */
+  /** Aborted when the node steps down, starts to transfer leadership, is split, stops or fails, or the task throws or is cancelled. */
   readonly signal: AbortSignal
   /** The fencing token. No other node ever leads this term, and every later leader has a higher one (§5.2). */
   readonly term: Term
@@ -23,6 +24,7 @@ export type LeaderTask = (leadership: Leadership) => unknown
 
 interface Registration {
   readonly task: LeaderTask
+  readonly ignoresSplit: boolean
   /** The latest run, until it is aborted. */
   run: { readonly term: Term; readonly controller: AbortController } | null
   /** Whether the promise of the latest run has yet to settle. */
@@ -37,6 +39,7 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'status'>
   readonly applier: Pick<Applier, 'term' | 'isInitialized'>
+  readonly split: Pick<Split, 'cause'>
 }
 
 export class LeaderTasks {
@@ -54,8 +57,8 @@ export class LeaderTasks {
   }
 
   /** Returns a function that aborts the task and removes it. */
-  add(task: LeaderTask): () => void {
-    const registration: Registration = { task, run: null, isRunning: false, startAt: -Infinity }
+  add(task: LeaderTask, { ignoresSplit = false } = {}): () => void {
+    const registration: Registration = { task, ignoresSplit, run: null, isRunning: false, startAt: -Infinity }
     this.#parts.tasks.wake()
     if (!this.#isClosed) this.#registrations.add(registration)
     return () => {
@@ -67,8 +70,9 @@ export class LeaderTasks {
   /** Starts and aborts tasks. Part of each pass. */
   update(): void {
     if (this.#registrations.size === 0) return
-    const term = this.#establishedTerm()
+    const establishedTerm = this.#establishedTerm()
     for (const registration of this.#registrations) {
+      const term = this.#parts.split.cause === null || registration.ignoresSplit ? establishedTerm : null
       if (registration.run?.term === term) continue
       abort(registration)
       // Runs of one task never overlap, and an abort listener may have removed it.

@@ -24,8 +24,8 @@ export const nodeExemptions = [
   'mistake: no progress without a recovery',
   // No node has a log from which to recover, so the run ends without the checks of a healed cluster.
   'mistake: no cluster left',
-  // A recovered member is `split` for as long as the old cluster runs (guide/operations.md).
-  'mistake: split member counted as ready',
+  // A recovered cluster does no work while another one has a leader (guide/operations.md#split-clusters).
+  'mistake: split ended by the operator',
 
   // The autopilot may be off, and does not remove a voter for which it has no replacement.
   'membership: lost member removed by the operator',

@@ -297,6 +297,7 @@ export class Clients {
     const { number, machine } = target
     const world = this.#world
     return this.#call(turn, target, `propose() of command #${command.id}`, async (options) => {
+      const wasSplit = target.node.health() === 'split'
       const { result } = await propose(options).catch((error: unknown) => {
         if (error instanceof CommandRejectedError) return { result: error }
         if (!(error instanceof OutcomeUnknownError && error.reason === 'session-expired')) throw error
@@ -306,6 +307,11 @@ export class Clients {
         world.cover(`command refused after the eviction of its ${expired}`)
         throw error
       })
+      if (wasSplit)
+        world.violated(
+          'ClusterIsolation',
+          `node ${number} accepted command #${command.id} while it was split`,
+        )
       const { commands } = target.history as History
       if (
         machine.committedPosition < commands.proposed(number, command.id, result, floors.get(commands) ?? 0)

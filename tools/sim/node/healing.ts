@@ -48,6 +48,7 @@ export class Healing {
     if (this.#deployment.all.some((computer) => this.#isRevoked(computer)))
       world.exempt('membership: revoked node not checked')
     await this.#checkOtherClusters(history)
+    world.spawn(this.#endSplits(history))
     replaceOldData(this.#deployment)
     if (world.config.isNamed) await this.#awaitJoins(history)
     await this.#awaitAutopilot(history)
@@ -199,6 +200,26 @@ export class Healing {
       if ((owners.get(clusterId) ?? own) !== own)
         this.#world.violated('ClusterIsolation', `two separate clusters have the id ${clusterId}`)
       owners.set(clusterId, own)
+    }
+  }
+
+  /**
+   * Stops each other cluster that has a leader while the working one is split. The later checks then need the working one to
+   * resume by itself, also beside old members without a leader.
+   */
+  async #endSplits(history: History): Promise<void> {
+    const deployment = this.#deployment
+    const isSplit = (one: RunningProcess): boolean => one.history === history && one.node.health() === 'split'
+    while (deployment.hasOperatorMistake) {
+      await this.#world.sleep(100)
+      if (!deployment.running.some(isSplit)) continue
+      const others = deployment.leaders.map((leader) => leader.history).filter((one) => one !== history)
+      for (const computer of deployment.all.filter((one) => others.includes(one.history))) {
+        this.#world.exempt('mistake: split ended by the operator')
+        this.#world.note(`the operator stops node ${computer.number} to end a split`)
+        computer.isOff = true
+        computer.kill('crash')
+      }
     }
   }
 

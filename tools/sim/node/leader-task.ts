@@ -5,7 +5,7 @@ import type { RaftNode } from '../../../src/node/raft-node.ts'
 import type { History } from './history.ts'
 import type { World } from './world.ts'
 
-type Node = Pick<RaftNode<never, never>, 'id' | 'name' | 'whileLeader' | 'leader' | 'status'>
+type Node = Pick<RaftNode<never, never>, 'id' | 'name' | 'whileLeader' | 'leader' | 'status' | 'health'>
 
 export class LeaderTask {
   readonly #world: World
@@ -53,6 +53,7 @@ export class LeaderTask {
     if ((history.leaderTasks.get(term) ?? this) !== this)
       this.#violated(`shares term ${term} with another task`)
     history.leaderTasks.set(term, this)
+    if (this.#node.health() === 'split') this.#violated('started although the node is split')
     const status = this.#node.status()
     if (status.leaderId !== status.id || status.term !== term)
       this.#violated(`started in term ${term}, which the node does not lead`)

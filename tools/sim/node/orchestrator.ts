@@ -128,15 +128,8 @@ export class Orchestrator {
     return this.#replicas.every(this.#isReplicaReady)
   }
 
-  readonly #isReplicaReady = (replica: Computer): boolean => {
-    const health = replica.running?.node.health()
-    // The operator may leave the old cluster running after a recovery. The recovered member is `split` for that long.
-    const isOfOtherCluster = ({ running, history }: Computer): boolean =>
-      running !== null && history !== null && history !== replica.history
-    const isSplit = health === 'split' && this.#deployment.all.some(isOfOtherCluster)
-    if (isSplit) this.#world.exempt('mistake: split member counted as ready')
-    return !this.#terminating.has(replica) && (health === 'ready' || isSplit)
-  }
+  readonly #isReplicaReady = (replica: Computer): boolean =>
+    !this.#terminating.has(replica) && replica.running?.node.health() === 'ready'
 
   #adopt(computers: readonly Computer[]): void {
     this.#replicas = inVotingOrder(computers, this.#operator.voters.working ?? undefined)

@@ -431,6 +431,10 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
         `node ${this.number} found that the checksums of two replicas differ at index ${index}`,
       ),
     )
+    node.on('healthChanged', ({ to }) => {
+      if (to === 'split' && !this.#environment.hasOperatorMistake)
+        world.violated('UnexpectedError', `node ${this.number} is split without an operator mistake`)
+    })
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
     node.on('removed', () => {
       world.cover('node learned of its removal')

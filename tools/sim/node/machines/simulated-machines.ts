@@ -66,7 +66,7 @@ export interface ServingProcess extends MemberProcess {
 export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
 
 /** A node whose commands and queries have the simulator's tags. */
-export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time' | 'whileLeader'> {
+export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time'> {
   propose(command: { id: number; bytes: Uint8Array }, options?: object): ReturnType<MachineHandle['propose']>
   read(query: { query: unknown; floors: Map<never, never> }, options?: object): Promise<unknown>
 }
@@ -158,7 +158,7 @@ export class SimulatedMachines extends MachineSet {
 
   started(
     node: TaggedNode,
-    { config, lifecycle, stopHooks, health, events, applier, reads, versions }: NodeEnvironment,
+    { config, lifecycle, stopHooks, health, events, applier, reads, versions, leaderTasks }: NodeEnvironment,
     process: MachineProcess,
   ): void {
     const { world, clock, rng } = process
@@ -195,7 +195,6 @@ export class SimulatedMachines extends MachineSet {
       read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
       barrier: (options) => node.barrier(options),
       time: () => node.time(),
-      whileLeader: (task) => node.whileLeader(task),
     }
     this['quorate:attach'](handle, {
       config: { ...config, log },
@@ -206,6 +205,7 @@ export class SimulatedMachines extends MachineSet {
       applier,
       reads,
       versions,
+      leaderTasks,
     })
     this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
     if (signal.aborted) return

@@ -1,0 +1,83 @@
+/**
+ * Decides whether this member is split, and must do no work for the application.
+ *
+ * The old members may start after a restore or a recovery, and elect their own leader. Both clusters would then acknowledge
+ * writes, grant the same locks and run the same jobs. Only the restored or recovered member looks for that leader, in
+ * `operations/watch-peers.ts`. The members that have joined it learn the result from its reports.
+ */
+
+import { type Cancellation, refusalError } from '../../common/waiters.ts'
+import { memberIds } from '../../core/conf-state.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Liveness } from './liveness.ts'
+import type { Peers } from './peers.ts'
+import type { Reports } from './reports.ts'
+
+type Options = Config<'id' | 'log' | 'tickMs'>
+
+interface Parts {
+  readonly tasks: Pick<Tasks, 'wake' | 'sleep'>
+  readonly applier: Pick<Applier, 'membership'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly reports: Reports
+  readonly liveness: Pick<Liveness, 'isAlive'>
+}
+
+export class Split {
+  /** The reason for which this member refuses work, or `null` if it is not split. */
+  cause: Cancellation | null = null
+  /** Called when a split begins. */
+  readonly listeners: Set<(cause: Cancellation) => void> = new Set()
+  readonly #options: Options
+  readonly #parts: Parts
+  /** Whether this member has itself found another cluster with a leader. */
+  #isFound = false
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    parts.reports.provide('hasFoundSplit', () => this.#isFound || undefined)
+    parts.reports.onReceived(() => this.#update())
+  }
+
+  /** Records the result of this member's own search, and tells the other members of a change. */
+  record(isFound: boolean): void {
+    if (isFound === this.#isFound) return
+    this.#isFound = isFound
+    this.#update()
+    this.#parts.reports.refresh()
+  }
+
+  /**
+   * Returns the rejection for a call of the application, or `null` if this member is not split. If it rejected at once, a
+   * caller's retry loop would run in microtasks only, and the member would never notice the end of the split.
+   */
+  refusal(): Promise<never> | null {
+    if (this.cause === null) return null
+    const error = refusalError('Cannot serve the request', this.cause)
+    return this.#parts.tasks.sleep(this.#options.tickMs).then(() => Promise.reject(error))
+  }
+
+  /** The member that has reported the split may be gone for good, and would then never report its end. */
+  onTimer(): void {
+    if (this.cause !== null) this.#update()
+  }
+
+  #update(): void {
+    const { id: self, log } = this.#options
+    const { tasks, applier, peers, reports, liveness } = this.#parts
+    const finder = memberIds(applier.membership.confState).find((id) =>
+      id === self ? this.#isFound : liveness.isAlive(id) && reports.latest(id)?.hasFoundSplit === true,
+    )
+    if ((finder === undefined) === (this.cause === null)) return
+    tasks.wake()
+    this.cause = null
+    if (finder === undefined) return void log('info', 'this node is no longer split')
+    const message = `the cluster is split, because a peer of the restored or recovered node ${peers.nameOf(finder)} belongs to another cluster that has a leader`
+    this.cause = { reason: 'split', message }
+    log('error', `refusing all calls, locks and jobs: ${message}`)
+    for (const listener of this.listeners) listener(this.cause)
+  }
+}
