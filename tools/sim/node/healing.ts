@@ -213,8 +213,10 @@ export class Healing {
     while (deployment.hasOperatorMistake) {
       await this.#world.sleep(100)
       if (!deployment.running.some(isSplit)) continue
-      const others = deployment.leaders.map((leader) => leader.history).filter((one) => one !== history)
-      for (const computer of deployment.all.filter((one) => others.includes(one.history))) {
+      const others = new Set(
+        deployment.leaders.map((leader) => leader.history).filter((one) => one !== history),
+      )
+      for (const computer of deployment.all.filter((one) => others.has(one.history))) {
         this.#world.exempt('mistake: split ended by the operator')
         this.#world.note(`the operator stops node ${computer.number} to end a split`)
         computer.isOff = true

@@ -2,11 +2,14 @@
 
 import { expect, test, vi } from 'vitest'
 import type { ClusterTransportHandler } from '../../../../src/transport/cluster-transport.ts'
+import { Clients } from '../clients.ts'
 import type { Computer, RunningProcess } from '../computer.ts'
 import { hasOnlyHarmlessFaults, type MachineKind, randomConfig } from '../config.ts'
 import { builtInApplication } from '../counters.ts'
 import { Deployment } from '../deployment.ts'
+import { Healing } from '../healing.ts'
 import { Operator } from '../operator.ts'
+import { Orchestrator } from '../orchestrator.ts'
 import type { Process, SimulatedNode } from '../process.ts'
 import { VoterChecks } from '../voters.ts'
 import { World } from '../world.ts'
@@ -23,7 +26,7 @@ async function runScript(
   script: (scenario: Scenario, ...initialMembers: [Computer, Computer, Computer]) => Promise<void>,
   machine: MachineKind = 'sync',
 ): Promise<void> {
-  const node = { electionTimeoutMs: 300, autopilot: false } as const
+  const node = { electionTimeoutMs: 300, timeoutMs: 10_000, autopilot: false } as const
   const config = { ...randomConfig(1, []), isNamed: true, machine, node } as const
   const world = new World(config, new Set(), null)
   const deployment = new Deployment(world, builtInApplication(config))
@@ -208,3 +211,18 @@ test('a packet of a busy process arrives after the time at which that process ha
     await response
     expect(describe).toHaveBeenCalledWith(first.address)
   }))
+
+test('the healing ends a split, and the recovered cluster resumes', () =>
+  runScript(async ({ deployment, until, ready }, first, second, recovered) => {
+    const operator = new Operator(deployment)
+    const clients = new Clients(deployment)
+    for (const computer of [first, second]) turnOff(computer)
+    expect(await operator.recover(recovered)).toBe(true)
+    await ready(recovered)
+    clients.start()
+    for (const computer of [first, second]) turnOn(computer)
+    await until(() => nodeOf(recovered).health() === 'split')
+    await deployment.world.sleep(1000)
+    await new Healing(deployment, operator, new Orchestrator(deployment, operator), clients).run()
+    expect(deployment.world.exemptions).toContain('mistake: split ended by the operator')
+  }, 'machines'))
