@@ -31,18 +31,18 @@ function open<State extends object>(state: () => State) {
   return {
     set,
     run: (body: Body) => set.apply(['machine', 'run', body], entry),
-    read: (body: (state: State) => unknown) => set.query?.(['machine', 'read', body], entry),
+    read: (body: (state: State) => unknown) => set.query(['machine', 'read', body], entry),
   }
 }
 
-const capture = (set: MachineSet) => set.snapshot() as SnapshotView
+const capture = (set: MachineSet) => set.snapshot()
 const bytesOf = async (view: SnapshotView) => concatChunks(view.serialize() as AsyncIterable<Uint8Array>)
 
 async function restore(set: MachineSet, bytes: Uint8Array): Promise<void> {
   async function* chunks() {
     yield* [bytes.subarray(0, 3), await Promise.resolve(bytes.subarray(3))]
   }
-  await set.restoreFrom?.(chunks(), entry)
+  await set.restoreFrom(chunks(), entry)
 }
 
 function select<Value>(rows: Map<string, Value>, range: TableRange) {

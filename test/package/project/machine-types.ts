@@ -146,7 +146,8 @@ if (thrown instanceof CommandRejectedError) typeOf(thrown.reason).is<string>(tru
 // @ts-expect-error -- a reason is a string
 void new CommandRejectedError(404)
 
-export const bypasses: Record<keyof MachineNode<never> & ('propose' | 'read'), never> = {}
+// @ts-expect-error -- it would bypass the schemas
+export type Propose = MachineNode<never>['propose']
 // @ts-expect-error -- the constructor is internal
 export const refusal = new RefusedError('timeout')
 export const reasonOf = (error: unknown) => error instanceof RefusedError && error.reason
