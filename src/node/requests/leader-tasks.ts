@@ -57,7 +57,7 @@ export class LeaderTasks {
   }
 
   /** Returns a function that aborts the task and removes it. */
-  add(task: LeaderTask, { ignoresSplit = false } = {}): () => void {
+  add(task: LeaderTask, { ignoresSplit = false }: { ignoresSplit?: boolean } = {}): () => void {
     const registration: Registration = { task, ignoresSplit, run: null, isRunning: false, startAt: -Infinity }
     this.#parts.tasks.wake()
     if (!this.#isClosed) this.#registrations.add(registration)
