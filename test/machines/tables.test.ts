@@ -298,9 +298,10 @@ clusterTest(
   'commands are applied while a snapshot is serialized, and are not part of it',
   async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(1)
+    // The store receives chunks of 1 MiB, and the rows that change below are not in the first one.
     await updateAll(
       values,
-      Array.from({ length: 5000 }, (_, i) => ({ key: `k${i}`, value: i, ttlMs: 60_000 })),
+      Array.from({ length: 5000 }, (_, i) => ({ key: `k${i}`, value: 'x'.repeat(600), ttlMs: 60_000 })),
     )
     const store = cluster.host(1).storage.snapshotStore
     const save = store.save.bind(store)
@@ -315,7 +316,7 @@ clusterTest(
     }
     vi.spyOn(store, 'save').mockImplementation((chunks) => save(interleave(chunks)))
     await cluster.node(1).snapshot()
-    expect([writes > 10, text.includes('later')]).toEqual([true, false])
+    expect([writes > 2, text.includes('later')]).toEqual([true, false])
   },
 )
 

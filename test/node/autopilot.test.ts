@@ -436,8 +436,8 @@ describe('leave', () => {
         return response
       }
       await left
-      const { confState, applied } = cluster.node(1).status()
-      return Buffer.from(JSON.stringify({ value: { confState, index: applied } }))
+      const value = { members: cluster.node(1).members(), index: cluster.node(1).status().applied }
+      return Buffer.from(JSON.stringify({ value }))
     }
     const leaving = node.leave()
     await node.revoke('n9')
