@@ -88,6 +88,9 @@ export type PeerRefusalReason =
 export const splitAdvice =
   'Choose the cluster to keep, and stop all members of the other. Then move their directories aside, and start each with an empty directory, and with a running member in `join`'
 
+/** A node cannot tell a wrong address from a second cluster that a restore or a lost disk has left behind. */
+export const wrongAddressAdvice = 'If the address is wrong, correct it. Otherwise only one cluster can remain'
+
 const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>> = {
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
@@ -365,8 +368,7 @@ export class JoinError extends RaftError {
       unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
       rejected: 'Start the node again after correcting its configuration',
       'name-in-use': 'Choose another name, or stop that member first',
-      'other-cluster':
-        "Decide which data to keep. For this node's, stop that cluster or remove its addresses from the options. For that cluster's, delete this node's data and start it again. Restore a backup on one node only",
+      'other-cluster': `${wrongAddressAdvice}. ${splitAdvice}. If you keep this node's cluster, start this node before the empty ones. Restore a backup on one node only`,
       timeout: 'Check that a quorum is running and that the members can reach this node',
     }
     super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)

@@ -321,7 +321,7 @@ test('the advice for a split after a restore leads to one cluster', async () => 
   await Promise.all(others.map((machine) => machine.stop()))
   cluster.endpoints = [a, ...others].map(({ member }) => member.address)
   expect(await cluster.run('status')).toContain(
-    'move any old directory aside, and start it with an empty one',
+    'move any old directory aside, and start it with an empty one, and with a running member in `join`',
   )
   for (const machine of others) {
     machine.emptyDirectory()

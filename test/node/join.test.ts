@@ -179,8 +179,11 @@ clusterTest(
     await cluster.sleep(2000)
     await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({
       reason: 'other-cluster',
+      fix: expect.stringContaining('move their directories aside') as unknown,
     })
-    expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('belong to different clusters'))
+    expect(cluster.host(1).warnings).toContainEqual(
+      expect.stringMatching(/belong to different clusters.*move their directories aside/),
+    )
   },
 )
 

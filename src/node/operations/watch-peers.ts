@@ -3,7 +3,7 @@
  * hellos cannot, because those need the right id at the right address.
  */
 
-import { splitAdvice } from '../../common/errors.ts'
+import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
@@ -113,8 +113,7 @@ function locateMembers(
     if (!isSameCluster(cluster, theirs)) {
       formation.reportMismatch(
         id,
-        `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters; ` +
-          'correct the address, or delete the data of the node that has created a cluster by mistake and let it join',
+        `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters. ${wrongAddressAdvice}. ${splitAdvice}`,
       )
       continue
     }

@@ -5,7 +5,7 @@ import type { LogIndex } from '../../core/types.ts'
 export type WalErrorCode = Extract<RaftErrorCode, `ERR_WAL_${string}` | 'ERR_UNSUPPORTED_FORMAT'>
 
 /** The location of a {@link WalError}. */
-export interface WalErrorLocation {
+interface WalErrorLocation {
   /** Path of the file or directory. */
   readonly file?: string | undefined
   /** Byte offset in the file. */

@@ -21,6 +21,6 @@
 
 export { WalStorage } from './wal-storage.ts'
 export type { WalOptions } from './wal-options.ts'
-export { WalError, type WalErrorCode, type WalErrorLocation } from '../fs/wal-error.ts'
+export { WalError, type WalErrorCode } from '../fs/wal-error.ts'
 export type { TornTail } from './recovery.ts'
 export { FileSnapshotStore, type FileSnapshotStoreOptions } from '../file-snapshot-store.ts'
