@@ -250,7 +250,8 @@ export class ClientConnection implements ChannelListener {
     this.#state = 'opening'
     this.#pushStatus()
     for (;;) {
-      await machines.node.barrier({ signal, timeoutMs: Infinity })
+      // A refusal would end the connection, and all waiting clients would repeat their handshakes throughout the split.
+      if (node.health() !== 'split') await machines.node.barrier({ signal, timeoutMs: Infinity })
       if (node.health() === 'ready') break
       await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
     }

@@ -1,7 +1,7 @@
 /** Node 1 is restored or recovered, and node 4 joins it. The old members 2 and 3 then start with their old data. */
 
 import { locks, map, scheduler } from 'quorate/machines'
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
@@ -13,7 +13,7 @@ import { aborted, start } from './cluster.ts'
 const machines = { values: map<number>(), locks: locks(), jobs: scheduler() }
 const join = ['host-1']
 
-async function renew(cluster: TestCluster, how = 'restore') {
+async function renewAlone(cluster: TestCluster, how: string) {
   const on = await start(cluster, machines)
   await on(1).values.set('kept', 1)
   const backup = await concatChunks(cluster.node(1).backup())
@@ -27,6 +27,11 @@ async function renew(cluster: TestCluster, how = 'restore') {
     : recoverCluster(storage, { acceptDataLoss: true, clock }))
   await storage.close()
   await cluster.start(1)
+  return on
+}
+
+async function renew(cluster: TestCluster, how = 'restore') {
+  const on = await renewAlone(cluster, how)
   await cluster.start(4, { name: 'n4', join })
   await untilHealth(cluster, 'ready')
   return on
@@ -74,6 +79,25 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
     await on(1).values.set('written', 1)
   })
 
+  clusterTest('one old member does not keep the only member from restarting', async (cluster) => {
+    const on = await renewAlone(cluster, how)
+    await cluster.start(2)
+    await cluster.restart(1)
+    await on(1).values.set('written', 1)
+    await cluster.start(3)
+    await untilHealth(cluster, 'split', [1])
+    await expect(cluster.restart(1)).rejects.toMatchObject({ reason: 'other-cluster' })
+  })
+
+  clusterTest('a split is found after a listed peer has joined, and after a restart', async (cluster) => {
+    await renew(cluster, how)
+    await cluster.restart(1, { join: ['host-4'] })
+    await cluster.sleep(2000)
+    await split(cluster)
+    await cluster.restart(1)
+    await untilHealth(cluster, 'split')
+  })
+
   clusterTest('the advice also ends the split if the old cluster is kept', async (cluster) => {
     const on = await renew(cluster, how)
     await split(cluster)
@@ -112,6 +136,20 @@ clusterTest('a split aborts locks, jobs and leader tasks, which resume afterward
 
   for (const host of [2, 3]) await cluster.stop(host)
   await cluster.until(() => running.size === 4 && waiting.every(({ outcome }) => outcome === 'ok'))
+})
+
+clusterTest('a client that has lost its member waits out a split on one connection', async (cluster) => {
+  await renew(cluster)
+  const { client, network, reach } = await connectTo(cluster, machines, [4])
+  await split(cluster)
+  reach.ids = [1]
+  const dial = vi.spyOn(network, 'dial')
+  cluster.crash(4)
+  await cluster.start(4, { name: 'n4', join })
+  await cluster.sleep(15_000)
+  expect(dial.mock.calls.filter(([address]) => address === 'host-1')).toHaveLength(1)
+  await cluster.stop(3)
+  await client.machines.values.set('resumed', 1)
 })
 
 clusterTest('a write that is in flight when a split begins is not acknowledged', async (cluster) => {

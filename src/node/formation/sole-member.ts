@@ -19,10 +19,19 @@ export function soleMemberCluster(
   return memberIds(finalConfState(storage)).every((member) => member === id) ? cluster : null
 }
 
-/** @throws JoinError if a peer belongs to another cluster */
-export async function assertNoOtherCluster(options: ResolvedNodeOptions, cluster: Cluster): Promise<void> {
+/**
+ * After a restore or a recovery, an old member without a leader is tolerated, or it could keep a working cluster from restarting.
+ * A sole member is not, because it is about to lead.
+ * @throws JoinError if a peer belongs to another cluster
+ */
+export async function assertNoOtherCluster(
+  options: ResolvedNodeOptions,
+  cluster: Cluster,
+  { isRenewed }: Identity,
+): Promise<void> {
   const discovery = await discover(options, options.seeds).catch(() => null)
-  const other = discovery?.responses.find((response) => !isSameCluster(cluster, response.cluster))
+  const others = discovery?.responses.filter((response) => !isSameCluster(cluster, response.cluster))
+  const other = others?.find(({ leader, members }) => !isRenewed || leader !== null || members.length === 1)
   if (other !== undefined)
     throw new JoinError(
       'other-cluster',

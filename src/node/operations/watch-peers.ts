@@ -18,15 +18,10 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
   const { clock, electionTimeoutMs } = config
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
-  let hasOtherCluster = false
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
-    const discovery = await discover(config, addressesToAsk(parts, isFirst || hasOtherCluster)).catch(
-      () => null,
-    )
+    const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
-    // Once another cluster has been found, it is watched even if the invitations of a recovery end.
-    if (hasOtherCluster || isRestoredOrRecovering(identity))
-      hasOtherCluster = checkSplit(parts, discovery?.responses ?? [])
+    const hasOtherCluster = identity.isRenewed && checkSplit(parts, discovery?.responses ?? [])
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
@@ -34,14 +29,9 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
       await rejoinIfEvicted(parts, discovery)
     }
     // A peer may be invited, or join a running cluster, while this node waits for it.
-    const isWaiting =
-      lifecycle.state === 'bootstrapping' || (identity.isFromBackup && identity.invitees !== null)
+    const isWaiting = lifecycle.state === 'bootstrapping' || identity.invitees !== null
     await tasks.sleep(isWaiting || hasOtherCluster ? electionTimeoutMs / 2 : intervalMs)
   }
-}
-
-function isRestoredOrRecovering({ isFromBackup, invitees }: MemberParts['identity']): boolean {
-  return isFromBackup || invitees !== null
 }
 
 /**
@@ -60,19 +50,20 @@ function checkSplit({ config, identity, split }: MemberParts, responses: Discove
 }
 
 function addressesToAsk(
-  { config, core, applier, identity, liveness }: MemberParts,
-  needsSeeds: boolean,
+  { config, core, applier, identity, liveness, split }: MemberParts,
+  isFirst: boolean,
 ): readonly string[] {
   const isLeaderless = liveness.activeLeader === null
   // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !liveness.isActive(id)))
   const isAlone = watched.length === 1
-  // An old member that has not joined a restored cluster may start at any time.
+  // An old member that has not joined a restored or recovered cluster may start at any time.
   const addresses = new Set(applier.membership.addresses.values())
-  const maySplit = isRestoredOrRecovering(identity) && config.seeds.some((seed) => !addresses.has(seed))
+  const maySplit =
+    identity.isRenewed && (split.cause !== null || config.seeds.some((seed) => !addresses.has(seed)))
   // A silent member may have moved together with the leader, so that neither has the other's address.
-  const seeds = needsSeeds || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 
