@@ -436,7 +436,8 @@ describe('leave', () => {
         return response
       }
       await left
-      const value = { members: cluster.node(1).members(), index: cluster.node(1).status().applied }
+      const { confState, applied } = cluster.node(1).status()
+      const value = { confState, members: cluster.node(1).members(), index: applied }
       return Buffer.from(JSON.stringify({ value }))
     }
     const leaving = node.leave()
